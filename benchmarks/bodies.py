@@ -18,7 +18,7 @@ APPS = "/apis/apps/v1/namespaces/default/deployments"
 MERGE = "application/merge-patch+json"
 APPLY = "application/apply-patch+yaml"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
-VERSION = re.compile(rb'"resourceVersion":"(\d+)"')
+RESOURCE_VERSION = re.compile(rb'"resourceVersion":"(\d+)"')
 
 
 def container(name: str) -> dict[str, Any]:
@@ -106,7 +106,7 @@ def renewals(versions: dict[str, str], names: list[str], seconds: Sequence[int])
 
     def source(body: bytes) -> bytes | None:
         if in_flight:
-            match = VERSION.search(body)
+            match = RESOURCE_VERSION.search(body)
             assert match is not None, body
             versions[in_flight.pop()] = match[1].decode()
         name, second = next(steps, ("", 0))

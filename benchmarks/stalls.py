@@ -20,7 +20,7 @@ from benchmarks.snapshots import generate_objects
 from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.types import JsonObject
 
-GOAL = 0.5
+GOAL_SECONDS = 0.5
 PROBE_PATH, PROBE_INTERVAL = "/api/v1/namespaces/default", 0.01
 SIM = "/apis/sim.kube32.io/v1alpha1"
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -28,10 +28,10 @@ POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmission"
 JSON, YAML, PROTOBUF = "application/json", "application/yaml", "application/vnd.kubernetes.protobuf"
 
 
-class Call(NamedTuple):
+class Request(NamedTuple):
     """A request. `media_type` is the Accept header of a GET, and the Content-Type otherwise.
 
-    The request is repeated until the response contains `until`.
+    The request is repeated until the response contains `until`. `fails` means that an error status is expected.
     """
 
     method: str
@@ -42,7 +42,7 @@ class Call(NamedTuple):
     until: bytes = b""
 
 
-Case = tuple[str, list[Call]]
+Case = tuple[str, list[Request]]
 
 
 def _object(api_version: str, kind: str, name: str, **content: Any) -> JsonObject:
@@ -53,19 +53,19 @@ def _pod(name: str, containers: list[JsonObject]) -> JsonObject:
     return _object("v1", "Pod", name, spec={"containers": containers})
 
 
-def _create_crd(kind: str, properties: JsonObject) -> Call:
+def _create_crd(kind: str, properties: JsonObject) -> Request:
     schema = {"openAPIV3Schema": {"type": "object", "properties": properties}}
     names = {"kind": kind, "plural": f"{kind.lower()}s"}
     versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
     spec = {"group": "example.com", "scope": "Cluster", "names": names, "versions": versions}
-    return Call("POST", CRDS, {"metadata": {"name": f"{names['plural']}.example.com"}, "spec": spec})
+    return Request("POST", CRDS, {"metadata": {"name": f"{names['plural']}.example.com"}, "spec": spec})
 
 
 def _cel_cases(bench: Bench) -> Iterator[Case]:
     text = "x" * bench.amount(1_000_000)
     rule = {"rule": "self.findAll('x').size() > 0"}
     crd = _create_crd("Text", {"text": {"type": "string", "x-kubernetes-validations": [rule]}})
-    create = Call("POST", "/apis/example.com/v1/texts", _object("example.com/v1", "Text", "large", text=text))
+    create = Request("POST", "/apis/example.com/v1/texts", _object("example.com/v1", "Text", "large", text=text))
     yield "CEL findAll on 1 MB", [crd, create]
     for name, expression, data in (
         ("nested-loops", "lists.range(999).all(a, lists.range(999).all(b, a + b >= 0))", ""),
@@ -76,12 +76,12 @@ def _cel_cases(bench: Bench) -> Iterator[Case]:
         constraints = {"resourceRules": [match | {"resourceNames": [name]}]}
         policy = {"matchConstraints": constraints, "validations": [{"expression": expression}]}
         binding, base = {"policyName": name, "validationActions": ["Deny"]}, {"metadata": {"name": name}}
-        calls = [
-            Call("POST", f"{POLICIES}policies", base | {"spec": policy}),
-            Call("POST", f"{POLICIES}policybindings", base | {"spec": binding}),
-            Call("POST", CONFIG_MAPS, base | {"data": {"text": data}}, fails=True),
+        requests = [
+            Request("POST", f"{POLICIES}policies", base | {"spec": policy}),
+            Request("POST", f"{POLICIES}policybindings", base | {"spec": binding}),
+            Request("POST", CONFIG_MAPS, base | {"data": {"text": data}}, fails=True),
         ]
-        yield f"CEL policy, {name}", calls
+        yield f"CEL policy, {name}", requests
 
 
 def _body_cases(bench: Bench) -> Iterator[Case]:
@@ -89,43 +89,43 @@ def _body_cases(bench: Bench) -> Iterator[Case]:
     item = {"type": "object", "required": ["name"], "properties": {"name": {"type": "string"}}}
     keyed = {"type": "array", "items": item, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"]}
     custom = _object("example.com/v1", "Bag", "large", entries=items)
-    apply = Call("PATCH", "/apis/example.com/v1/bags/large?fieldManager=a", custom, APPLY)
+    apply = Request("PATCH", "/apis/example.com/v1/bags/large?fieldManager=a", custom, APPLY)
     yield "apply 20,000 custom items twice", [_create_crd("Bag", {"entries": keyed}), apply, apply]
     large: JsonObject = deployment(0)
     large["spec"]["template"]["spec"]["containers"][0]["env"] = items
     path = f"{DEPLOYMENTS}/web?fieldManager=a"
-    yield "apply 20,000 built-in items twice", [Call("PATCH", path, large, APPLY)] * 2
-    yield "strategic merge of 20,000 items", [Call("PATCH", path, large, "application/strategic-merge-patch+json")]
+    yield "apply 20,000 built-in items twice", [Request("PATCH", path, large, APPLY)] * 2
+    yield "strategic merge of 20,000 items", [Request("PATCH", path, large, "application/strategic-merge-patch+json")]
     operations = [{"op": "remove", "path": "/spec/template/spec/containers/0/env/0"}] * (len(items) // 2)
-    yield "JSON Patch of 10,000 operations", [Call("PATCH", path, operations, "application/json-patch+json")]
-    yield "YAML body", [Call("PUT", path, yaml.dump(large, Dumper=yaml.CSafeDumper).encode(), YAML)]
-    yield "protobuf body", [Call("PUT", path, protobuf.encode("apps/v1", "Deployment", large), PROTOBUF)]
-    yield "30,000 invalid containers", [Call("POST", PODS, _pod("bad", [{}] * bench.amount(30_000)), fails=True)]
+    yield "JSON Patch of 10,000 operations", [Request("PATCH", path, operations, "application/json-patch+json")]
+    yield "YAML body", [Request("PUT", path, yaml.dump(large, Dumper=yaml.CSafeDumper).encode(), YAML)]
+    yield "protobuf body", [Request("PUT", path, protobuf.encode("apps/v1", "Deployment", large), PROTOBUF)]
+    yield "30,000 invalid containers", [Request("POST", PODS, _pod("bad", [{}] * bench.amount(30_000)), fails=True)]
     yield "CRD with 10,000 objects", [_create_crd("Huge", {entry["name"]: item for entry in items[::2]})]
-    v2 = Call("GET", "/openapi/v2", media_type="application/com.github.proto-openapi.spec.v2@v1.0+protobuf")
-    yield "OpenAPI", [v2, Call("GET", "/openapi/v3/apis/example.com/v1")]
+    v2 = Request("GET", "/openapi/v2", media_type="application/com.github.proto-openapi.spec.v2@v1.0+protobuf")
+    yield "OpenAPI", [v2, Request("GET", "/openapi/v3/apis/example.com/v1")]
 
 
 def _pod_cases(bench: Bench, profile: str) -> Iterator[Case]:
     pod = _pod("large", [{"name": f"c{number}", "image": "i"} for number in range(bench.amount(5000))])
-    calls = [
-        Call("POST", PODS, pod),
-        Call("GET", f"{PODS}/large", until=b'"phase":"Running"'),
-        Call("DELETE", f"{PODS}/large?gracePeriodSeconds=1"),
+    requests = [
+        Request("POST", PODS, pod),
+        Request("GET", f"{PODS}/large", until=b'"phase":"Running"'),
+        Request("DELETE", f"{PODS}/large?gracePeriodSeconds=1"),
     ]
-    yield f"running a pod with 5,000 containers, {profile}", calls
+    yield f"running a pod with 5,000 containers, {profile}", requests
 
 
 def _cluster_cases(bench: Bench) -> Iterator[Case]:
     count = bench.amount(2000)
     preview = {"spec": {"objects": [deployment(count)], "limit": 1}}
-    yield "preview of 2,000 pods", [Call("POST", f"{SIM}/schedulingpreviews", preview)]
-    ready = Call("GET", f"{DEPLOYMENTS}/web", until=b'"readyReplicas":%d' % count)
-    yield "starting 2,000 pods", [Call("POST", DEPLOYMENTS, deployment(count)), ready]
-    yield "metrics API", [Call("GET", f"/apis/metrics.k8s.io/v1beta1/{plural}") for plural in ("pods", "nodes")]
-    yield "lists in four formats", [Call("GET", PODS, media_type=kind) for kind in (JSON, TABLE, PROTOBUF, YAML)]
-    yield "initial watch events", [Call("GET", f"{PODS}?watch=1&timeoutSeconds=1", media_type=PROTOBUF)]
-    yield "why", [Call("POST", f"{SIM}/explanations", {"spec": {"pod": {"name": "web-missing"}}}, fails=True)]
+    yield "preview of 2,000 pods", [Request("POST", f"{SIM}/schedulingpreviews", preview)]
+    ready = Request("GET", f"{DEPLOYMENTS}/web", until=b'"readyReplicas":%d' % count)
+    yield "starting 2,000 pods", [Request("POST", DEPLOYMENTS, deployment(count)), ready]
+    yield "metrics API", [Request("GET", f"/apis/metrics.k8s.io/v1beta1/{plural}") for plural in ("pods", "nodes")]
+    yield "lists in four formats", [Request("GET", PODS, media_type=kind) for kind in (JSON, TABLE, PROTOBUF, YAML)]
+    yield "initial watch events", [Request("GET", f"{PODS}?watch=1&timeoutSeconds=1", media_type=PROTOBUF)]
+    yield "why", [Request("POST", f"{SIM}/explanations", {"spec": {"pod": {"name": "web-missing"}}}, fails=True)]
     objects = [obj for obj in generate_objects(bench.amount(30_000)) if obj["kind"] != "Pod"]
     for obj in objects:
         if "namespace" in obj["metadata"]:
@@ -134,63 +134,66 @@ def _cluster_cases(bench: Bench) -> Iterator[Case]:
     for part, start in enumerate(range(0, len(objects), 4000)):
         lines = b"\n".join(map(orjson.dumps, objects[start : start + 4000])).decode()
         spec = {"part": part, "more": start + 4000 < len(objects), "lines": lines}
-        parts.append(Call("POST", f"{SIM}/snapshots", {"metadata": {"name": "large"}, "spec": spec}))
+        parts.append(Request("POST", f"{SIM}/snapshots", {"metadata": {"name": "large"}, "spec": spec}))
     yield "snapshot load of 21,000 objects", parts
-    yield "fork", [Call("POST", f"{SIM}/forks", {"metadata": {"name": "copy"}})]
-    yield "deletecollection of 6,000 objects", [Call("DELETE", "/api/v1/namespaces/ns-0/secrets")]
-    deleted = Call("GET", "/api/v1/namespaces?fieldSelector=metadata.name=ns-0", until=b'"items":[]')
-    yield "deleting a namespace of 15,000 objects", [Call("DELETE", "/api/v1/namespaces/ns-0"), deleted]
+    yield "fork", [Request("POST", f"{SIM}/forks", {"metadata": {"name": "copy"}})]
+    yield "deletecollection of 6,000 objects", [Request("DELETE", "/api/v1/namespaces/ns-0/secrets")]
+    deleted = Request("GET", "/api/v1/namespaces?fieldSelector=metadata.name=ns-0", until=b'"items":[]')
+    yield "deleting a namespace of 15,000 objects", [Request("DELETE", "/api/v1/namespaces/ns-0"), deleted]
 
 
-async def _send(session: aiohttp.ClientSession, call: Call) -> None:
-    headers = {"Accept" if call.method == "GET" else "Content-Type": call.media_type, "Accept-Encoding": "identity"}
-    data = call.body if isinstance(call.body, bytes) else orjson.dumps(call.body)
+async def _send(session: aiohttp.ClientSession, request: Request) -> None:
+    headers = {
+        "Accept" if request.method == "GET" else "Content-Type": request.media_type,
+        "Accept-Encoding": "identity",
+    }
+    data = request.body if isinstance(request.body, bytes) else orjson.dumps(request.body)
     async with asyncio.timeout(90):
         while True:
-            async with session.request(call.method, call.path, data=BytesIO(data), headers=headers) as response:
+            async with session.request(request.method, request.path, data=BytesIO(data), headers=headers) as response:
                 body = await response.read()
-            if response.ok == call.fails:
-                raise RuntimeError(f"{call.method} {call.path} returned {response.status}: {body[:300]!r}")
-            if call.until in body:
+            if response.ok == request.fails:
+                raise RuntimeError(f"{request.method} {request.path} returned {response.status}: {body[:300]!r}")
+            if request.until in body:
                 return
             await asyncio.sleep(0.1)
 
 
-async def _measure(server: Process, session: aiohttp.ClientSession, title: str, calls: list[Call]) -> Measurement:
-    """Send the calls in order while another connection repeats a GET, and return that connection's longest wait."""
+async def _measure(server: Process, session: aiohttp.ClientSession, title: str, requests: list[Request]) -> Measurement:
+    """Send the requests in order while another connection repeats a GET, and return that connection's longest wait."""
 
     async def send_all() -> None:
-        for call in calls:
-            await _send(session, call)
+        for request in requests:
+            await _send(session, request)
         await asyncio.sleep(0.2)  # Include the first reactions of controllers.
 
     initial_cpu, task = server.cpu(), asyncio.create_task(send_all())
     longest = longest_cpu = 0.0
     while not task.done():
         start, start_cpu = time.perf_counter(), server.cpu()
-        await _send(session, Call("GET", PROBE_PATH))
+        await _send(session, Request("GET", PROBE_PATH))
         longest, longest_cpu = max(longest, time.perf_counter() - start), max(longest_cpu, server.cpu() - start_cpu)
         await asyncio.sleep(PROBE_INTERVAL)
     await task
     note = f"server CPU: at most {longest_cpu:.2f} s per wait, {server.cpu() - initial_cpu:.1f} s in total"
-    return Measurement("stalls", f"longest wait: {title}", longest, "s", GOAL, note=note)
+    return Measurement("stalls", f"longest wait: {title}", longest, "s", GOAL_SECONDS, note=note)
 
 
-def _groups(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
+def _cases_by_server(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
     """Yield server options with the cases to run on that server, which can depend on earlier cases."""
     yield "--profile=kubernetes", _cel_cases(bench)
     yield "--profile=kubernetes", _body_cases(bench)
     for profile in ("kube32", "kubernetes"):
         yield f"--profile={profile} --board=linux --max-object-bytes=9000000", _pod_cases(bench, profile)
     yield "--profile=kubernetes --nodes=30", _cluster_cases(bench)
-    advance = Call("POST", ADVANCE, {"spec": {"duration": f"{bench.amount(3600)}s"}})
+    advance = Request("POST", ADVANCE, {"spec": {"duration": f"{bench.amount(3600)}s"}})
     yield "--clock=virtual --nodes=100", [("advancing 100 boards by an hour", [advance])]
 
 
 async def stalls(bench: Bench) -> list[Measurement]:
     """Measure another client's longest wait during each kind of expensive request."""
     results = []
-    for options, cases in _groups(bench):
+    for options, cases in _cases_by_server(bench):
         async with (
             bench.server(*options.split()) as server,
             aiohttp.ClientSession(f"http://127.0.0.1:{server.port}") as session,

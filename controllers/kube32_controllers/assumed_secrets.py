@@ -1,5 +1,7 @@
 """Record which installations may create their own Secrets, so that kubelets do not wait for those Secrets.
 
+An installation is a group of related pods, such as those of a Helm release (see `installation_of`).
+
 Simulated containers never run, so they cannot create the Secrets. The record is an annotation on the namespace,
 because Helm deletes a hook's Job and Role before it creates the pods that need the Secret.
 """
@@ -65,7 +67,7 @@ class AssumedSecretsController(Controller):
         recorded = set(annotations_of(namespace).get(ASSUME_SECRETS_FOR, "").split(",")) - {""}
         found = {
             installation_of(pod, lister.get(SERVICE_ACCOUNTS, key, name))
-            for pod in self._list_creating_pods(key, lister)
+            for pod in self._list_secret_creator_pods(key, lister)
             if (name := _get_account_name(pod)) != "default"
         }
         if found <= recorded:
@@ -73,7 +75,7 @@ class AssumedSecretsController(Controller):
         annotations = {ASSUME_SECRETS_FOR: ",".join(sorted(recorded | found))}
         return ReconcileResult((Patch(NAMESPACES, "", key, {"metadata": {"annotations": annotations}}),))
 
-    def _list_creating_pods(self, namespace: str, lister: Lister) -> list[JsonObject]:
+    def _list_secret_creator_pods(self, namespace: str, lister: Lister) -> list[JsonObject]:
         pods: list[JsonObject] = []
         bindings = lister.list(ROLE_BINDINGS, namespace)
         to_roles = (binding for binding in bindings if binding["roleRef"]["kind"] == "Role")

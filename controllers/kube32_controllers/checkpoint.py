@@ -57,8 +57,8 @@ class CheckpointController(Controller):
         pod = lister.get(PODS, namespace, pod_name)
         phase = checkpoint["status"].get("phase")
         replaced = pod is not None and annotations_of(pod).get(RESTORE_FROM) == name
-        if pod and replaced and phase == "Completed":  # The server stopped before it could unmark the pod.
-            return ReconcileResult((_unmark(pod),))
+        if pod and replaced and phase == "Completed":  # The server stopped before it removed the annotation.
+            return ReconcileResult((_remove_restore_annotation(pod),))
         if phase in FINISHED_PHASES:
             expiry = _time_of(checkpoint, "finishedAt") + RETENTION
             if now < expiry:
@@ -144,7 +144,7 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
     if is_running(pod):
         message = f"moved from node {source} to node {target}"
         moved = _build_event(checkpoint, pod, "Moved", message)
-        return ReconcileResult((_finish(checkpoint, "Completed", message, now), _unmark(pod), moved))
+        return ReconcileResult((_finish(checkpoint, "Completed", message, now), _remove_restore_annotation(pod), moved))
     deadline = _time_of(checkpoint, "takenAt") + MOVE_TIMEOUT
     if not is_finished(pod) and now < deadline:
         return ReconcileResult(requeue_at=deadline)
@@ -155,7 +155,7 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
     return ReconcileResult((back, _finish(checkpoint, "Failed", message, now), failed))
 
 
-def _unmark(pod: JsonObject) -> Patch:
+def _remove_restore_annotation(pod: JsonObject) -> Patch:
     return Patch(PODS, pod["metadata"]["namespace"], name_of(pod), {"metadata": {"annotations": {RESTORE_FROM: None}}})
 
 

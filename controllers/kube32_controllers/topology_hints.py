@@ -15,7 +15,7 @@ from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.discovery.endpoints import PodEndpoint
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
-MAX_LOAD = 1.2  # of an endpoint, relative to an even distribution of traffic
+MAX_LOAD = 1.2  # highest allowed traffic per endpoint, relative to an even distribution
 
 
 class HintsUnavailableError(Exception):
@@ -60,7 +60,7 @@ def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[JsonObject
 
 
 def _cpu_by_zone(nodes: Iterable[JsonObject]) -> Counter[str]:
-    """Sum the allocatable CPU of the ready worker nodes. Return no zones if one of them lacks a zone or CPU."""
+    """Sum the ready worker nodes' allocatable CPU by zone. The result is empty if one of them has no zone or CPU."""
     totals = Counter[str]()
     for node in nodes:
         labels = labels_of(node)
@@ -74,6 +74,7 @@ def _cpu_by_zone(nodes: Iterable[JsonObject]) -> Counter[str]:
 
 
 def _desired_counts(cpu: Counter[str], endpoints: int) -> dict[str, float]:
+    """Return the number of endpoints that each zone should have, or raise `HintsUnavailableError`."""
     if len(cpu) < 2:
         raise HintsUnavailableError(
             "Insufficient Node information: allocatable CPU or zone not specified on one or more nodes"

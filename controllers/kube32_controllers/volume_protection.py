@@ -49,6 +49,7 @@ def pod_claim_names(pod: JsonObject) -> Iterable[str]:
 
 
 def _is_shut_down(pod: JsonObject) -> bool:
+    """Return whether the pod was deleted with no grace period, as a kubelet does once the containers have stopped."""
     return bool(pod["metadata"].get("deletionGracePeriodSeconds") == 0)
 
 

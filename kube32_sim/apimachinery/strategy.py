@@ -85,7 +85,7 @@ class Strategy:
     orphans_by_default = False
     # A DELETE sets the garbage collector's finalizers according to its propagation policy.
     propagates_deletion = True
-    # The first DELETE only marks the object, even without finalizers, and sets no generation or grace period.
+    # The first DELETE never removes the object, and sets `deletionTimestamp` without a grace period or new generation.
     deleted_in_two_steps = False
     # The warning for a DELETE that orphans dependents by default.
     orphan_warning = ""

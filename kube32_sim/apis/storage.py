@@ -293,7 +293,7 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
         spec.pop("preventPodSchedulingIfMissing", None)  # The VolumeLimitScaling feature gate is off.
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
-        """Leave the generation as it is. Upstream counts only the changes of a CSIDriver's spec."""
+        """Do not set `metadata.generation`. Upstream first sets it when a CSIDriver's spec changes."""
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         if obj["spec"] != old["spec"]:

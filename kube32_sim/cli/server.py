@@ -17,7 +17,7 @@ def _tune_gc() -> None:
     gc.enable()
     gc.collect()
     gc.freeze()
-    gc.set_threshold(25_000, 2, 200)  # A low middle threshold keeps the pauses for that generation short.
+    gc.set_threshold(25_000, 2, 200)  # Collect generation 1 often, so that each of its pauses is short.
 
 
 async def serve(options: ServeOptions) -> None:

@@ -71,7 +71,7 @@ class ControllerRules:
         load_workloads: Imports and creates the workload controllers.
         replica_sets: Deployments own their pods through ReplicaSets.
         namespace_deletion_delay: Seconds before the objects in a deleted namespace are deleted.
-        ordered_namespace_deletion: A deleted namespace's other objects outlive its pods.
+        ordered_namespace_deletion: Delete a terminating namespace's pods before its other objects.
         on_demand: Controllers that are imported and started on first use, by name.
     """
 

@@ -139,7 +139,7 @@ class AffinityFilter:
         return ""
 
     def select(self, nodes: Iterable[Node]) -> Iterable[Node]:
-        """Return the nodes that pass."""
+        """Return the nodes that satisfy the inter-pod affinity and anti-affinity rules."""
         for topology, counts in self.required:
             nodes = counts.select(topology, nodes, occupied=True)
         for topology, counts, _ in self.blocked:

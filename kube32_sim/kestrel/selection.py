@@ -21,7 +21,7 @@ from kube32_sim.kestrel.ranking import Ranking
 if TYPE_CHECKING:
     from kube32_sim.kestrel.columns import NodeColumns
 
-MAX_SCAN_NODES = 12  # up to this many nodes are never vectorized
+MAX_SCAN_NODES = 12  # clusters of up to this size never use NumPy
 VECTOR_OVERHEAD = 160  # nodes that a scan covers in the time of one vectorized evaluation
 NUMPY_IMPORT_THRESHOLD = 150_000  # nodes and pods that scans cover in the time of importing NumPy
 MAX_TRACKED_REQUESTS = 1024
@@ -147,7 +147,7 @@ class NodePicker:
         return +reasons
 
     def record_avoidable_work(self, count: int) -> None:
-        """Count scanned nodes or pods that vectorization would have saved toward `NUMPY_IMPORT_THRESHOLD`."""
+        """Record a scan of `count` nodes or pods that NumPy would have avoided. See `NUMPY_IMPORT_THRESHOLD`."""
         self._avoidable_work += count
 
     def columns(self, request: Request) -> NodeColumns | None:

@@ -1,4 +1,4 @@
-"""Hold the kubelet's copy of a pod in little memory."""
+"""Store a kubelet's pods as JSON between syncs, to save memory."""
 
 from __future__ import annotations
 

@@ -49,7 +49,7 @@ class JobPods:
 
 
 def classify_pods(job: JsonObject, pods: Iterable[JsonObject], *, failing: bool = False) -> JobPods:
-    """Group a Job's pods by how they count toward its status. `failing` means that it has FailureTarget."""
+    """Group a Job's pods by how they count toward its status. Set `failing` if its FailureTarget condition is true."""
     observed = JobPods()
     wait_for_exit = only_replace_failed_pods(job) and not failing
     for pod in pods:

@@ -67,7 +67,10 @@ def has_backoff_limit_per_index(job: JsonObject) -> bool:
 
 
 def count_index_failures(pods: Iterable[JsonObject], job: JsonObject, *, ignored: bool = False) -> dict[int, int]:
-    """Count each index's failures that the podFailurePolicy does not ignore or, with `ignored`, those that it does."""
+    """Count the pod failures of each completion index.
+
+    Failures that the podFailurePolicy ignores are excluded. If `ignored` is true, only those are counted instead.
+    """
     counts: dict[int, int] = {}
     annotation = IGNORED_COUNT_ANNOTATION if ignored else FAILURE_COUNT_ANNOTATION
     for pod in pods:

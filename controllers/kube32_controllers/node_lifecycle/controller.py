@@ -371,7 +371,7 @@ class NodeLifecycleController(Controller):
             and (due := self._next_renewal_time(key)) is not None
             and due < expires
         ):
-            expires = now + self._timeouts.interval  # The renewal is late only because this process is.
+            expires = now + self._timeouts.interval  # This process stalled and delayed the renewal.
         lost = now >= expires
         if not lost:
             health.lost_at = None

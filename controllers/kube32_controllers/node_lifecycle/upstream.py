@@ -70,7 +70,7 @@ _MANAGED_TAINTS = {
 }
 
 
-def _shorten(seconds: float, timeouts: NodeTimeouts) -> float:
+def _scale_period(seconds: float, timeouts: NodeTimeouts) -> float:
     """Scale down one of upstream's periods if the not-ready timeout is shorter than its default."""
     return seconds * min(1.0, timeouts.not_ready / DEFAULT_GRACE_PERIOD)
 
@@ -115,7 +115,7 @@ class NodeMonitor(NodeLifecycleController):
         reported_at = self._reported_at.get(node["metadata"]["name"], -inf)
         expires = max(observed.expires, reported_at + self._timeouts.not_ready if reported_at <= now else -inf)
         if not ready:
-            expires += _shorten(STARTUP_GRACE_PERIOD, self._timeouts) - self._timeouts.not_ready
+            expires += _scale_period(STARTUP_GRACE_PERIOD, self._timeouts) - self._timeouts.not_ready
         actions: list[Action] = []
         if now >= expires and ready.get("status") != "Unknown":
             never = {"reason": "NodeStatusNeverUpdated", "lastHeartbeatTime": node["metadata"].get("creationTimestamp")}
@@ -155,7 +155,7 @@ class NodeTaintController(Controller):
 
     def __init__(self, timeouts: NodeTimeouts) -> None:
         self._delay = timeouts.eviction
-        self._zones = ZoneRateLimiter(max(timeouts.interval, _shorten(TAINT_INTERVAL, timeouts)))
+        self._zones = ZoneRateLimiter(max(timeouts.interval, _scale_period(TAINT_INTERVAL, timeouts)))
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name, any_ready = name_of(obj), self._zones.any_ready

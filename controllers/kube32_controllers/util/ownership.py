@@ -98,7 +98,7 @@ class AdoptingController(Controller):
     def claim_pods(
         self, owner: JsonObject, orphans: list[JsonObject], mismatched: list[JsonObject], now: float
     ) -> tuple[Patch, ...]:
-        """Return up to `BURST` patches that adopt the orphans and release the mismatched pods of at least `MIN_AGE`."""
+        """Return up to `BURST` patches that adopt orphans and release mismatched pods at least `MIN_AGE` old."""
         pods = orphans + [pod for pod in mismatched if creation_time(pod) + MIN_AGE <= now]
         return tuple(self.claim(owner, pod) for pod in pods[:BURST])
 

@@ -189,7 +189,8 @@ def negotiate(
         return DEFAULT_FORMAT
     protobuf = resource_type is None or has_protobuf(resource_type)
     table = table and (resource_type is None or "list" in resource_type.verbs)
-    routed = resource_type is None or not resource_type.unstructured  # Custom resources have no routes upstream.
+    # Upstream's router also checks the Accept header, but requests for custom resources bypass it.
+    routed = resource_type is None or not resource_type.unstructured
     return _negotiate(accept, protobuf, table, watch, watch or collection, routed)
 
 

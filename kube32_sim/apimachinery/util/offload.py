@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 LARGE_INPUT_BYTES = 32 << 10
 MAX_INLINE_WORK = 50_000  # in the units of `report_work`
-MAX_RESTARTED_STEPS = 2  # running at once, per event loop
+MAX_RESTARTED_STEPS = 2  # restarted steps that can run concurrently for one event loop
 
 
 class _StepInterruptedError(Exception):
@@ -81,7 +81,11 @@ async def offload(step: Callable[..., T], *args: Any) -> T:
 
 
 def report_work(units: int) -> None:
-    """Count work that the input size does not predict, which may interrupt the step. A unit is about a microsecond."""
+    """Add to the running step's work, in units of about a microsecond.
+
+    Call this for work that the input size does not predict. It interrupts a step that exceeds `MAX_INLINE_WORK` on the
+    event loop, and an offloaded step whose caller was cancelled.
+    """
     state = _CURRENT_STEP.get()
     if state is None:
         return

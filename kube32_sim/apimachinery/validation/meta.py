@@ -70,7 +70,10 @@ _RESOURCES_BY_PASSES = {
         volumeattributesclasses""",
 }
 _UPDATE_PASSES = {name: passes for passes, names in _RESOURCES_BY_PASSES.items() for name in names.split()}
-"""The metadata validations that a built-in resource adds to the generic ones. The default is `("update",)`."""
+"""The create and update checks of metadata that upstream repeats when it validates an update, by resource.
+
+Each repetition duplicates the errors. Unlisted resources repeat only the update checks.
+"""
 
 IMMUTABLE_MSG = "field is immutable"
 
@@ -107,7 +110,7 @@ def validate_template_metadata(metadata: JsonObject, path: str) -> list[FieldErr
 def _validate_identity(
     metadata: JsonObject, namespaced: bool, validate_name: Callable[..., list[str]], path: str
 ) -> list[FieldError]:
-    errors = _validate_prefix(metadata, validate_name, path)
+    errors = _validate_generate_name(metadata, validate_name, path)
     name = metadata.get("name")
     if name:
         if reasons := validate_name(name, prefix=False):
@@ -278,16 +281,18 @@ def validate_metadata_update(
     names = validate_finalizer_names(finalizers, resource_type, f"{path}.finalizers")
     target = f"{resource_type.plural}/{subresource}" if subresource else resource_type.plural
     uses_table = resource_type.custom is None and resource_type.group != "events.k8s.io"
-    errors = _validate_prefix(new, validate_path_segment, path) + create_errors + update_errors
+    errors = _validate_generate_name(new, validate_path_segment, path) + create_errors + update_errors
     for validation in _UPDATE_PASSES.get(target, ("update",)) if uses_table else ("update",):
         if validation == "create":
-            errors += _validate_prefix(new, resource_type.strategy.validate_name, path) + create_errors + names
+            errors += _validate_generate_name(new, resource_type.strategy.validate_name, path) + create_errors + names
         else:
             errors += update_errors + names
     return errors
 
 
-def _validate_prefix(metadata: JsonObject, validate_name: Callable[..., list[str]], path: str) -> list[FieldError]:
+def _validate_generate_name(
+    metadata: JsonObject, validate_name: Callable[..., list[str]], path: str
+) -> list[FieldError]:
     if not (prefix := metadata.get("generateName")):
         return []
     return [invalid_value(f"{path}.generateName", prefix, reason) for reason in validate_name(prefix, prefix=True)]

@@ -38,7 +38,7 @@ from kube32_sim.apis.cel.types import (
     object_type,
 )
 
-if TYPE_CHECKING:  # the CEL runtime is expensive to import, and most clusters have no policies
+if TYPE_CHECKING:  # the CEL library is expensive to import, and most clusters have no policies
     from kube32_sim.apis.cel.environment import Environment, Program
 
 _KIND = object_type("kubernetes.GroupVersionKind", {"group": STRING, "version": STRING, "kind": STRING})

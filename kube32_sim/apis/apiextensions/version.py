@@ -159,8 +159,8 @@ class CustomVersion:
     ) -> list[FieldError]:
         """Validate an object against the schema and then, unless there are blocking errors, the CEL rules.
 
-        Set `only_status` for a write to the status subresource. `warn` receives the violations of rules by
-        unchanged values.
+        Set `only_status` for a write to the status subresource. If an unchanged value violates a CEL rule that
+        does not use `oldSelf`, the message is passed to `warn` instead of being returned (ratcheting).
         """
         new = self.from_storage(obj)
         previous = None if old is None else self.from_storage(old)

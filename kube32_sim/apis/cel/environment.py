@@ -5,8 +5,10 @@ Example:
     program = environment.compile("object.spec.replicas <= 5", returns=(BOOL,))
     program.evaluate({"object": {"spec": {"replicas": 3}}})  # True
 
-`values` describes inputs and results, and `budget` the limits on evaluation. The CEL library's parser limits nesting to
-32 levels instead of upstream's 250, and each operand in a chain of `+` adds a level.
+See `values.py` for the types of inputs and results, and `budget.py` for the limits on evaluation.
+
+The CEL library's parser limits nesting to 32 levels instead of upstream's 250, and each operand in a chain of `+` adds
+a level.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ from kube32_sim.apis.cel.values import (
 __all__ = ["CompileError", "Environment", "EvaluationError", "OptionalValue", "Program"]
 
 _MAX_CODE_POINTS = 100_000
-_WORK_PER_EXPRESSION, _WORK_PER_CODE_POINT = 1000, 20  # of compiling, for `report_work`
+_WORK_PER_EXPRESSION, _WORK_PER_CODE_POINT = 1000, 20  # estimated compile time, in `report_work` units
 
 
 class Environment:
@@ -100,7 +102,7 @@ class Environment:
         except RuntimeError as error:
             raise CompileError(translate_compile_error(str(error))) from None
 
-    def compile_for_runtime(self, expression: str) -> interpreter.Node:
+    def compile_for_runtime(self, expression: str) -> interpreter.Evaluator:
         """Compile an expression for evaluation. Literals are not checked, so maps may have values of mixed types."""
         tree = decode(self._compile(expression).serialize())
         return interpreter.Compiler(tree, typed=self.typed).compile(tree.root)
@@ -115,7 +117,7 @@ class Program:
         self.source = source
         self.type = kind
         self._environment = environment
-        self._root: interpreter.Node | None = None
+        self._root: interpreter.Evaluator | None = None
 
     def evaluate(self, variables: Mapping[str, Any], budget: Budget | None = None) -> Any:
         """Return the expression's value and deduct its cost from `budget`. Raise `EvaluationError` if it fails."""

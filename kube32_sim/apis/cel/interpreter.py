@@ -45,7 +45,7 @@ _ACCUMULATOR = "@result"  # the variable in which macros such as `all` and `map`
 _TYPES = {name: TypeValue(name) for name in (*TYPE_NAMES.values(), *KUBERNETES_TYPES)}
 _ZEROS = {"uint": UInt(0), "double": 0.0, "duration": Duration(0)}
 _KEY_TYPES = (str, bool, *NUMBERS)
-_REPORT_EVERY = 1000  # cost units
+_COST_CHECK_INTERVAL = 1000  # cost units
 
 
 class _Frame:
@@ -65,10 +65,11 @@ class _Frame:
         self.reported = self.cost
 
 
-Node = Callable[[_Frame], Any]
+Evaluator = Callable[[_Frame], Any]
+"""A compiled node of the syntax tree, which returns its value or raises `ValueError`."""
 
 
-def evaluate(root: Node, variables: Mapping[str, Any], budget: Budget) -> Any:
+def evaluate(root: Evaluator, variables: Mapping[str, Any], budget: Budget) -> Any:
     """Run a compiled expression and deduct its cost from `budget`. Raise `EvaluationError` if it fails."""
     frame, token = _Frame(variables), CURRENT_BUDGET.set(budget)
     try:
@@ -94,7 +95,7 @@ class Compiler:
     def __init__(self, tree: Tree, *, typed: bool) -> None:
         self._tree, self._typed = tree, typed
 
-    def compile(self, expr: Expr) -> Node:
+    def compile(self, expr: Expr) -> Evaluator:
         match expr:
             case Constant():
                 value = UInt(expr.value or 0) if expr.kind == "uint" else expr.value
@@ -112,7 +113,7 @@ class Compiler:
             case Call():
                 return self._compile_call(expr)
 
-    def _compile_select(self, expr: Select) -> Node:
+    def _compile_select(self, expr: Select) -> Evaluator:
         operand, field = self.compile(expr.operand), expr.field
         if expr.test_only:
             return lambda frame: _look_up(operand(frame), field, optional=True).present
@@ -125,7 +126,7 @@ class Compiler:
 
         return select
 
-    def _compile_list(self, expr: ListExpr) -> Node:
+    def _compile_list(self, expr: ListExpr) -> Evaluator:
         elements, optional = list(map(self.compile, expr.elements)), frozenset(expr.optional)
 
         def build(frame: _Frame) -> list[Any]:
@@ -137,7 +138,7 @@ class Compiler:
 
         return _fold_constant(expr, build)
 
-    def _compile_map(self, expr: StructExpr) -> Node:
+    def _compile_map(self, expr: StructExpr) -> Evaluator:
         entries = [
             (self.compile(entry.key), self.compile(entry.value), entry.optional)
             for entry in expr.entries
@@ -160,7 +161,7 @@ class Compiler:
 
         return _fold_constant(expr, build)
 
-    def _compile_comprehension(self, expr: Comprehension) -> Node:
+    def _compile_comprehension(self, expr: Comprehension) -> Evaluator:
         parts = expr.iter_range, expr.accu_init, expr.loop_condition, expr.loop_step, expr.result
         source, initial, condition, step, result = map(self.compile, parts)
         first, second, accumulator = expr.iter_var, expr.iter_var2, expr.accu_var
@@ -184,7 +185,7 @@ class Compiler:
                         break
                     charge_work(visits=step_work)
                     scope[accumulator] = _value_or_error(step, frame)  # A later element can still decide `all`.
-                    if frame.cost - frame.reported > _REPORT_EVERY:
+                    if frame.cost - frame.reported > _COST_CHECK_INTERVAL:
                         frame.check_cost()
                 return result(frame)
             finally:
@@ -192,7 +193,7 @@ class Compiler:
 
         return fold
 
-    def _compile_call(self, expr: Call) -> Node:
+    def _compile_call(self, expr: Call) -> Evaluator:
         name, operands = expr.function, expr.args if expr.target is None else [expr.target, *expr.args]
         args = list(map(self.compile, operands))
         resolved = self._typed or len(self._tree.overloads_of(expr)) <= 1
@@ -201,11 +202,13 @@ class Compiler:
             case "_&&_" | "_||_", _:
                 return _compile_logical(args, decisive=name == "_||_")
             case "_?_:_", _:
-                return _compile_conditional(*args, free=[isinstance(item, Ident | Select) for item in operands[1:]])
+                return _compile_conditional(
+                    *args, discounted=[isinstance(item, Ident | Select) for item in operands[1:]]
+                )
             case "@not_strictly_false", _:
                 return _compile_loop_condition(*args)
             case "or" | "orValue", _:
-                return _compile_fallback(*args, unwrap=name == "orValue")
+                return _compile_optional_or(*args, unwrap=name == "orValue")
             case "_[_]" | "_[?_]" | "_?._", [_, key]:
                 return _compile_index(*args, optional="?" in name, cost=0 if isinstance(key, Ident | Select) else 1)
             case "_+_", [Ident(name=variable), ListExpr()] if variable == _ACCUMULATOR:
@@ -232,7 +235,7 @@ def _is_constant(expr: Expr | str) -> bool:
     return isinstance(expr, Constant)
 
 
-def _fold_constant(expr: Expr, node: Node) -> Node:
+def _fold_constant(expr: Expr, node: Evaluator) -> Evaluator:
     """Return `node`, or a node without cost that returns its precomputed value if `expr` is constant."""
     if not _is_constant(expr):
         return node
@@ -240,14 +243,14 @@ def _fold_constant(expr: Expr, node: Node) -> Node:
     return lambda frame: value
 
 
-def _value_or_error(node: Node, frame: _Frame) -> Any:
+def _value_or_error(node: Evaluator, frame: _Frame) -> Any:
     try:
         return node(frame)
     except ValueError as error:
         return ValueError(str(error))  # A copy does not accumulate tracebacks when it is raised repeatedly.
 
 
-def _compile_identifier(name: str) -> Node:
+def _compile_identifier(name: str) -> Evaluator:
     def read(frame: _Frame) -> Any:
         if name not in frame.variables:
             if name in _TYPES:
@@ -262,7 +265,7 @@ def _compile_identifier(name: str) -> Node:
     return read
 
 
-def _compile_logical(operands: list[Node], *, decisive: bool) -> Node:
+def _compile_logical(operands: list[Evaluator], *, decisive: bool) -> Evaluator:
     """Compile `&&` or `||`. If either operand has the `decisive` value, an error in the other is ignored."""
 
     def combine(frame: _Frame) -> Any:
@@ -280,20 +283,20 @@ def _compile_logical(operands: list[Node], *, decisive: bool) -> Node:
     return combine
 
 
-def _compile_conditional(condition: Node, *branches: Node, free: list[bool]) -> Node:
-    """Compile `a ? b : c`. `free` marks the branches that are variable paths, which upstream charges one unit less."""
+def _compile_conditional(condition: Evaluator, *branches: Evaluator, discounted: list[bool]) -> Evaluator:
+    """Compile `a ? b : c`. As upstream, a `discounted` branch, which is a variable or field, costs one unit less."""
 
     def choose(frame: _Frame) -> Any:
         value = condition(frame)
         if type(value) is not bool:
             raise ValueError(NO_OVERLOAD)
-        frame.cost -= free[not value]
+        frame.cost -= discounted[not value]
         return branches[not value](frame)
 
     return choose
 
 
-def _compile_loop_condition(operand: Node) -> Node:
+def _compile_loop_condition(operand: Evaluator) -> Evaluator:
     def should_continue(frame: _Frame) -> bool:
         frame.cost += 1
         return _value_or_error(operand, frame) is not False
@@ -301,7 +304,7 @@ def _compile_loop_condition(operand: Node) -> Node:
     return should_continue
 
 
-def _compile_fallback(first: Node, second: Node, *, unwrap: bool) -> Node:
+def _compile_optional_or(first: Evaluator, second: Evaluator, *, unwrap: bool) -> Evaluator:
     def choose(frame: _Frame) -> Any:
         optional = first(frame)
         if type(optional) is not OptionalValue:
@@ -320,7 +323,7 @@ def _unwrap(optional: Any) -> list[Any]:
     return [optional.value] if optional.present else []
 
 
-def _compile_index(container: Node, key: Node, *, optional: bool, cost: int) -> Node:
+def _compile_index(container: Evaluator, key: Evaluator, *, optional: bool, cost: int) -> Evaluator:
     def index(frame: _Frame) -> Any:
         result = _look_up(container(frame), key(frame), optional=optional)
         frame.cost += 0 if result is NONE else cost
@@ -352,7 +355,7 @@ def _look_up(container: Any, key: Any, *, optional: bool) -> Any:
     return container[key]
 
 
-def _compile_function(name: str, args: list[Node], cost: Callable[..., int] | None) -> Node:
+def _compile_function(name: str, args: list[Evaluator], cost: Callable[..., int] | None) -> Evaluator:
     def call(frame: _Frame) -> Any:
         values, signature, characters = [], [], 0
         for arg in args:
@@ -366,7 +369,7 @@ def _compile_function(name: str, args: list[Node], cost: Callable[..., int] | No
         if implementation is None:
             raise ValueError(f"{NO_OVERLOAD}: {name}" if name[0].isalpha() else NO_OVERLOAD)
         frame.cost += 1 if cost is None else cost(*values)
-        if frame.cost - frame.reported + characters > _REPORT_EVERY:
+        if frame.cost - frame.reported + characters > _COST_CHECK_INTERVAL:
             frame.check_cost()
             report_work(characters)  # Parsing or matching a string can take much longer than its cost suggests.
         return implementation(*values)

@@ -130,7 +130,7 @@ def contains(values: list[Any], target: Any) -> bool:
     """Return whether a list has an element that is `equal` to `target`."""
     # Python differs from CEL for 0 and 1, which equal booleans, and for integers that a double cannot represent.
     if type(target) is str or (type(target) is int and 1 < abs(target) <= 2**53):
-        charge_work(len(values) * (1 + len(str(target)) // 1024) // 32)  # Python's own search is that much faster.
+        charge_work(len(values) * (1 + len(str(target)) // 1024) // 32)  # Python's `in` is far cheaper than `equal`.
         return target in values
     charge_work(visits=len(values))
     return any(equal(value, target) for value in values)

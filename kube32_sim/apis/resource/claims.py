@@ -28,7 +28,7 @@ from kube32_sim.apis.resource.validation import (
     TAINT_EFFECTS,
     validate_attribute_name,
     validate_binding_conditions,
-    validate_label,
+    validate_dns_label,
     validate_length,
     validate_list,
     validate_pool_name,
@@ -87,7 +87,7 @@ def _validate_reference(requests: Collection[str], name: str, path: str) -> list
     parts = name.split("/")
     if len(parts) > 2:
         return [invalid_value(path, name, _NO_REQUEST_MSG)]
-    errors = [error for part in parts for error in validate_label(part, path)]
+    errors = [error for part in parts for error in validate_dns_label(part, path)]
     return errors if name in requests else [*errors, invalid_value(path, name, _NO_REQUEST_MSG)]
 
 
@@ -125,7 +125,7 @@ def _validate_json_object(value: Any, path: str) -> list[FieldError]:
 
 
 def _validate_request(request: JsonObject, path: str) -> list[FieldError]:
-    errors = validate_label(request.get("name", ""), f"{path}.name")
+    errors = validate_dns_label(request.get("name", ""), f"{path}.name")
     exact, alternatives = request.get("exactly"), request.get("firstAvailable")
     if exact is None and not alternatives:
         errors.append(required(path, _ONE_OF_MSG))
@@ -139,7 +139,7 @@ def _validate_request(request: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_subrequest(request: JsonObject, path: str) -> list[FieldError]:
-    return validate_label(request.get("name", ""), f"{path}.name") + _validate_exact_request(request, path)
+    return validate_dns_label(request.get("name", ""), f"{path}.name") + _validate_exact_request(request, path)
 
 
 def _validate_exact_request(request: JsonObject, path: str) -> list[FieldError]:
@@ -229,7 +229,7 @@ def _device_id(device: JsonObject) -> str:
 def _validate_device_id(device: JsonObject, path: str) -> list[FieldError]:
     errors = validate_driver_name(device.get("driver", ""), f"{path}.driver")
     errors += validate_pool_name(device.get("pool", ""), f"{path}.pool")
-    return errors + validate_label(device.get("device", ""), f"{path}.device")
+    return errors + validate_dns_label(device.get("device", ""), f"{path}.device")
 
 
 def _validate_share_id(device: JsonObject, path: str) -> list[FieldError]:

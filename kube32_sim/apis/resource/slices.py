@@ -23,7 +23,7 @@ from kube32_sim.apis.resource.validation import (
     TAINT_EFFECTS,
     validate_attribute_name,
     validate_binding_conditions,
-    validate_label,
+    validate_dns_label,
     validate_length,
     validate_list,
     validate_pool_name,
@@ -110,13 +110,13 @@ def _validate_counter_sets(sets: list[JsonObject] | None, maximum: int, path: st
         errors = validate_required(item.get(key), names.validate_dns1123_label, f"{item_path}.{key}")
         counters, field = sorted(item.get("counters") or ()), f"{item_path}.counters"
         size_errors = validate_max_items(counters, field, _MAX_ENTRIES) if counters else [required(field)]
-        return errors + (size_errors or [error for name in counters for error in validate_label(name, field)])
+        return errors + (size_errors or [error for name in counters for error in validate_dns_label(name, field)])
 
     return validate_set(sets, maximum, validate_counters, path, key)
 
 
 def _validate_device(device: JsonObject, path: str, *, per_device_nodes: bool) -> list[FieldError]:
-    errors = validate_label(device.get("name", ""), f"{path}.name")
+    errors = validate_dns_label(device.get("name", ""), f"{path}.name")
     attributes, capacities = device.get("attributes", {}), device.get("capacity", {})
     if (total := len(attributes) + len(capacities)) > _MAX_ENTRIES:
         reason = f"the total number of attributes and capacities must not exceed {_MAX_ENTRIES}"

@@ -57,7 +57,7 @@ def validate_unique(keys: Sequence[str], path: str) -> list[FieldError]:
     return [duplicate(f"{path}[{i}]", key) for i, key in enumerate(keys) if first.setdefault(key, i) != i]
 
 
-def validate_label(name: str, path: str) -> list[FieldError]:
+def validate_dns_label(name: str, path: str) -> list[FieldError]:
     """Validate the name of a request, device or counter, which must be a DNS label."""
     return validate_format(name, names.validate_dns1123_label, path)
 

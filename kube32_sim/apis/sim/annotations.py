@@ -24,7 +24,7 @@ FAULT = PREFIX + "fault"
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet/imported_nodes`)
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
-ASSUME_SECRETS_FOR = PREFIX + "assume-secrets-for"  # the same, but only for these comma-separated installations
+ASSUME_SECRETS_FOR = PREFIX + "assume-secrets-for"  # on a Namespace: the installations whose pods do not wait
 
 FOREVER = "forever"  # value of `run-seconds`
 

@@ -117,7 +117,7 @@ async def _send_lazy_list(
 async def _coalesce_chunks(fragments: Iterator[bytes], item_size: int) -> AsyncIterator[bytes]:
     """Combine small fragments into larger chunks, yielding to the event loop after each.
 
-    The fragments are produced in a worker thread if `item_size`, the size of the largest item, calls for it.
+    The fragments are produced in a worker thread if `item_size`, the size of the largest item, is 32 KiB or more.
     """
     while chunk := await run_step(_take_chunk, fragments, size=item_size):
         yield chunk

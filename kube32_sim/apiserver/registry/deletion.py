@@ -17,7 +17,7 @@ MAX_TIMESTAMP = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the RFC 3339 maximum;
 
 def check_preconditions(resource_type: ResourceType, name: str, metadata: JsonObject, options: DeleteOptions) -> None:
     """Raise a 409 if the object does not match the UID or resourceVersion precondition."""
-    if resource_type.strategy.deleted_in_two_steps:  # Upstream's handlers for these kinds use other words.
+    if resource_type.strategy.deleted_in_two_steps:  # Upstream has a different message for Namespaces and CRDs.
         for label, expected, actual in (
             ("UID", options.uid, metadata.get("uid")),
             ("ResourceVersion", options.resource_version, metadata["resourceVersion"]),

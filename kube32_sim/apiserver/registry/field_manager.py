@@ -192,7 +192,7 @@ def _add_empty_collections(obj: JsonObject, definition: JsonObject) -> None:
     for name in definition.get("required", ()):
         ref = schema.ref_key(properties[name])
         kind = schema.json_type(properties[name]) if ref is None else None
-        omitempty = name == "validationActions"
+        omitempty = name == "validationActions"  # required in OpenAPI, but Go omits it if it is empty
         if not omitempty and (ref == _LABEL_SELECTOR or kind in ("array", "object")):
             obj.setdefault(name, None)
     for name, value in obj.items():

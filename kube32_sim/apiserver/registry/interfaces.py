@@ -29,7 +29,7 @@ class WriteRequest(NamedTuple):
     with_status: bool = False  # an update of the main resource also stores the status
     strict: bool = False  # `--strict` applies: the last write wins, and a board's capacity is enforced
     size: int = 0  # bytes of input that the write processes; the steps of a large write are offloaded
-    warn: Callable[[Sequence[str]], None] = lambda warnings: None  # takes warnings that no WriteResult carries
+    warn: Callable[[Sequence[str]], None] = lambda warnings: None  # sends warnings even if the write fails
 
     @property
     def key(self) -> str:

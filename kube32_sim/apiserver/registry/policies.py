@@ -94,7 +94,7 @@ class _PolicySource:
         policies = self._match_cache.get(key)
         if policies is None:
             if self._bound is None:
-                self._bound = self._compile_all()
+                self._bound = self._load_bound_policies()
             policies = tuple(
                 (policy, bindings)
                 for policy, bindings in self._bound
@@ -103,7 +103,7 @@ class _PolicySource:
             self._match_cache[key] = policies
         return policies
 
-    def _compile_all(self) -> _BoundPolicies:
+    def _load_bound_policies(self) -> _BoundPolicies:
         from kube32_sim.apiserver.admission.policy.compiled import Binding, compile_binding
 
         old_cache, self._compiled = self._compiled, {}

@@ -36,9 +36,10 @@ The result must not share any part with the stored object that defaulting or all
 
 @dataclass(slots=True)
 class UpdateMode:
-    """The way in which an update is made.
+    """Options that select the steps of an update.
 
     Attributes:
+        patch: The new object is computed from the stored one.
         managed: The object's managedFields are already updated.
         indirect: The client wrote another kind, such as a Scale, so built-in mutating admission does not apply.
     """

@@ -125,7 +125,7 @@ class EtcdConnection:
         """Run a write transaction. It may have been committed even if `StoreUnavailableError` is raised."""
         return self._call("Txn", request, writes=True)
 
-    def read_txn(self, request: Message) -> Awaitable[Message]:
+    def retryable_txn(self, request: Message) -> Awaitable[Message]:
         """Run a transaction that changes nothing, and is therefore safe to retry on another member."""
         return self._call("Txn", request)
 

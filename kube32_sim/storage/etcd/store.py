@@ -181,7 +181,7 @@ class EtcdStore(WatchCache):
         while True:
             await sleep(COMMIT_PROBE_INTERVAL)
             try:
-                await self._etcd.read_txn(probe)
+                await self._etcd.retryable_txn(probe)
             except StoreUnavailableError as error:
                 self._record_commit_error(error)
             else:
@@ -356,7 +356,7 @@ class EtcdStore(WatchCache):
         for guard in guards:
             txn.get(guard)
         try:
-            response = await self._etcd.read_txn(txn.message)
+            response = await self._etcd.retryable_txn(txn.message)
         except StoreUnavailableError as error:
             raise StoreUnavailableError(f"{error.message}; nothing was written") from None
         origin, leader = requests.get_key_value(response, 0), requests.get_key_value(response, 1)

@@ -65,7 +65,7 @@ class ServiceStrategy(SpecStrategy):
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
-        _default_ip_modes(obj)  # The registry skips defaulting if only the status was patched.
+        _default_ip_modes(obj)  # `default_spec` does not run if only the status was patched.
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_dns1123_label(name, prefix=prefix)

@@ -23,7 +23,7 @@ class AdmissionConfig:
         annotation_warnings: Warn about invalid simulator annotations, and about containers that need one to exit.
         resource_quota: Enforce ResourceQuotas.
         quota_by_status: Read limits and usage from each quota's status instead of counting objects.
-        quota_recount: Count objects even with `quota_by_status`, because other replicas may not have charged theirs.
+        quota_recount: Count objects even with `quota_by_status`, because the status can lag other replicas' writes.
         max_object_bytes: Maximum size of a stored object.
     """
 

@@ -33,15 +33,15 @@ def before_conflict_read(
     store: EtcdStore, monkeypatch: pytest.MonkeyPatch, action: Callable[[], Awaitable[object]]
 ) -> list:
     """Run `action` once, just before the first follow-up read. Return the list of follow-up reads."""
-    read_txn, reads = store._etcd.read_txn, []
+    retryable_txn, reads = store._etcd.retryable_txn, []
 
     async def late(request: object) -> object:
         reads.append(request)
         if len(reads) == 1:
             await action()
-        return await read_txn(request)
+        return await retryable_txn(request)
 
-    monkeypatch.setattr(store._etcd, "read_txn", late)
+    monkeypatch.setattr(store._etcd, "retryable_txn", late)
     return reads
 
 
