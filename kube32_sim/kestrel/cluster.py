@@ -50,11 +50,6 @@ class Cluster:
     def add_node(self, node: Node) -> None:
         self._bindings.add_node(node)
 
-    def add_bound_pod(self, name: str, spec: PodSpec, node: Node) -> None:
-        """Add a pod that is already bound, bypassing the filters."""
-        pod = self.pods[name] = Pod(name, spec, self.affinity.get_info(spec))
-        self._bind(pod, node)
-
     def submit(self, name: str, spec: PodSpec) -> SubmitResult | None:
         """Bind a new pod, preempting if necessary and allowed. Return None, changing nothing, if it cannot fit."""
         pod = Pod(name, spec, self.affinity.get_info(spec))

@@ -69,11 +69,6 @@ class Explanation:
         return would_run(self.placement)
 
 
-def explain(state: ClusterState, candidate: CandidatePod, profile: str) -> Sequence[Change]:
-    """Return the verified single changes that let a pod run, smallest first. Empty if the pod already fits."""
-    return build_explanation(state, candidate, profile).changes
-
-
 def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str) -> Explanation:
     """Place a pod, and compute either its request headroom or the changes that would make it fit.
 

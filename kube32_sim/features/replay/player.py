@@ -258,7 +258,7 @@ class _Player:
         info = entry.info
         try:
             name = self._resolve_name(info)
-            body = self._rewrite_body(entry, info, name)
+            body = self._rewrite_body(entry, name)
             response = await self._client.request(
                 METHODS[entry.verb],
                 _rewrite_path(info, name),
@@ -284,7 +284,7 @@ class _Player:
             name = self._placements.name_of(key) if key else None
         return name or info.name
 
-    def _rewrite_body(self, entry: AuditEntry, info: RequestInfo, name: str) -> Any:
+    def _rewrite_body(self, entry: AuditEntry, name: str) -> Any:
         body = entry.body
         if isinstance(body, list):
             return [operation for operation in body if not _is_precondition(operation)]

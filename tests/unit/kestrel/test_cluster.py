@@ -79,9 +79,9 @@ def test_submit_returns_victims():
     assert "none" not in cluster.pods
 
 
-def test_prebound_pods_use_resources_and_can_be_preempted():
+def test_bound_pods_use_resources_and_can_be_preempted():
     cluster = cluster_of(1)
-    cluster.add_bound_pod("old", spec(6), cluster.table.nodes["n-0"])
+    cluster.submit("old", spec(6))
     assert_consistent(cluster)
     assert cluster.submit("new", spec(5)) is None
     assert [victim.name for victim in cluster.submit("high", spec(5, 1)).victims] == ["old"]
