@@ -68,6 +68,9 @@ class ResourceClaimStrategy(SpecStrategy):
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         _default_requests(spec)
+        self.default_status(obj)
+
+    def default_status(self, obj: JsonObject) -> None:
         for result in allocation_results(obj):
             _default_tolerations(result)
 

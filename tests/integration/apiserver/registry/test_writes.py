@@ -336,3 +336,27 @@ async def test_namespace_mismatch_is_reported_before_name_mismatch(cluster: Clus
         cluster.registry.update(write_request(cluster, MAPS, "a"), wrong),
     ):
         assert "the namespace of the provided object does not match" in (await expect_error(call)).message
+
+
+async def test_status_patch_defaults_the_tolerations_of_an_allocation(cluster: Cluster) -> None:
+    claims = Resource("resource.k8s.io", "v1", "resourceclaims")
+    spec = {"devices": {"requests": [{"name": "r", "exactly": {"deviceClassName": "c"}}]}}
+    await cluster.client.create(claims, "default", {"metadata": {"name": "c"}, "spec": spec})
+    result = {"request": "r", "driver": "d.io", "pool": "p", "device": "d", "tolerations": [{"key": "k"}]}
+    patch = {"status": {"allocation": {"devices": {"results": [result]}}}}
+    claim = await cluster.client.patch(claims, "default", "c", patch, subresource="status")
+    assert await cluster.client.update(claims, "default", claim, subresource="status") == claim
+    assert claim["status"]["allocation"]["devices"]["results"][0]["tolerations"] == [{"key": "k", "operator": "Equal"}]
+
+
+@pytest.mark.parametrize(
+    ("resource", "namespace", "obj", "key"),
+    [(MAPS, "default", config_map("x"), "configmaps/default/x"), (NODES, "", node("x"), "minions/x")],
+)
+async def test_uid_conflict_names_the_upstream_storage_key(
+    cluster: Cluster, resource: Resource, namespace: str, obj: JsonObject, key: str
+) -> None:
+    created = await cluster.client.create(resource, namespace, obj)
+    created["metadata"]["uid"] = "other"
+    error = await expect_error(cluster.client.update(resource, namespace, created))
+    assert f"Key: /registry/{key}," in error.message

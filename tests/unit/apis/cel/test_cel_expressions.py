@@ -95,6 +95,16 @@ def test_list_literal_allows_dyn_and_null_elements(expression: str) -> None:
     _DYN.check(expression)
 
 
+def test_reverse_is_not_defined_for_strings() -> None:
+    with pytest.raises(CompileError, match="no matching overload"):
+        _DYN.compile("'a'.reverse()")
+
+
+def test_formatting_invalid_utf8_is_an_evaluation_error() -> None:
+    with pytest.raises(EvaluationError, match="invalid UTF-8"):
+        _DYN.compile(r"'%s'.format([b'\xff'])").evaluate({})
+
+
 @pytest.mark.parametrize("expression", ["cel.bind(a, 1, a)", "math.greatest(1, 2)", "base64.decode('x')"])
 def test_extensions_absent_from_kubernetes_are_undeclared(expression: str) -> None:
     with pytest.raises(CompileError, match="undeclared reference"):
