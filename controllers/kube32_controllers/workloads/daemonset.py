@@ -83,7 +83,7 @@ def _target_node(pod: JsonObject) -> str:
 
 
 def reconcile_daemonset(
-    daemonset: JsonObject, pods: Iterable[JsonObject], nodes: Sequence[JsonObject], now: float
+    daemonset: JsonObject, pods: Iterable[JsonObject], nodes: Sequence[JsonObject]
 ) -> ReconcileResult:
     """Compute the actions for a DaemonSet, given the pods that it owns and all nodes."""
     if is_terminating(daemonset):
@@ -163,4 +163,4 @@ class Kube32DaemonSetController(Controller):
         if daemonset is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()
         pods = lister.owned(PODS, daemonset["metadata"]["uid"])
-        return reconcile_daemonset(daemonset, pods, lister.list(NODES), now)
+        return reconcile_daemonset(daemonset, pods, lister.list(NODES))
