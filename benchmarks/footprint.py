@@ -54,13 +54,13 @@ async def memory(bench: Bench) -> list[Measurement]:
     ]
 
 
-async def calibrate_padding(server: Process, size: int = STORED_POD_BYTES) -> int:
-    """Return the padding that makes a stored pod `size` bytes large."""
-    guess = size // 2
+async def calibrate_padding(server: Process) -> int:
+    """Return the padding that brings the size of a stored pod to `STORED_POD_BYTES`."""
+    guess = STORED_POD_BYTES // 2
     await send_request(server.port, create(PODS, pod("probe", node="node-0000", padding=guess)))
     actual = len(await send_request(server.port, request("GET", f"{PODS}/probe")))
     await send_request(server.port, request("DELETE", f"{PODS}/probe?gracePeriodSeconds=0"))
-    return guess + size - actual
+    return guess + STORED_POD_BYTES - actual
 
 
 async def pod_memory(bench: Bench) -> list[Measurement]:

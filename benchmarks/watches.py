@@ -43,7 +43,6 @@ async def fan_out(
     watch: bytes,
     writers: int,
     runs: int,
-    watchers: int = WATCHERS,
 ) -> FanOutResult:
     """Measure the delivery cost by comparing the best runs with and without watchers."""
     alone, watched, seconds = [], [], []
@@ -51,12 +50,12 @@ async def fan_out(
         requests = build_writes()
         alone.append((await cost(process, drive(process.port, requests, writers))).cpu)
         group = WatcherGroup()
-        await group.open(process.port, [watch] * watchers)
-        used, elapsed = await deliver(process, group, build_writes(), watchers, writers)
+        await group.open(process.port, [watch] * WATCHERS)
+        used, elapsed = await deliver(process, group, build_writes(), WATCHERS, writers)
         group.close()
         watched.append(used)
         seconds.append(elapsed)
-    deliveries = len(requests) * watchers
+    deliveries = len(requests) * WATCHERS
     return FanOutResult(1e6 * (min(watched) - min(alone)) / deliveries, deliveries / min(seconds))
 
 

@@ -89,9 +89,9 @@ def read_manifests(
     return reader.manifests
 
 
-def parse_manifests(values: Iterable[tuple[Any, str]], default_namespace: str = "default") -> list[Manifest]:
+def parse_manifests(values: Iterable[tuple[Any, str]]) -> list[Manifest]:
     """Build manifests from parsed (value, source) pairs, with the same checks as `read_manifests`."""
-    reader = _ManifestReader(default_namespace, None)
+    reader = _ManifestReader("default", None)
     for value, source in values:
         reader.add_value(value, source)
     if reader.problems:

@@ -44,11 +44,11 @@ def command_environment(**extra: str) -> dict[str, str]:
     return environment | extra
 
 
-def start_command(arguments: Sequence[str], log: Path, module: str = "kube32_sim") -> subprocess.Popen[str]:
+def start_command(arguments: Sequence[str], log: Path) -> subprocess.Popen[str]:
     """Start `kube32-sim ARGUMENTS` with stdout as a pipe and stderr into a file."""
     with log.open("w") as stderr:
         return subprocess.Popen(
-            [sys.executable, "-m", module, *arguments],
+            [sys.executable, "-m", "kube32_sim", *arguments],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=stderr,

@@ -50,8 +50,8 @@ def list_of(element: CelType) -> CelType:
     return CelType("list", (element,))
 
 
-def map_of(value: CelType, key: CelType = STRING) -> CelType:
-    return CelType("map", (key, value))
+def map_of(value: CelType) -> CelType:
+    return CelType("map", (STRING, value))
 
 
 def optional_of(value: CelType) -> CelType:

@@ -293,13 +293,13 @@ def _strip_ignored_fields(obj: JsonObject) -> JsonObject:
     return {**obj, "metadata": metadata, "apiVersion": ""}
 
 
-def diff_fields(first: Any, second: Any, path: str = "") -> list[str]:
+def diff_fields(first: Any, second: Any) -> list[str]:
     """Return the paths of up to `MAX_FIELDS` differing fields, followed by "…" if there are more.
 
     Volatile fields such as heartbeat times are ignored. Values are omitted because they may be secret.
     """
     paths: list[str] = []
-    for field_path in _walk(first, second, path):
+    for field_path in _walk(first, second, ""):
         paths.append(field_path)
         if len(paths) > MAX_FIELDS:
             return [*paths[:MAX_FIELDS], "…"]

@@ -132,27 +132,6 @@ def _without_preemption(pod: CandidatePod) -> CandidatePod:
     return replace(pod, obj={**pod.obj, "spec": {**pod.obj["spec"], "preemptionPolicy": "Never"}})
 
 
-def estimate_capacity(
-    state: ClusterState,
-    templates: Sequence[Template],
-    profile: str,
-    *,
-    mix: bool = False,
-    progress: Callable[[int], object] = int,
-) -> Capacity:
-    """Estimate how many pods fit, keeping the templates in the ratio of their counts.
-
-    Args:
-        state: The initial state. Existing pods of the same owners remain.
-        mix: Also report how many of the requested pods fit. Implied by multiple templates.
-        progress: Called with 1 for each placed pod.
-
-    Raises:
-        PreviewError: The profile does not support a node or pod.
-    """
-    return CapacityPlanner(state, templates, profile, progress).result(mix=mix or len(templates) > 1)
-
-
 class CapacityPlanner:
     """Estimator that measures spare capacity by scheduling pods in a simulation until one does not fit.
 
