@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from aiohttp import hdrs, web
+from aiohttp import HttpVersion11, hdrs, web
 from multidict import CIMultiDict
 
-from kube32_sim.apimachinery import options, paths
+from kube32_sim.apimachinery import errors, options, paths
 from kube32_sim.apimachinery.managedfields.entries import manager_name
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.serializer import negotiation
@@ -18,13 +19,6 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
 if TYPE_CHECKING:
     from kube32_sim.apiserver.endpoints.watch import WatchStream
-
-
-import zlib
-
-from aiohttp import HttpVersion11
-
-from kube32_sim.apimachinery import errors
 
 
 class RequestContext:

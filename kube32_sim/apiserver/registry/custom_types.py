@@ -7,8 +7,9 @@ create request returns. A deleted CRD is removed after the last of its custom re
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
@@ -20,6 +21,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.apiextensions.naming import (
     CRD_RESOURCE,
     FINALIZER,
@@ -30,17 +32,11 @@ from kube32_sim.apis.apiextensions.naming import (
 )
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:
     from kube32_sim.apis.apiextensions.version import CustomType
-
-
-import asyncio
-from collections.abc import Awaitable
-
-from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.storage.interface import Store
 
 log = logging.getLogger(__name__)
 

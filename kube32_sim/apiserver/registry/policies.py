@@ -5,29 +5,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import logging
+from collections.abc import Awaitable, Callable, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.authorization import Authorizer
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.offload import on_event_loop, run_step
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper, RequestMatcher, build_policy_matcher
 from kube32_sim.apiserver.admission.request import DELETE, AdmissionRequest
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:  # CEL is slow to import, and most clusters have no policies
     from kube32_sim.apiserver.admission.policy.compiled import Binding, Policy, PolicyWithBindings
-
-
-import logging
-from collections.abc import Awaitable
-
-from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.registry import Registry
 
 _GROUP = "admissionregistration.k8s.io"
 _VALIDATING = ((_GROUP, "validatingadmissionpolicies"), (_GROUP, "validatingadmissionpolicybindings"))

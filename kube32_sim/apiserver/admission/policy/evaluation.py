@@ -5,21 +5,24 @@ A policy variable is evaluated when an expression first reads it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.authorization import Attributes, Authorizer
+from kube32_sim.apimachinery.errors import aggregate
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import (
     VARIABLES,
     BudgetExhaustedError,
     Expression,
+    ExpressionCompiler,
     ExpressionError,
 )
 from kube32_sim.apis.cel.budget import MATCH_CONDITIONS_COST_LIMIT, OUT_OF_BUDGET, Budget
 from kube32_sim.apis.cel.messages import EvaluationError
+from kube32_sim.apis.cel.types import BOOL
 from kube32_sim.apis.cel.values import (
     LazyObject,
 )
@@ -33,13 +36,6 @@ from kube32_sim.apiserver.admission.request import (
 
 if TYPE_CHECKING:
     from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
-
-
-from collections.abc import Sequence
-
-from kube32_sim.apimachinery.errors import aggregate
-from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
-from kube32_sim.apis.cel.types import BOOL
 
 _HIDDEN_NAMESPACE_FIELDS = ("managedFields", "ownerReferences", "selfLink")  # omitted from `namespaceObject`
 

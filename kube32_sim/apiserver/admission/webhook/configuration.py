@@ -5,22 +5,22 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import chain
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.matching import RequestMatcher, build_webhook_matcher
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apiserver.admission.matching import (
+    EXEMPT_RESOURCES,
+    EquivalentResourceMapper,
+    RequestMatcher,
+    build_webhook_matcher,
+)
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event
 
 if TYPE_CHECKING:  # CEL is slow to import, and few webhooks have matchConditions
     from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
-
-
-from itertools import chain
-
-from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.types import GroupResource
-from kube32_sim.apiserver.admission.matching import EXEMPT_RESOURCES, EquivalentResourceMapper
-from kube32_sim.storage.interface import Store
-from kube32_sim.storage.objects import Event
 
 REVIEW_VERSIONS = ("v1", "v1beta1")  # supported AdmissionReview versions
 DRY_RUN_SIDE_EFFECTS = ("None", "NoneOnDryRun")  # sideEffects values that allow calls during a dry run
