@@ -12,6 +12,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -22,6 +23,7 @@ from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.offload import on_event_loop
 from kube32_sim.apis.apiextensions.naming import (
     CRD_RESOURCE,
     FINALIZER,
@@ -218,13 +220,21 @@ class CRDController:
     async def _write_status(self, stored: StoredObject, build_status: Callable[[JsonObject], JsonObject]) -> None:
         """Patch a CRD's status with the result of calling `build_status` on its current state."""
         request = self._build_request(CRD_RESOURCE, "", stored.name)._replace(subresource="status")
+        accepted_names: JsonObject | None = None
 
+        @on_event_loop
         def set_status(current: JsonObject) -> JsonObject:
-            return {**current, "metadata": dict(current["metadata"]), "status": build_status(current)}
+            nonlocal accepted_names
+            status = build_status(current)
+            accepted_names = deepcopy(status.get("acceptedNames"))
+            return {**current, "metadata": dict(current["metadata"]), "status": status}
+
+        def names_changed(current: JsonObject) -> bool:
+            return build_status(current).get("acceptedNames") != accepted_names
 
         self._status_writes[stored.name] = self._status_writes.get(stored.name, 0) + 1
         try:
-            await self._registry.patch(request, set_status)
+            await self._registry.patch(request, set_status, is_stale=names_changed)
         finally:
             self._status_writes[stored.name] -= 1
             if not self._status_writes[stored.name]:

@@ -9,7 +9,7 @@ and an update is retried if the object has changed meanwhile.
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Callable, Container, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -36,6 +36,7 @@ from kube32_sim.apiserver.registry.admission_runner import (
     MAX_ATTEMPTS,
     AdmissionResult,
     DynamicAdmissionRunner,
+    ObjectChangedError,
     UpdateQueue,
     adopt_mutated_name,
     retry_on_conflict,
@@ -312,17 +313,20 @@ class Registry:
         *,
         managed: bool = False,
         view: SubresourceView | None = None,
+        is_stale: Callable[[JsonObject], bool] | None = None,
     ) -> WriteResult:
         """Patch an object.
 
         Args:
-            transform: Computes the new object from the current one, which it must not modify.
+            transform: Computes the new object from the current one, which it must not modify. It may run in a worker
+                thread.
             managed: `transform` also updates managedFields.
             view: The subresource that webhooks and policies see instead of the object.
+            is_stale: For a `transform` that reads other objects. If they may have changed since it ran, this is called
+                with the current object just before the write, and a true result runs `transform` again.
         """
-        return await self._update(
-            request, transform, UpdateMode(patch=True, managed=managed, indirect=view is not None), view
-        )
+        mode = UpdateMode(patch=True, managed=managed, indirect=view is not None, is_stale=is_stale)
+        return await self._update(request, transform, mode, view)
 
     async def apply(self, request: WriteRequest, configuration: ApplyConfiguration, *, force: bool) -> WriteResult:
         """Perform a server-side apply, creating the object if it does not exist."""
@@ -386,6 +390,8 @@ class Registry:
 
         def admitted_updater(admitted: AdmissionResult, current: StoredObject) -> JsonObject | Remove | None:
             admitted.check(request, current, self.pipeline)
+            if mode.is_stale is not None and mode.is_stale(current.object()):
+                raise ObjectChangedError
             outcome.warnings, outcome.converted = list(admitted.warnings), admitted.converted
             return self._finish_update(request, admitted.obj, current, outcome)
 

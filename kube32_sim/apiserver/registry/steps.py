@@ -42,11 +42,13 @@ class UpdateMode:
         patch: The new object is computed from the stored one.
         managed: The object's managedFields are already updated.
         indirect: The client wrote another kind, such as a Scale, so built-in mutating admission does not apply.
+        is_stale: See `Registry.patch`.
     """
 
     patch: bool
     managed: bool = False
     indirect: bool = False
+    is_stale: Callable[[JsonObject], bool] | None = None
 
 
 class WritePipeline:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable
 from typing import Any
 
@@ -9,6 +10,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
@@ -273,3 +275,14 @@ async def test_malformed_embedded_resource_is_rejected(cluster: Cluster) -> None
     await create_crd(cluster, version(schema=object_schema(spec=object_schema(inner=inner))))
     bad = custom_object("a", spec={"inner": {"apiVersion": "v1", "kind": "Pod", "metadata": {"labels": 5}}})
     assert (await expect_error(cluster.client.create(WIDGETS, "default", bad))).code == 400
+
+
+async def test_concurrent_large_crds_with_same_kind_have_one_winner() -> None:
+    resource = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
+    crds = [definition(f"{letter}s") for letter in "abcdefgh"]
+    for crd in crds:
+        crd["metadata"]["annotations"] = {"padding": "x" * LARGE_INPUT_BYTES}
+    async with Cluster(nodes=0, controllers="none") as cluster:
+        await asyncio.gather(*(cluster.client.create(resource, "", crd) for crd in crds))
+        stored = (await cluster.client.list(resource, "")).items
+    assert [crd["status"]["acceptedNames"]["kind"] for crd in stored].count("Widget") == 1
