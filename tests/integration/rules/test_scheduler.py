@@ -221,6 +221,7 @@ async def test_kestrel_binds_gated_pod_after_gates_are_removed(make_env: MakeEnv
     assert condition(bound, "PodScheduled") == {
         "type": "PodScheduled",
         "status": "True",
+        "lastProbeTime": None,
         "lastTransitionTime": timestamp_at(3),
     }
 
@@ -378,6 +379,7 @@ async def test_transition_time_changes_only_with_status(make_env: MakeEnv) -> No
     assert condition(await get_pod(env, "p"), "PodScheduled") == {
         "type": "PodScheduled",
         "status": "True",
+        "lastProbeTime": None,
         "lastTransitionTime": timestamp_at(7),
     }
 

@@ -90,7 +90,7 @@ def test_pod_template_annotations_are_validated(group_resource: tuple[str, str])
     for key in reversed(path):
         obj = {key: obj}
     (text,) = warnings_for(group_resource, {"metadata": {"name": "w"}, **obj})
-    assert text.startswith(f"{'.'.join(path)}.metadata.annotations: annotation {PREFIX}log-text is unknown")
+    assert text.startswith(f"{'.'.join(path)}.metadata.annotations: annotation {PREFIX}log-text is not recognized")
     (text,) = warnings_for(group_resource, {"metadata": annotated(log="x")})
     kind = TABLE.by_group_resource(group_resource).kind
     assert text == f"annotation {PREFIX}log has no effect on a {kind}; move it to {'.'.join(path)}.metadata.annotations"
