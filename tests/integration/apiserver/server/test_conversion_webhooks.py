@@ -178,7 +178,7 @@ FAILURES = {
 
 
 async def test_failed_conversion_stores_nothing(bare, wire, hook) -> None:
-    before = (await bare.client.list(V1)).items
+    before, revision = (await bare.client.list(V1)).items, bare.store.revision
     for message, handler in FAILURES.items():
         hook.handlers["convert"] = handler
         for response in (
@@ -190,6 +190,8 @@ async def test_failed_conversion_stores_nothing(bare, wire, hook) -> None:
             assert response.status == 500
             assert message in response.json()["message"]
     assert (await bare.client.list(V1)).items == before
+    if not bare.options.leader_election_enabled:  # The leader renews its Lease in the background.
+        assert bare.store.revision == revision
 
 
 async def test_webhook_changes_only_labels_and_annotations_in_metadata(bare, hook) -> None:
