@@ -128,7 +128,9 @@ def field_selector_for(text: str, resource_type: ResourceType) -> FieldSelector:
     aliases = _ALIASES.get((resource_type.group, resource_type.version, resource_type.kind), {})
     for requirement in selector.requirements:
         path = requirement.path
-        is_known = path == "metadata.name" or path in resource_type.fields or path in aliases
+        # The storage version of a custom resource also indexes the selectable fields of the other versions.
+        selectable = (resource_type.custom or resource_type).fields
+        is_known = path == "metadata.name" or path in selectable or path in aliases
         if not is_known and not _is_namespace_field(path, resource_type):
             raise _unknown_field_error(path, resource_type)
     if not aliases:

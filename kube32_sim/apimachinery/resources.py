@@ -51,10 +51,12 @@ class CustomSchema(Protocol):
 
     Attributes:
         as_stored: Whether stored objects can be served in this version without conversion.
+        fields: The paths in this version's `selectableFields`.
         deprecation: The warning to return to clients if this version is deprecated.
     """
 
     as_stored: bool
+    fields: tuple[str, ...]
     deprecation: str | None
 
     @property
@@ -71,8 +73,11 @@ class CustomSchema(Protocol):
     def sibling(self, api_version: str) -> CustomSchema | None:
         """Return another version of the same definition, if it exists."""
 
-    def prune(self, obj: JsonObject) -> tuple[JsonObject, list[str]]:
+    def prune(self, obj: JsonObject, *, keep_nulls: bool = False) -> tuple[JsonObject, list[str]]:
         """Return the object without unknown fields, and the paths of those fields."""
+
+    def coerce(self, obj: JsonObject, *, keep_nulls: bool = False) -> JsonObject:
+        """Prune an object of any version to this version's schema, dropping malformed embedded metadata."""
 
     def from_storage(self, stored: JsonObject) -> JsonObject:
         """Convert an object from the storage version to this version."""

@@ -3,8 +3,8 @@
 Events are stored as core/v1 and HorizontalPodAutoscalers as autoscaling/v2. Conversions never modify their input, but
 the result may share nested values with it.
 
-If a CRD has a conversion webhook, its objects stay in the requested version until they are stored, so
-`from_storage_version` and `to_storage_version` return them unchanged.
+Custom resources stay in the requested version until they have been validated, so `to_storage_version` returns them
+unchanged. So does `from_storage_version` if their CRD has a conversion webhook.
 """
 
 from __future__ import annotations
@@ -70,9 +70,9 @@ def from_storage_version(resource_type: ResourceType, stored: JsonObject) -> Jso
 
 
 def to_storage_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-    """Convert an object from the version of `resource_type` to its storage version. May return the same object."""
+    """Convert a built-in object from the version of `resource_type` to its storage version, if they differ."""
     if resource_type.custom is not None:
-        return resource_type.custom.to_storage(obj)
+        return obj
     conversions = _CONVERSIONS.get((resource_type.group, resource_type.version, resource_type.kind))
     return conversions[1](obj) if conversions else obj
 

@@ -9,16 +9,22 @@ from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_error,
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def decode_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
+def decode_custom(
+    value: JsonObject, kind: str, resource_type: ResourceType, *, keep_nulls: bool = False
+) -> tuple[JsonObject, list[str]]:
     """Call `coerce_custom`, and convert a DecodeError to a 400 ApiError."""
     try:
-        return coerce_custom(value, kind, resource_type)
+        return coerce_custom(value, kind, resource_type, keep_nulls=keep_nulls)
     except DecodeError as error:
         raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
 
 
-def coerce_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
+def coerce_custom(
+    value: JsonObject, kind: str, resource_type: ResourceType, *, keep_nulls: bool = False
+) -> tuple[JsonObject, list[str]]:
     """Decode a custom resource's metadata and prune the rest. Raise DecodeError or ApiError if it is malformed.
+
+    `keep_nulls` leaves nulls in non-nullable fields for validation to reject, as server-side apply does.
 
     Returns:
         The object without apiVersion and kind, and the paths of its unknown fields.
@@ -34,5 +40,5 @@ def coerce_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> 
     obj, paths = {"metadata": typed, **content}, [f"metadata.{path}" for path in unknown]
     if resource_type.custom is None:
         return obj, paths
-    obj, dropped = resource_type.custom.prune(obj)
+    obj, dropped = resource_type.custom.prune(obj, keep_nulls=keep_nulls)
     return obj, [*paths, *dropped]

@@ -158,9 +158,16 @@ class CustomResourceStrategy(Strategy):
         super().prepare_create(obj, context)
 
     def spec_of(self, obj: JsonObject) -> JsonObject:
-        """Return all fields except the metadata and, if it is a subresource, the status."""
+        """Return this version's fields except the metadata and, if it is a subresource, the status."""
         excluded = ("metadata", "status") if self._version.has_status else ("metadata",)
-        return {key: value for key, value in obj.items() if key not in excluded}
+        return {key: value for key, value in self._version.from_storage(obj).items() if key not in excluded}
+
+    def canonicalize(self, obj: JsonObject) -> None:
+        """Convert the validated object to the storage version in place."""
+        stored = self._version.to_storage(obj)
+        if stored is not obj:
+            obj.clear()
+            obj.update(stored)
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Discard all changes except to the status, managedFields and resourceVersion."""

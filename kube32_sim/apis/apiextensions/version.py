@@ -100,26 +100,26 @@ class CustomVersion:
     def sibling(self, api_version: str) -> CustomVersion | None:
         return self.type.versions.get(api_version)
 
-    def prune(self, obj: JsonObject) -> tuple[JsonObject, list[str]]:
+    def prune(self, obj: JsonObject, *, keep_nulls: bool = False) -> tuple[JsonObject, list[str]]:
         """Return the object without unknown fields, and the paths of those fields."""
-        return self.schema.prune(obj, preserve=self._preserve_unknown)
+        return self.schema.prune(obj, preserve=self._preserve_unknown, keep_nulls=keep_nulls)
 
-    def _coerce(self, obj: JsonObject) -> JsonObject:
+    def coerce(self, obj: JsonObject, *, keep_nulls: bool = False) -> JsonObject:
         """Prune a stored or converted object, dropping malformed embedded metadata instead of rejecting it."""
-        return self.schema.prune(obj, preserve=self._preserve_unknown, stored=True)[0]
+        return self.schema.prune(obj, preserve=self._preserve_unknown, stored=True, keep_nulls=keep_nulls)[0]
 
     def from_storage(self, stored: JsonObject) -> JsonObject:
         """Convert a stored object to this version, pruning the fields that its schema lacks."""
-        return stored if self.as_stored else self._coerce(stored)
+        return stored if self.as_stored else self.coerce(stored)
 
     def to_storage(self, obj: JsonObject) -> JsonObject:
-        """Convert an object to the storage version. As upstream, fields unknown to that version are lost.
+        """Convert a defaulted object to the storage version. As upstream, fields unknown to that version are lost.
 
         The storage version's defaults are applied here, whereas upstream applies them on every read.
         """
         if self.as_stored or self._stored is None:
-            return obj
-        self.apply_defaults(obj)
+            # Server-side apply keeps nulls, and validation accepts them in fields without a type.
+            return self.coerce(obj) if not self.by_webhook and b":null" in orjson.dumps(obj) else obj
         return self._stored.migrate(obj)
 
     def apply_defaults(self, obj: JsonObject) -> None:
@@ -144,7 +144,7 @@ class CustomVersion:
         """Prune and default an object in this version, and drop its apiVersion."""
         if "apiVersion" in obj:
             obj = {name: value for name, value in obj.items() if name != "apiVersion"}
-        migrated = self._coerce(obj)
+        migrated = self.coerce(obj)
         with suppress(DefaultingLimitError):  # keep the object even if it is only partly defaulted
             self.schema.default(migrated)
         return migrated
@@ -162,7 +162,7 @@ class CustomVersion:
         Set `only_status` for a write to the status subresource. If an unchanged value violates a CEL rule that
         does not use `oldSelf`, the message is passed to `warn` instead of being returned (ratcheting).
         """
-        new = self.from_storage(obj)
+        new = obj if self.as_stored else self.coerce(obj, keep_nulls=True)
         previous = None if old is None else self.from_storage(old)
         errors = self.schema.validate(new, previous, only_status=only_status)
         if self.scale is not None:

@@ -82,7 +82,7 @@ class ApplyConfiguration:
         """Decode the merged object against the resource's schema. Raise a 400 ApiError on a type mismatch."""
         resource_type = self._resource_type
         if not resource_type.schema:
-            return decode_custom(obj, resource_type.kind, resource_type)[0]
+            return decode_custom(obj, resource_type.kind, resource_type, keep_nulls=True)[0]
         try:
             decoded, unknown = decode_value(
                 obj, resource_type.schema, lenient=resource_type.lenient, warnings=self.warnings

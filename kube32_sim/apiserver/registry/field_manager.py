@@ -169,6 +169,9 @@ class TableVersionConverter:
             raise ValueError(f"cannot convert the object from API version {source} to {target}")
         if target_type.converter is not None:
             return conversion.convert_by_webhook(obj, source_type, target_type)
+        if source_type.custom is not None and target_type.custom is not None:
+            same_schema = source_type.custom.as_stored and target_type.custom.as_stored
+            return obj if same_schema else target_type.custom.coerce(obj, keep_nulls=True)
         return conversion.from_storage_version(target_type, conversion.to_storage_version(source_type, obj))
 
 

@@ -102,10 +102,6 @@ differences:
   path: deletion(Timestamp|GracePeriodSeconds)$
   real: ^(5$|2001|\{\})
   simulated: ^None
-- reason: Server-side apply drops the nulls of a custom resource as other writes do, whereas upstream rejects them.
-  request: /widgets.*apply-patch
-  real: 'Invalid value: "null"|some validation rules were not checked'
-  simulated: ^None
 - reason: An IPAddress with generateName is rejected under a generated name, whereas upstream adds no suffix.
   request: ^POST \S*/ipaddresses.*generateName
   path: ^(errors|body.message|body.details.name)$

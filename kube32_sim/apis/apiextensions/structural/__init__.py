@@ -45,10 +45,12 @@ class StructuralSchema:
     def __init__(self, schema: JsonObject) -> None:
         self._schema = schema
 
-    def prune(self, obj: JsonObject, *, preserve: bool = False, stored: bool = False) -> tuple[JsonObject, list[str]]:
+    def prune(
+        self, obj: JsonObject, *, preserve: bool = False, stored: bool = False, keep_nulls: bool = False
+    ) -> tuple[JsonObject, list[str]]:
         """Return a copy of `obj` without unknown fields, and the paths of those fields.
 
-        Nulls in non-nullable fields without a default are also removed.
+        Nulls in non-nullable fields without a default are also removed, unless `keep_nulls` is set.
 
         Args:
             obj: An object without apiVersion and kind. Its decoded metadata is shared with the result.
@@ -59,8 +61,9 @@ class StructuralSchema:
             DecodeError: An embedded resource is malformed, or the object is nested too deeply.
         """
         unknown: list[str] = []
+        pruner = self._null_keeping_pruner if keep_nulls else self._pruner
         try:
-            result = _copy_unpruned(obj) if preserve else self._pruner.prune(obj, unknown, None)
+            result = _copy_unpruned(obj) if preserve else pruner.prune(obj, unknown, None)
         except RecursionError:
             raise DecodeError(MAX_DEPTH_MSG) from None
         unknown.sort()
@@ -73,7 +76,7 @@ class StructuralSchema:
         return result, unknown
 
     def default(self, obj: JsonObject) -> None:
-        """Apply the schema's defaults to `obj` and drop disallowed nulls, in place.
+        """Apply the schema's defaults to `obj` in place.
 
         Nested values are modified too, so they must not be shared with another object. The metadata may be shared,
         because it is copied before defaults are applied to it.
@@ -122,6 +125,10 @@ class StructuralSchema:
     @cached_property
     def _pruner(self) -> Pruner:
         return Pruner(self._schema, root=True)
+
+    @cached_property
+    def _null_keeping_pruner(self) -> Pruner:
+        return Pruner(self._schema, root=True, keep_nulls=True)
 
     @cached_property
     def _defaulter(self) -> defaulting.Defaulter | None:

@@ -1,4 +1,4 @@
-"""Apply a schema's defaults, and drop nulls from non-nullable fields."""
+"""Apply a schema's defaults to missing fields and to nulls in non-nullable fields."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from kube32_sim.apis.apiextensions.structural.values import (
     child_schema,
     deep_copy,
     items_schema,
-    should_drop_null,
 )
 
 
@@ -97,12 +96,10 @@ class Defaulter:
                     self._additional.apply(item, budget)
 
     def _replace_nulls(self, value: JsonObject, budget: DefaultingBudget) -> None:
-        """Replace each non-nullable null with its default, or drop it if there is none."""
+        """Replace each non-nullable null with its default, if it has one."""
         for name in [name for name, item in value.items() if item is None]:
             child = child_schema(self._schema, name)
-            if should_drop_null(child):
-                del value[name]
-            elif child is not None and not child.get("nullable"):
+            if child is not None and _defaults_null(child):
                 budget.spend(count_values(child["default"]))
                 value[name] = deep_copy(child["default"])
 
@@ -117,7 +114,7 @@ class Defaulter:
 
 
 def _defaults_null(schema: JsonObject) -> bool:
-    """Return whether a null list item is replaced by the default."""
+    """Return whether a null value is replaced by the default."""
     return not schema.get("nullable") and schema.get("default") is not None
 
 

@@ -37,18 +37,22 @@ class Pruner:
         "_children",
         "_embedded",
         "_items",
+        "_keep_nulls",
         "_preserve_unknown",
         "_properties",
         "_root",
         "_schema",
     )
 
-    def __init__(self, schema: JsonObject | None, *, preserve_unknown: bool = False, root: bool = False) -> None:
+    def __init__(
+        self, schema: JsonObject | None, *, preserve_unknown: bool = False, root: bool = False, keep_nulls: bool = False
+    ) -> None:
         keywords = schema or {}
         self._schema = schema
         self._preserve_unknown = preserve_unknown or bool(keywords.get("x-kubernetes-preserve-unknown-fields"))
         self._embedded = root or bool(keywords.get("x-kubernetes-embedded-resource"))
         self._root = root
+        self._keep_nulls = keep_nulls
         self._properties: JsonObject = keywords.get("properties") or {}
         self._additional = keywords.get("additionalProperties") is not None
         self._children: dict[str, Pruner] = {}
@@ -75,7 +79,9 @@ class Pruner:
                     pruned[name] = child.prune(item, unknown, (path, name))
                 elif kind is float:
                     pruned[name] = normalize_float(item, child_schema(self._schema or {}, name))
-                elif item is not None or not should_drop_null(child_schema(self._schema or {}, name)):
+                elif (
+                    item is not None or self._keep_nulls or not should_drop_null(child_schema(self._schema or {}, name))
+                ):
                     pruned[name] = item
             elif self._preserve_unknown:
                 pruned[name] = copy_normalized(item)
@@ -87,7 +93,7 @@ class Pruner:
         schema = items_schema(self._schema) if self._schema is not None else None
         items = self._items
         if items is None:
-            items = self._items = Pruner(schema, preserve_unknown=self._preserve_unknown)
+            items = self._items = Pruner(schema, preserve_unknown=self._preserve_unknown, keep_nulls=self._keep_nulls)
         pruned: list[Any] = []
         for index, item in enumerate(value):
             kind = type(item)
@@ -100,9 +106,9 @@ class Pruner:
     def _get_child(self, name: str) -> Pruner:
         """Return a property's pruner. Additional properties share one, cached under the empty name."""
         if name in self._properties:
-            child = self._children[name] = Pruner(self._properties[name])
+            child = self._children[name] = Pruner(self._properties[name], keep_nulls=self._keep_nulls)
             return child
         rest = self._children.get("")
         if rest is None or "" in self._properties:
-            rest = self._children[""] = Pruner(additional_properties(self._schema or {}))
+            rest = self._children[""] = Pruner(additional_properties(self._schema or {}), keep_nulls=self._keep_nulls)
         return rest

@@ -58,6 +58,7 @@ class PublishedVersion:
     schema: JsonObject | None
     preserve_unknown_fields: bool
     hash: str  # changes whenever the published content does
+    selectable_fields: tuple[str, ...] = ()
 
     @property
     def key(self) -> str:
@@ -103,14 +104,17 @@ def _iter_served_versions(spec: JsonObject) -> Iterator[PublishedVersion]:
                 (version.get("schema") or {}).get("openAPIV3Schema"),
                 bool(spec.get("preserveUnknownFields")),
                 digest.hexdigest(),
+                tuple(entry.get("jsonPath", "") for entry in version.get("selectableFields") or ()),
             )
 
 
 def build_crd_definitions(published: PublishedVersion, openapi_version: OpenAPIVersion) -> dict[str, JsonObject]:
     """Build the definitions of a custom kind and its list type, by definition key."""
+    fields = [{"fieldPath": path.removeprefix(".")} for path in published.selectable_fields]
+    selectable = {"x-kubernetes-selectable-fields": fields} if fields else {}
     return {
-        published.key: _build_object_schema(published, openapi_version),
-        published.list_key: _build_list_schema(published, openapi_version),
+        published.key: _build_object_schema(published, openapi_version) | selectable,
+        published.list_key: _build_list_schema(published, openapi_version) | selectable,
     }
 
 

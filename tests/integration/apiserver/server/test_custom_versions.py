@@ -1,9 +1,10 @@
-"""Warnings for a custom resource whose apiVersion differs from the version in the URL."""
+"""Requests for a custom resource follow the rules of the requested version."""
 
 from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.crds import CRDS, custom_object, definition, object_schema, version
 from tests.support.wire import RawConnection
@@ -31,3 +32,46 @@ async def test_unknown_field_warnings_use_schema_of_body_version(
     assert response.status == 400
     assert f"({api_version}) does not match the expected API version" in response.json()["message"]
     assert response.headers.get("warning", []) == warnings
+
+
+V1, V2 = (f"/apis/example.com/{name}/namespaces/default/widgets" for name in ("v1", "v2"))
+
+
+@pytest.fixture
+async def two_versions(bare: Cluster) -> None:
+    """Define a storage version v1 whose default is invalid in v2, and that lacks a field that v2 requires."""
+    old = object_schema(size={"type": "integer", "default": 9}, note={"type": "string"})
+    new = object_schema(size={"type": "integer", "maximum": 5}, note={"type": "string"}, color={"type": "string"})
+    versions = [
+        version(schema=object_schema(spec=old)),
+        version("v2", schema=object_schema(spec=new | {"required": ["color"]}), stored=False),
+    ]
+    versions[1]["selectableFields"] = [{"jsonPath": ".spec.size"}]
+    await bare.client.create(CRDS, "", definition("widgets", "Widget", *versions))
+
+
+@pytest.mark.usefixtures("two_versions")
+async def test_storage_version_prunes_and_defaults_after_validation(wire: RawConnection) -> None:
+    response = await wire("POST", V2, custom_object("a", api_version="example.com/v2", spec={"color": "red"}))
+    assert response.status == 201
+    assert (await wire("GET", f"{V1}/a")).json()["spec"] == {"size": 9}
+
+
+@pytest.mark.usefixtures("two_versions")
+@pytest.mark.parametrize(("name", "path", "spec"), [("v1", V1, {"size": None}), ("v2", V2, {"color": "red"})])
+async def test_apply_rejects_null_that_create_drops(
+    wire: RawConnection, name: str, path: str, spec: JsonObject
+) -> None:
+    body = custom_object("a", api_version=f"example.com/{name}", spec=spec | {"note": None})
+    response = await wire("PATCH", f"{path}/a?fieldManager=m", body, Content_Type="application/apply-patch+yaml")
+    assert [cause["field"] for cause in response.json()["details"]["causes"]] == ["spec.note"]
+    assert (await wire("POST", path, body)).json()["spec"] == {"size": 9}
+
+
+@pytest.mark.usefixtures("two_versions")
+async def test_field_is_selectable_only_in_version_that_declares_it(wire: RawConnection) -> None:
+    await wire("POST", V1, custom_object("a", spec={}))
+    assert len((await wire("GET", f"{V2}?fieldSelector=spec.size=9")).json()["items"]) == 1
+    assert (await wire("GET", f"{V1}?fieldSelector=spec.size=9")).status == 400
+    schemas = (await wire("GET", "/openapi/v3/apis/example.com/v2")).json()["components"]["schemas"]
+    assert schemas["com.example.v2.Widget"]["x-kubernetes-selectable-fields"] == [{"fieldPath": "spec.size"}]

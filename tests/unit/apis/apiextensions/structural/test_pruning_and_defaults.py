@@ -129,7 +129,7 @@ DEFAULTED: list[tuple[JsonObject, Any, Any]] = [
     ({"properties": {"a": {**STRING, "default": "x"}}}, {"a": "y"}, {"a": "y"}),
     ({"properties": {"a": {**STRING, "default": "x"}}}, {"a": None}, {"a": "x"}),
     ({"properties": {"a": {**STRING, "default": "x", "nullable": True}}}, {"a": None}, {"a": None}),
-    ({"properties": {"a": STRING, "b": {**STRING, "nullable": True}}}, {"a": None, "b": None}, {"b": None}),
+    ({"properties": {"a": STRING, "b": {**STRING, "nullable": True}}}, {"a": None, "b": None}, {"a": None, "b": None}),
     ({"properties": {"a": {"default": {}, "properties": {"b": {"default": 1}}}}}, {}, {"a": {"b": 1}}),
     ({"properties": {"a": {"properties": {"b": {"default": 1}}}}}, {}, {}),
     ({"items": {"properties": {"a": {"default": 1}}}}, [{}, {"a": 2}, 5], [{"a": 1}, {"a": 2}, 5]),
