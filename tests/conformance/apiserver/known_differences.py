@@ -37,14 +37,17 @@ class KnownDifference:
         return all(re.search(pattern, str(value)) for pattern, value in zip(patterns, values, strict=True))
 
 
-_PROTOCOL = yaml.safe_load(Path(__file__).with_name("protocol_differences.yaml").read_text())
-PROTOCOL_DIFFERENCES = tuple(KnownDifference(**entry) for entry in _PROTOCOL["differences"])
-_OBJECTS = yaml.safe_load(Path(__file__).with_name("object_differences.yaml").read_text())
-OBJECT_DIFFERENCES = tuple(KnownDifference(**entry) for entry in _OBJECTS["differences"])
+_CATEGORIES = [
+    category
+    for name in ("object_differences.yaml", "protocol_differences.yaml")
+    for category in yaml.safe_load(Path(__file__).with_name(name).read_text()).values()
+]
+_REWORDINGS = [entry for category in _CATEGORIES for entry in category.get("rewordings", ())]
+_DIFFERENCES = [KnownDifference(**entry) for category in _CATEGORIES for entry in category["differences"]]
 
 
 def _reword(error: str) -> str:
-    for entry in _OBJECTS["rewordings"] + _PROTOCOL["rewordings"]:
+    for entry in _REWORDINGS:
         error = re.sub(entry["pattern"], entry["replacement"], error, flags=re.DOTALL)
     return error
 
@@ -53,5 +56,5 @@ def unexplained_differences(exchange: Exchange) -> list[Difference]:
     return [
         difference
         for difference in exchange.differences(_reword)
-        if not any(known.explains(exchange, difference) for known in PROTOCOL_DIFFERENCES + OBJECT_DIFFERENCES)
+        if not any(known.explains(exchange, difference) for known in _DIFFERENCES)
     ]

@@ -1,116 +1,116 @@
 # Accepted differences in verbs, subresources and custom resources, in the format of object_differences.yaml.
-rewordings:
-- reason: The patched document that an error quotes has sorted keys, whereas upstream sorts only the maps that changed.
-  pattern: ' patch: Invalid value: "\{.*?\}": '
-  replacement: ' patch: '
 
-differences:
-- reason: Bad input gets a 4xx response, never a 500.
-  path: ^code$
-  real: ^500
-  simulated: ^4
-- reason: Errors about Secrets omit their contents.
-  request: ^P\w+ \S*/secrets
-  simulated: secret contents redacted
-- reason: Errors about Secrets omit the patched document.
-  request: ^PATCH \S*/secrets
-  real: ' patch: '
-- reason: The error quotes the request body, whose key order comes from each server's earlier response.
-  request: ^PUT
-  real: &quoted Object '\w+' is missing in
-  simulated: *quoted
-- reason: Go iterates over conflicting field managers in random order. The message is sorted, and is compared.
-  request: apply-patch
-  path: ^body.details.causes.\d+.(message|field)
-- reason: Objects that are not stored have no managedFields.
-  request: ^POST \S*(reviews|/token)\b
-  path: ^body.metadata.managedFields$
-- reason: The server does not record itself as a field manager when it charges a quota or a disruption budget.
-  request: /(resourcequotas|poddisruptionbudgets)/
-  path: ^body.metadata.managedFields$
-  real: kube-apiserver
-- reason: Server-side apply to the scale of a custom resource works. Upstream fails to convert the Scale.
-  real: 'convert CR to an invalid group/version: autoscaling/v1'
-- reason: Messages do not name the Go types and files of upstream's custom resource handling.
-  path: ^body.message
-  real: customresource_handler.go|but is int64 in converted object
-- reason: Upstream warns about the old template of an updated ReplicationController, because it swaps two arguments.
-  request: ^P(UT|ATCH) \S*/replicationcontrollers/
-  path: ^warnings
-- reason: A write to the status of a missing Service does not try to create the Service.
-  request: /services/\w+/status
-  simulated: ^404
-- reason: An apply configuration is checked before the object is looked up.
-  request: /(status|scale)\b.*apply-patch
-  real: ^404
-  simulated: ^400 invalid object type
-- reason: Upstream discards all managedFields if a part of the request that it ignores does not match the schema.
-  request: /widgets
-  path: ^body.metadata.managedFields$
-  real: ^None
-- reason: 1.36 also checks the format of integers (recorded in cases/crd/schema.json).
-  request: /widgets
-  real: ^None
-  simulated: Checked value must be of type
-- reason: 1.36 does not track the metadata in status writes to custom resources (GetResetFields).
-  request: /widgets
-  path: metadata.managedFields
-  real: "'f:metadata'[^]]*'subresource': 'status'"
-- reason: 1.36 renames qualified names (content.IsLabelKey).
-  request: labelSelector
-  real: a qualified name must
-  simulated: a valid label key must
-- reason: A review with metadata is quoted without the managedFields that upstream has added to it.
-  request: '^POST \S*accessreviews\S* +\{"metadata":\{"'
-  path: ^errors$
-  real: &reviewMetadata '^None|metadata: Invalid value: .*: must be empty'
-  simulated: *reviewMetadata
-- reason: A scale write that keeps the replica count does not split its owner into two entries with the same name.
-  path: ^body.metadata.managedFields$
-  real: >-
-    \{('manager': '[\w-]+', 'operation': 'Update', )?'apiVersion': '[^']*', 'fieldsType': 'FieldsV1', 'fieldsV1':
-    \{'f:spec': \{'f:replicas': \{\}\}\}(, 'manager': '[\w-]+', 'operation': 'Update')?\}
-- reason: Custom resources have the same routes as built-in kinds, whereas upstream dispatches them by verb alone.
-  request: ^(OPTIONS \S*/widgets/a|POST \S*/widgets/a|P(UT|ATCH) \S*/widgets)\s
-  path: ^(code|body.message|body.details)
-  simulated: ^None|does not allow this method
-- reason: The Scale of a custom resource has the same column types as that of a built-in kind.
-  request: /widgets/a/scale
-  path: ^body.columnDefinitions.\d.(format|type)
-- reason: 1.36 does not track the metadata in status writes to custom resources, even for a manager with other fields.
-  request: /widgets
-  path: managedFields.\d.fieldsV1.f:metadata$
-  simulated: ^None
-- reason: Go iterates over the properties of a schema in random order.
-  request: /widgets
-  path: ^(errors|warnings).order
-- reason: Extra path segments after a custom resource's subresource are not ignored.
-  request: /widgets/a/status/a
-  simulated: ^404
-- reason: UID preconditions are honored in `bindings` and in the Scale of a custom resource, where upstream ignores them.
-  request: /bindings|/widgets/a/scale
-  simulated: UID in precondition
-- reason: Tables and metadata-only responses include the template generation, which upstream adds to whole objects only.
-  request: /daemonsets.*as=
-  path: metadata.annotations
-  real: ^None
-- reason: Upstream picks the JSON or YAML decoder at random for a webhook response of type text/plain.
-  real: &garbage "failed: couldn't get version/kind"
-  simulated: *garbage
-- reason: A PUT or apply that creates an object drops its deletion fields, as a POST does.
-  request: ^P(UT|ATCH) .*"deletion(Timestamp|GracePeriodSeconds)":("2001|5)|^GET
-  path: deletion(Timestamp|GracePeriodSeconds)$
-  real: ^(5$|2001|\{\})
-  simulated: ^None
-- reason: An IPAddress with generateName is rejected under a generated name, whereas upstream adds no suffix.
-  request: ^POST \S*/ipaddresses.*generateName
-  path: ^(errors|body.message|body.details.name)$
-- reason: 1.36 has no Secrets column in watches either (printServiceAccount).
-  request: /serviceaccounts
-  path: ^body.items.\d+.(columnDefinitions|rows.0.cells)$
-- reason: Storage version hashes are opaque.
-  path: storageVersionHash$
-- reason: Metadata errors come first for every kind, whereas upstream starts with an Event's core/v1 rules.
-  request: ^POST /apis/events.k8s.io/
-  path: ^errors.order
-  simulated: ' metadata\.'
+not implemented:
+  rewordings:
+  - reason: The patched document that an error quotes has sorted keys, whereas upstream sorts only the maps that changed.
+    pattern: ' patch: Invalid value: "\{.*?\}": '
+    replacement: ' patch: '
+  differences:
+  - reason: Objects that are not stored have no managedFields.
+    request: ^POST \S*(reviews|/token)\b
+    path: ^body.metadata.managedFields$
+  - reason: The server does not record itself as a field manager when it charges a quota or a disruption budget.
+    request: /(resourcequotas|poddisruptionbudgets)/
+    path: ^body.metadata.managedFields$
+    real: kube-apiserver
+  - reason: An apply configuration is checked before the object is looked up.
+    request: /(status|scale)\b.*apply-patch
+    real: ^404
+    simulated: ^400 invalid object type
+  - reason: A review with metadata is quoted without the managedFields that upstream has added to it.
+    request: '^POST \S*accessreviews\S* +\{"metadata":\{"'
+    path: ^errors$
+    real: &reviewMetadata '^None|metadata: Invalid value: .*: must be empty'
+    simulated: *reviewMetadata
+  - reason: Custom resources have the same routes as built-in kinds, whereas upstream dispatches them by verb alone.
+    request: ^(OPTIONS \S*/widgets/a|POST \S*/widgets/a|P(UT|ATCH) \S*/widgets)\s
+    path: ^(code|body.message|body.details)
+    simulated: ^None|does not allow this method
+  - reason: The Scale of a custom resource has the same column types as that of a built-in kind.
+    request: /widgets/a/scale
+    path: ^body.columnDefinitions.\d.(format|type)
+  - reason: Tables and metadata-only responses include the template generation, which upstream adds to whole objects only.
+    request: /daemonsets.*as=
+    path: metadata.annotations
+    real: ^None
+  - reason: An IPAddress with generateName is rejected under a generated name, whereas upstream adds no suffix.
+    request: ^POST \S*/ipaddresses.*generateName
+    path: ^(errors|body.message|body.details.name)$
+
+intended:
+  differences:
+  - reason: Bad input gets a 4xx response, never a 500.
+    path: ^code$
+    real: ^500
+    simulated: ^4
+  - reason: Errors about Secrets omit their contents.
+    request: ^P\w+ \S*/secrets
+    simulated: secret contents redacted
+  - reason: Errors about Secrets omit the patched document.
+    request: ^PATCH \S*/secrets
+    real: ' patch: '
+  - reason: The error quotes the request body, whose key order comes from each server's earlier response.
+    request: ^PUT
+    real: &quoted Object '\w+' is missing in
+    simulated: *quoted
+  - reason: Go iterates over conflicting field managers in random order. The message is sorted, and is compared.
+    request: apply-patch
+    path: ^body.details.causes.\d+.(message|field)
+  - reason: Server-side apply to the scale of a custom resource works. Upstream fails to convert the Scale.
+    real: 'convert CR to an invalid group/version: autoscaling/v1'
+  - reason: Messages do not name the Go types and files of upstream's custom resource handling.
+    path: ^body.message
+    real: customresource_handler.go|but is int64 in converted object
+  - reason: Upstream warns about the old template of an updated ReplicationController, because it swaps two arguments.
+    request: ^P(UT|ATCH) \S*/replicationcontrollers/
+    path: ^warnings
+  - reason: A write to the status of a missing Service does not try to create the Service.
+    request: /services/\w+/status
+    simulated: ^404
+  - reason: Upstream discards all managedFields if a part of the request that it ignores does not match the schema.
+    request: /widgets
+    path: ^body.metadata.managedFields$
+    real: ^None
+  - reason: A scale write that keeps the replica count does not split its owner into two entries with the same name.
+    path: ^body.metadata.managedFields$
+    real: >-
+      \{('manager': '[\w-]+', 'operation': 'Update', )?'apiVersion': '[^']*', 'fieldsType': 'FieldsV1', 'fieldsV1':
+      \{'f:spec': \{'f:replicas': \{\}\}\}(, 'manager': '[\w-]+', 'operation': 'Update')?\}
+  - reason: Go iterates over the properties of a schema in random order.
+    request: /widgets
+    path: ^(errors|warnings).order
+  - reason: Extra path segments after a custom resource's subresource are not ignored.
+    request: /widgets/a/status/a
+    simulated: ^404
+  - reason: UID preconditions are honored in `bindings` and in the Scale of a custom resource, where upstream ignores them.
+    request: /bindings|/widgets/a/scale
+    simulated: UID in precondition
+  - reason: Upstream picks the JSON or YAML decoder at random for a webhook response of type text/plain.
+    real: &garbage "failed: couldn't get version/kind"
+    simulated: *garbage
+  - reason: A PUT or apply that creates an object drops its deletion fields, as a POST does.
+    request: ^P(UT|ATCH) .*"deletion(Timestamp|GracePeriodSeconds)":("2001|5)|^GET
+    path: deletion(Timestamp|GracePeriodSeconds)$
+    real: ^(5$|2001|\{\})
+    simulated: ^None
+  - reason: Storage version hashes are opaque.
+    path: storageVersionHash$
+
+version:
+  differences:
+  - reason: 1.36 also checks the format of integers (recorded in cases/crd/schema.json).
+    request: /widgets
+    real: ^None
+    simulated: Checked value must be of type
+  - reason: 1.36 does not track the metadata in status writes to custom resources (GetResetFields).
+    request: /widgets
+    path: metadata.managedFields
+    real: "'f:metadata'[^]]*'subresource': 'status'"
+  - reason: 1.36 renames qualified names (content.IsLabelKey).
+    request: labelSelector
+    real: a qualified name must
+    simulated: a valid label key must
+  - reason: 1.36 does not track the metadata in status writes to custom resources, even for a manager with other fields.
+    request: /widgets
+    path: managedFields.\d.fieldsV1.f:metadata$
+    simulated: ^None
