@@ -95,7 +95,7 @@ class Strategy:
     message_only_field: str | None = None
 
     def name_alphabet(self, obj: JsonObject) -> str:
-        """Return the characters for the suffix of a generated name."""
+        """Return the characters for the suffix of a generated name, or "" if the name gets no suffix."""
         return ALPHABET
 
     def grace_period(self, obj: JsonObject, requested: int | None) -> int | None:

@@ -432,6 +432,9 @@ class NetworkPolicyStrategy(SpecStrategy):
 class IPAddressStrategy(SpecStrategy):
     """Write strategy for IPAddress objects."""
 
+    def name_alphabet(self, obj: JsonObject) -> str:
+        return ""
+
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_ip_address(obj)
 

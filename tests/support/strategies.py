@@ -60,11 +60,13 @@ def run_create(body: JsonObject) -> tuple[JsonObject, list[FieldError], list[str
         metadata["namespace"] = "ns"
     metadata |= {"uid": UID, "creationTimestamp": NOW}
     context = context_of(resource_type, body)
+    warnings: list[str] = []
+    context.warn = warnings.extend
     resource_type.strategy.prepare_create(obj, context)
     errors = validate_metadata(metadata, resource_type)
     errors += resource_type.strategy.validate(obj, context)
     resource_type.strategy.canonicalize(obj)
-    warnings = [] if errors else resource_type.strategy.warnings(obj, None, context)
+    warnings += [] if errors else resource_type.strategy.warnings(obj, None, context)
     return obj, errors, warnings
 
 

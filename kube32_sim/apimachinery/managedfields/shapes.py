@@ -115,7 +115,7 @@ def shape_of_definition(key: str) -> Shape:
 
 def _build_inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape:
     if field_schema.get("x-kubernetes-int-or-string"):
-        return _LEAVES["scalar"]
+        return ANY_LEAF  # As upstream, leave it to schema validation to reject other types.
     kind = schema.json_type(field_schema)
     if kind in _LEAF_TYPES:
         return _LEAVES[_LEAF_TYPES[kind]]

@@ -31,9 +31,15 @@ def translate_compile_error(text: str) -> str:
     text = _STATUS_CODE_PREFIX.sub("", text)
     for pattern, replacement in _COMPILE_REWRITES:
         text = pattern.sub(replacement, text)
+    text = _OVERLOAD_ARGUMENTS.sub(_shorten_time_types, text)
     return _UNDECLARED.sub(_rewrite_undeclared, text)
 
 
+def _shorten_time_types(match: re.Match[str]) -> str:
+    return match[0].replace("google.protobuf.Timestamp", "timestamp").replace("google.protobuf.Duration", "duration")
+
+
+_OVERLOAD_ARGUMENTS = re.compile(r"' applied to '[^'\n]*'")
 _UNDECLARED = re.compile(
     r"ERROR: <input>:(\d+):(\d+): undeclared reference to '([\w.]+)' \(in container ''\)\n \| (.*)\n \| \.*\^"
 )

@@ -13,8 +13,8 @@ MAX_NAME_ATTEMPTS = 8  # attempts to generate an unused name, as upstream
 
 
 def generate_name(base: str, ids: IdGenerator, alphabet: str = ALPHABET) -> str:
-    """Return `base` truncated to 58 characters, followed by five random characters."""
-    return base[: 63 - 5] + ids.suffix(5, alphabet)
+    """Return `base` truncated to 58 characters, followed by five characters from `alphabet`, if it has any."""
+    return base[: 63 - 5] + (ids.suffix(5, alphabet) if alphabet else "")
 
 
 def generate_unique_name(request: WriteRequest, obj: JsonObject, ids: IdGenerator, store: Store) -> str:

@@ -28,9 +28,6 @@ not implemented:
     request: ^P(UT|ATCH)|/(apiservices|customresourcedefinitions|events.k8s.io|resourceclaim)
     path: ^errors.order
     simulated: ^\w+ metadata\.
-  - reason: The warning about a converted AppArmor annotation is not sent with validation errors.
-    response: code=4
-    real: use the "appArmorProfile" field
   - reason: Fields of disabled features are dropped before ownership is recorded, so nobody owns them.
     request: '"(stopSignal|clusterTrustBundle|podCertificate|deprecatedTopology)"'
     path: ^body.metadata.(managedFields|generation)

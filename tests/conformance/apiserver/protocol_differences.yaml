@@ -33,9 +33,6 @@ not implemented:
     request: /daemonsets.*as=
     path: metadata.annotations
     real: ^None
-  - reason: An IPAddress with generateName is rejected under a generated name, whereas upstream adds no suffix.
-    request: ^POST \S*/ipaddresses.*generateName
-    path: ^(errors|body.message|body.details.name)$
 
 intended:
   differences:

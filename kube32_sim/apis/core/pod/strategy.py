@@ -15,8 +15,8 @@ from kube32_sim.apis.core.pod.validation.spec import validate_pod
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template as validate_pod_template
 from kube32_sim.apis.core.pod.validation.status import pod_status_warnings, validate_pod_status
 from kube32_sim.apis.core.pod.validation.update import validate_ephemeral_update, validate_pod_update, validate_resize
+from kube32_sim.apis.core.pod.validation.warnings import app_armor_warnings, pod_warnings
 from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings as pod_template_warnings
-from kube32_sim.apis.core.pod.validation.warnings import pod_warnings
 
 TERMINAL_PHASES = ("Succeeded", "Failed")
 
@@ -59,6 +59,7 @@ class PodStrategy(Strategy):
             ]
         obj["status"] = status
         merge_label_keys(obj)
+        context.warn(app_armor_warnings(obj))
         apply_app_armor_annotations(obj)
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:

@@ -75,3 +75,11 @@ async def test_field_is_selectable_only_in_version_that_declares_it(wire: RawCon
     assert (await wire("GET", f"{V1}?fieldSelector=spec.size=9")).status == 400
     schemas = (await wire("GET", "/openapi/v3/apis/example.com/v2")).json()["components"]["schemas"]
     assert schemas["com.example.v2.Widget"]["x-kubernetes-selectable-fields"] == [{"fieldPath": "spec.size"}]
+
+
+async def test_applied_list_in_int_or_string_field_fails_schema_validation(bare: Cluster, wire: RawConnection) -> None:
+    schema = object_schema(spec=object_schema(port={"x-kubernetes-int-or-string": True}))
+    await bare.client.create(CRDS, "", definition("widgets", "Widget", version(schema=schema)))
+    body = custom_object("a", spec={"port": []})
+    response = await wire("PATCH", f"{V1}/a?fieldManager=m", body, Content_Type="application/apply-patch+yaml")
+    assert response.status == 422

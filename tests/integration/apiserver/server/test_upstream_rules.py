@@ -174,3 +174,9 @@ async def test_update_that_changes_only_a_manager_timestamp_stores_nothing() -> 
         first = await cluster.client.patch(NAMESPACES, "", "default", discarded)
         await cluster.advance(5)
         assert await cluster.client.patch(NAMESPACES, "", "default", discarded) == first
+
+
+async def test_generated_ip_address_name_has_no_suffix(wire) -> None:
+    body = {"metadata": {"generateName": "192.0.2.1"}, "spec": {"parentRef": {"resource": "pods", "name": "a"}}}
+    response = await wire("POST", "/apis/networking.k8s.io/v1/ipaddresses", body)
+    assert response.json()["metadata"]["name"] == "192.0.2.1"

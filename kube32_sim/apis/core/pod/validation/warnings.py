@@ -71,14 +71,15 @@ def pod_warnings(pod: JsonObject) -> list[str]:
     annotations = metadata.get("annotations") or {}
     if not any(key.startswith(_WARNED_ANNOTATION_PREFIXES) for key in annotations):
         return name_warning(metadata.get("name", "")) + list(_spec_warnings(orjson.dumps(pod["spec"])))
+    return name_warning(metadata.get("name", "")) + pod_template_warnings(pod, "")
+
+
+def app_armor_warnings(pod: JsonObject) -> list[str]:
+    """Return a deprecation warning for each AppArmor annotation without a corresponding `appArmorProfile`."""
     return [
-        *(
-            f"metadata.annotations[{APP_ARMOR}{container.get('name', '')}]: {_APP_ARMOR_WARNING}"
-            for container, profile in (annotated_profiles(annotations, pod["spec"]) if annotations else ())
-            if profile == (container.get("securityContext") or {}).get("appArmorProfile")
-        ),
-        *name_warning(metadata.get("name", "")),
-        *pod_template_warnings(pod, ""),
+        f"metadata.annotations[{APP_ARMOR}{container.get('name', '')}]: {_APP_ARMOR_WARNING}"
+        for container, _ in annotated_profiles(pod["metadata"].get("annotations") or {}, pod["spec"])
+        if (container.get("securityContext") or {}).get("appArmorProfile") is None
     ]
 
 

@@ -73,7 +73,7 @@ def test_rules_compile_for_all_schema_types(rule: str) -> None:
         ("self.free.x == 1", "undefined field 'x'"),
         ("self.metadata.labels.a == 'b'", "undefined field 'labels'"),
         ("self.map.x == 'a'", "found no matching overload for '_==_' applied to '(int, string)'"),
-        ("self.when == 'a'", "found no matching overload for '_==_' applied to '(google.protobuf.Timestamp, string)'"),
+        ("self.when == 'a'", "found no matching overload for '_==_' applied to '(timestamp, string)'"),
         ("self.text == self.n", "found no matching overload for '_==_' applied to '(string, int)'"),
         ("object.n == 1", "undeclared reference to 'object' (in container '')"),
     ],

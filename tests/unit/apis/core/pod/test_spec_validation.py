@@ -114,6 +114,14 @@ def test_security_profile_annotations_must_match_fields() -> None:
     ]
 
 
+def test_apparmor_warning_accompanies_errors_and_is_omitted_if_field_is_set() -> None:
+    _, errors, warnings = run_create(annotated_pod({APP_ARMOR: "invalid"}))
+    assert (len(errors), len(warnings)) == (1, 1)
+    body = annotated_pod({APP_ARMOR: "unconfined"})
+    body["spec"]["containers"][0]["securityContext"] = {"appArmorProfile": {"type": "Unconfined"}}
+    assert run_create(body)[1:] == ([], [])
+
+
 def test_apparmor_annotation_is_copied_to_field_with_warning() -> None:
     created, errors, warnings = run_create(annotated_pod({APP_ARMOR: "localhost/a"}))
     assert not errors
