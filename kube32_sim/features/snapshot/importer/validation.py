@@ -205,12 +205,6 @@ class ImportValidator:
         for path in unknown:
             warning = f"{resource_type.kind} ({resource_type.api_version}): {field_validation.unknown_field(path)}"
             self.unknown_fields[warning] = self.unknown_fields.get(warning, 0) + 1
-        if resource_type.custom is not None and not resource_type.custom.as_stored:
-            resource_type.strategy.default(obj)
-        if resource_type.custom is not None:
-            obj = resource_type.custom.to_storage(obj)
-            metadata = obj["metadata"]
-            return resource_type.custom.to_storage(obj)
         return conversion.to_storage_version(resource_type, obj)
 
     def _check(self, obj: JsonObject, metadata: JsonObject, resource_type: ResourceType) -> None:
