@@ -15,6 +15,7 @@ ROOT = Path(__file__).resolve().parent.parent
 SUITE = """
 import pytest
 
+@pytest.mark.kube32(profile="{profile}")
 @pytest.mark.parametrize("number", range({count}))
 def test_it(kube32, number): ...
 """
@@ -32,19 +33,19 @@ def pytest_runtest_protocol(item):
 OPTIONS = ("-q", "-s", "-p", "no:cacheprovider", "-p", "no:schemathesis", "-p", "kube32_sim.testing.plugin")
 
 
-def _write_suite(folder: Path, count: int) -> None:
+def _write_suite(folder: Path, count: int, profile: str) -> None:
     for name, text in (
         ("pytest.ini", "[pytest]\n"),
         ("conftest.py", TIMING_PLUGIN),
-        ("test_it.py", SUITE.format(count=count)),
+        ("test_it.py", SUITE.format(count=count, profile=profile)),
     ):
         (folder / name).write_text(text)
 
 
-async def _run_suite(count: int) -> list[tuple[float, float]]:
+async def run_suite(count: int, profile: str = "kube32") -> list[tuple[float, float]]:
     """Return the (wall, CPU) seconds of each test but the first, including pytest's overhead."""
     with tempfile.TemporaryDirectory() as folder:
-        _write_suite(Path(folder), count)
+        _write_suite(Path(folder), count, profile)
         path = os.pathsep.join((str(ROOT), str(ROOT / "controllers")))
         environment = {**os.environ, "PYTHONPATH": path, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
         command = (sys.executable, "-m", "pytest", *OPTIONS)
@@ -59,7 +60,7 @@ async def _run_suite(count: int) -> list[tuple[float, float]]:
 
 async def fixtures(bench: Bench) -> list[Measurement]:
     """Measure the median duration of an empty test that uses the fixture."""
-    runs = [await _run_suite(bench.amount(200)) for _ in range(bench.runs)]
+    runs = [await run_suite(bench.amount(200)) for _ in range(bench.runs)]
     walls = [statistics.median(wall for wall, _ in run) for run in runs]
     cpus = [statistics.median(cpu for _, cpu in run) for run in runs]
     note = f"median of {len(runs[0])}, the best of {len(runs)}; {1000 * min(cpus):.1f} ms CPU"
