@@ -165,9 +165,9 @@ class GarbageCollector(SweepingController):
         for dependent in dependents:
             dependent_type = self._find_resource_type(dependent)
             if dependent_type is not None:
-                yield _remove_owners_patch(dependent, dependent_type, {stored.uid})
+                yield _build_remove_owners_patch(dependent, dependent_type, {stored.uid})
         if not dependents:
-            yield _remove_finalizer_patch(stored, resource_type, ORPHAN)
+            yield _build_remove_finalizer_patch(stored, resource_type, ORPHAN)
 
     def _delete_dependents(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
         blocking = False
@@ -179,9 +179,9 @@ class GarbageCollector(SweepingController):
             if not dependent.deleting:
                 yield from self._attempt_to_delete(dependent, dependent_type)
         if not blocking:
-            yield _remove_finalizer_patch(stored, resource_type, FOREGROUND)
+            yield _build_remove_finalizer_patch(stored, resource_type, FOREGROUND)
         elif stored.owners and self._has_cycle(stored):
-            yield _unblock_owners_patch(stored, resource_type)
+            yield _build_unblock_owners_patch(stored, resource_type)
 
     def _has_cycle(self, stored: ObjectRevision) -> bool:
         """Return whether the object's foreground deletion transitively waits for itself."""
@@ -206,11 +206,11 @@ class GarbageCollector(SweepingController):
         owners = ClassifiedOwners()
         for reference in _owner_references(stored):
             self._classify_reference(stored, resource_type, reference, owners)
-        yield from (_invalid_namespace_event(stored, resource_type, owner) for owner in owners.invalid_namespace)
+        yield from (_build_invalid_namespace_event(stored, resource_type, owner) for owner in owners.invalid_namespace)
         if owners.solid:
             stale_uids = {owner["uid"] for owner in owners.dangling + owners.waiting}
             if stale_uids:
-                yield _remove_owners_patch(stored, resource_type, stale_uids)
+                yield _build_remove_owners_patch(stored, resource_type, stale_uids)
         elif owners.dangling or owners.waiting:
             yield self._delete(stored, resource_type, owners)
 
@@ -280,28 +280,28 @@ def _blocks_owner_deletion(dependent: ObjectRevision, uid: str) -> bool:
     return any(owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _owner_references(dependent))
 
 
-def _unblock_owners_patch(stored: ObjectRevision, resource_type: ResourceType) -> Patch:
+def _build_unblock_owners_patch(stored: ObjectRevision, resource_type: ResourceType) -> Patch:
     owners = [{**owner, "blockOwnerDeletion": False} for owner in _owner_references(stored)]
-    return _metadata_patch(stored, resource_type, {"ownerReferences": owners})
+    return _build_metadata_patch(stored, resource_type, {"ownerReferences": owners})
 
 
-def _metadata_patch(stored: ObjectRevision, resource_type: ResourceType, changes: JsonObject) -> Patch:
+def _build_metadata_patch(stored: ObjectRevision, resource_type: ResourceType, changes: JsonObject) -> Patch:
     """Build a metadata patch with preconditions on the UID and resourceVersion."""
     metadata = {"uid": stored.uid, "resourceVersion": str(stored.revision), **changes}
     return Patch(resource_of(resource_type), stored.namespace, stored.name, {"metadata": metadata})
 
 
-def _remove_owners_patch(stored: ObjectRevision, resource_type: ResourceType, uids: set[str]) -> Patch:
+def _build_remove_owners_patch(stored: ObjectRevision, resource_type: ResourceType, uids: set[str]) -> Patch:
     remaining = [owner for owner in _owner_references(stored) if owner["uid"] not in uids]
-    return _metadata_patch(stored, resource_type, {"ownerReferences": remaining or None})
+    return _build_metadata_patch(stored, resource_type, {"ownerReferences": remaining or None})
 
 
-def _remove_finalizer_patch(stored: ObjectRevision, resource_type: ResourceType, finalizer: str) -> Patch:
+def _build_remove_finalizer_patch(stored: ObjectRevision, resource_type: ResourceType, finalizer: str) -> Patch:
     remaining = [name for name in get_finalizers(stored.object()) if name != finalizer]
-    return _metadata_patch(stored, resource_type, {"finalizers": remaining or None})
+    return _build_metadata_patch(stored, resource_type, {"finalizers": remaining or None})
 
 
-def _invalid_namespace_event(stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject) -> Emit:
+def _build_invalid_namespace_event(stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject) -> Emit:
     reference = object_reference(resource_type.api_version, resource_type.kind, stored.object())
     identity = f"{owner['apiVersion']}/{owner['kind']}, namespace: {stored.namespace}, name: {owner['name']}"
     message = f'ownerRef [{identity}, uid: {owner["uid"]}] does not exist in namespace "{stored.namespace}"'

@@ -133,7 +133,7 @@ class _Reconciliation:
 
     def _create_new(self, lister: Lister) -> ReconcileResult:
         deployment, status = self._deployment, self._status
-        size = scaling.next_new_size(deployment, 0, self._old)
+        size = scaling.compute_new_replica_set_size(deployment, 0, self._old)
         new = build_replica_set(deployment, size, self._old)
         name = name_of(new)
         if existing := lister.get(REPLICA_SETS, self._namespace, name):

@@ -36,7 +36,7 @@ def waits_for_old_pods(deployment: JsonObject, old: Sequence[JsonObject]) -> boo
     return is_recreate(deployment) and not stopped
 
 
-def next_new_size(deployment: JsonObject, size: int, old: Sequence[JsonObject]) -> int:
+def compute_new_replica_set_size(deployment: JsonObject, size: int, old: Sequence[JsonObject]) -> int:
     """Return the size to which maxSurge allows the new ReplicaSet to grow."""
     return min(desired(deployment), max(size, max_size(deployment) - desired(*old)))
 
@@ -45,7 +45,7 @@ def roll_out(deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonO
     """Return the new replica counts of the ReplicaSets that the next rollout step resizes, by name."""
     if new is None or waits_for_old_pods(deployment, old):
         return {name_of(item): 0 for item in old if desired(item)}
-    if (size := next_new_size(deployment, desired(new), old)) != desired(new):
+    if (size := compute_new_replica_set_size(deployment, desired(new), old)) != desired(new):
         return {name_of(new): size}
     budget = max(0, desired(*old) + _available(new) - min_available(deployment))
     sizes = {name_of(item): desired(item) for item in old}

@@ -9,8 +9,8 @@ from itertools import islice
 
 from kube32_controllers.statefulset.identity import (
     build_claim,
+    build_claim_owner_references,
     build_stateful_pod,
-    claim_owners,
     claim_templates,
     desired_ordinals,
     identity_labels,
@@ -217,7 +217,7 @@ class _StatefulSetSync:
             yield from self._create_claims(name)
         for metadata in (claim["metadata"] for claim in self._list_claims(name)):
             references = metadata.get("ownerReferences", [])
-            if (owners := claim_owners(self._owner, pod, references)) != references:
+            if (owners := build_claim_owner_references(self._owner, pod, references)) != references:
                 changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": owners or None}
                 yield Patch(CLAIMS, self._namespace, metadata["name"], {"metadata": changes})
                 if spec_changed and ordinal in self._ordinals:

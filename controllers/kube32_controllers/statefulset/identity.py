@@ -69,7 +69,7 @@ def build_claim(owner: JsonObject, template: JsonObject, name: str) -> JsonObjec
     )
 
 
-def claim_owners(owner: JsonObject, pod: JsonObject, references: list[JsonObject]) -> list[JsonObject]:
+def build_claim_owner_references(owner: JsonObject, pod: JsonObject, references: list[JsonObject]) -> list[JsonObject]:
     """Return a claim's owner references, changed so that the garbage collector enforces the retention policy."""
     policy = owner["spec"].get("persistentVolumeClaimRetentionPolicy", {})
     others = [ref for ref in references if ref["uid"] not in (owner["metadata"]["uid"], pod["metadata"]["uid"])]

@@ -198,7 +198,7 @@ async def _wait_in(waiters: list[asyncio.Future[None]]) -> None:
 
 
 class _TaskActivity:
-    """The number of external calls in progress for a spawned task and its child tasks, and their clock."""
+    """State shared by a spawned task and its children: their clock and the number of external calls in progress."""
 
     __slots__ = ("clock", "external_calls")
 

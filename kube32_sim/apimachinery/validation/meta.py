@@ -133,10 +133,10 @@ def _validate_mutable_fields(metadata: JsonObject, path: str) -> list[FieldError
     generation = metadata.get("generation", 0)
     if generation < 0:
         errors.append(invalid_value(f"{path}.generation", generation, NON_NEGATIVE_MSG))
-    return errors + _validate_maps_and_owners(metadata, path)
+    return errors + _validate_labels_annotations_and_owners(metadata, path)
 
 
-def _validate_maps_and_owners(metadata: JsonObject, path: str) -> list[FieldError]:
+def _validate_labels_annotations_and_owners(metadata: JsonObject, path: str) -> list[FieldError]:
     errors = validate_template_metadata(metadata, path)
     if owners := metadata.get("ownerReferences"):
         errors += validate_owner_references(owners, f"{path}.ownerReferences")
@@ -329,7 +329,7 @@ def _validate_changed(new: JsonObject, old: JsonObject, path: str) -> list[Field
     for key in _IMMUTABLE_FIELDS:
         if new.get(key) != old.get(key):
             errors.append(invalid_value(f"{path}.{key}", new.get(key), IMMUTABLE_MSG))
-    return errors + _validate_maps_and_owners(new, path)
+    return errors + _validate_labels_annotations_and_owners(new, path)
 
 
 def _validate_no_new_finalizers(new: JsonObject, old: JsonObject, path: str) -> list[FieldError]:

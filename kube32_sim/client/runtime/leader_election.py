@@ -41,7 +41,7 @@ _EPSILON = 0.01  # seconds to wait past a Lease's expiry
 
 @dataclass(frozen=True, slots=True)
 class LeaderElectionConfig:
-    """The Lease's namespace and name, and client-go's three durations in seconds."""
+    """Leader election settings, as in client-go. `namespace` and `name` identify the Lease. Times are in seconds."""
 
     namespace: str = "kube-system"
     name: str = "kube32-sim"

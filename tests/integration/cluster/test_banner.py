@@ -60,13 +60,13 @@ def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
         ({"token_file": Path("t")}, "http://192.0.2.7:1"),
     ],
 )
-def test_wildcard_banner_shows_remote_urls(options: dict[str, Any], expected: str) -> None:
+def test_banner_for_wildcard_host_shows_remote_urls(options: dict[str, Any], expected: str) -> None:
     first, _, _, line = banner_lines(**{"host": "0.0.0.0", **options})
     assert first.startswith("kube32-sim is serving on http")
     assert line == f"Remote:  {expected}"
 
 
-def test_wildcard_banner_shows_loopback_ui_url() -> None:
+def test_banner_for_wildcard_host_shows_loopback_ui_url() -> None:
     assert banner_lines(host="::", tls_self_signed=True)[2] == "Web UI:  https://[::1]:1/ui/  in a browser"
     assert banner_lines(host="0.0.0.0", token_file=Path("t"))[2] == "Web UI:  http://127.0.0.1:1/ui/  in a browser"
 
@@ -79,7 +79,7 @@ def test_banner_uses_generic_hint_if_remote_hostname_is_unknown(monkeypatch: pyt
     assert line == "Remote:  an address of this machine, port 1"
 
 
-async def test_wildcard_certificate_covers_hostname_and_local_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(interfaces, "local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
     monkeypatch.setattr(interfaces, "local_hostname", lambda: "bench")
     chains: list[bytes] = []
