@@ -18,10 +18,8 @@ from kube32_sim.apis.discovery.endpoints import (
     PodEndpoint,
     Ports,
     build_port,
-    collect_pod_endpoints,
     group_by_ports,
     ip_families,
-    selects_pods,
     with_headless_label,
 )
 
@@ -39,13 +37,6 @@ class _Slice:
     uids: Sequence[str] = ()
     ports: Ports = ()
     members: list[PodEndpoint] = field(default_factory=list)
-
-
-def compute_slices(
-    service: JsonObject, pods: Iterable[JsonObject], existing: Iterable[JsonObject] = ()
-) -> list[JsonObject]:
-    """Return the EndpointSlices of a Service for the given pods, or `[]` if it does not select pods."""
-    return build_slices(service, collect_pod_endpoints(service, pods), existing) if selects_pods(service) else []
 
 
 def build_slices(

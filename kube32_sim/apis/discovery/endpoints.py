@@ -56,15 +56,6 @@ def resolve_pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndp
     )
 
 
-def compute_endpoints(service: JsonObject, pods: Iterable[JsonObject]) -> JsonObject | None:
-    """Return the Endpoints of a Service for the given pods, or None if it does not select pods."""
-    return build_endpoints(service, collect_pod_endpoints(service, pods)) if selects_pods(service) else None
-
-
-def collect_pod_endpoints(service: JsonObject, pods: Iterable[JsonObject]) -> list[PodEndpoint]:
-    return [entry for pod in pods for entry in pod_endpoints(service, pod)]
-
-
 def build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint]) -> JsonObject:
     """Build the Endpoints object of a Service from the endpoints of its pods."""
     metadata = service["metadata"]

@@ -14,12 +14,11 @@ import pytest_asyncio
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.discovery.endpoint_slices import compute_slices
-from kube32_sim.apis.discovery.endpoints import compute_endpoints
 from kube32_sim.apiserver.registry import computed_endpoints
 from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support.endpoints import compute_endpoints, compute_slices
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
 from tests.support.seeds import seeds
 

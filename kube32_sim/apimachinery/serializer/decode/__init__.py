@@ -79,11 +79,6 @@ def _decode_slow(value: Any, schema_key: str, exact: bool, decoder: DiagnosticDe
     return decoded, list(decoder.unknown)
 
 
-def zero_value(schema_key: str) -> JsonObject:
-    """Return Go's serialization of an empty object, such as `{"metadata": {}, "spec": {}, "status": {}}`."""
-    return decode_value({}, schema_key)[0]
-
-
 def decode(
     value: Any, schema_key: str, go_kind: str, version: str = "v1", *, lenient: bool = False
 ) -> tuple[JsonObject, list[str]]:

@@ -18,7 +18,6 @@ from kube32_sim.apimachinery.serializer.decode import (
     decode_value,
     fast,
     leaves,
-    zero_value,
 )
 from kube32_sim.apimachinery.serializer.decode.diagnose import DiagnosticDecoder
 from kube32_sim.apimachinery.serializer.decode.types import GoType
@@ -27,6 +26,11 @@ CORE = "io.k8s.api.core.v1."
 POD, NODE, SERVICE, CONFIG_MAP, SECRET = (CORE + kind for kind in ("Pod", "Node", "Service", "ConfigMap", "Secret"))
 DEPLOYMENT = "io.k8s.api.apps.v1.Deployment"
 CRD = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.CustomResourceDefinition"
+
+
+def zero_value(schema_key: str) -> dict[str, Any]:
+    """Return Go's serialization of an empty object, such as `{"metadata": {}, "spec": {}, "status": {}}`."""
+    return decode_value({}, schema_key)[0]
 
 
 def pod(**container: Any) -> dict[str, Any]:

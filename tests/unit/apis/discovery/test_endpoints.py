@@ -5,8 +5,7 @@ import re
 
 import pytest
 
-from kube32_sim.apis.discovery.endpoint_slices import compute_slices
-from kube32_sim.apis.discovery.endpoints import compute_endpoints
+from tests.support.endpoints import compute_endpoints, compute_slices
 
 
 def make_service(**spec):
