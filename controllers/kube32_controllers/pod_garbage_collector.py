@@ -6,7 +6,8 @@ These are pods whose node has been missing for 40 s, terminating pods without a 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
+from heapq import nsmallest
 
 from kube32_controllers.util.pod_conditions import disruption_target, with_condition
 from kube32_controllers.util.pod_control import creation_time
@@ -22,6 +23,8 @@ CHECK_PERIOD = 20.0  # seconds
 QUARANTINE_SECONDS = 40.0  # time for a deleted node to register again
 TERMINATED_POD_THRESHOLD = 12_500
 REASON, MESSAGE = "DeletionByPodGC", "PodGC: node no longer exists"
+
+_Rank = tuple[bool, float, str, str]
 
 
 def gc_orphaned(pods: Iterable[JsonObject], missing_since: float, now: float) -> ReconcileResult:
@@ -73,16 +76,16 @@ def gc_unscheduled_terminating(pod: JsonObject | None) -> ReconcileResult:
     return ReconcileResult((_force_delete(pod, "NeverBound", "the pod was terminating and had no node"),))
 
 
-def gc_terminated(pods: Sequence[JsonObject], threshold: int = TERMINATED_POD_THRESHOLD) -> ReconcileResult:
-    """Delete the finished pods in excess of `threshold`: evicted pods first, then the oldest."""
-    finished = [pod for pod in pods if is_finished(pod) and not is_terminating(pod)]
-    finished.sort(
-        key=lambda pod: (pod["status"].get("reason") != "Evicted", creation_time(pod), pod["metadata"]["name"])
-    )
+def gc_terminated(excess: Iterable[JsonObject], threshold: int) -> ReconcileResult:
+    """Force-delete the given finished pods, citing `threshold` as the cause."""
     reason = f"the pod has finished, and the cluster has more than {threshold} finished pods"
-    return ReconcileResult(
-        tuple(_force_delete(pod, "TooManyEnded", reason) for pod in finished[: max(0, len(finished) - threshold)])
-    )
+    return ReconcileResult(tuple(_force_delete(pod, "TooManyEnded", reason) for pod in excess))
+
+
+def _rank_for_deletion(pod: JsonObject) -> _Rank:
+    """Return a sort key for finished pods that puts evicted pods first, then the oldest."""
+    metadata = pod["metadata"]
+    return pod["status"].get("reason") != "Evicted", creation_time(pod), metadata["name"], metadata["namespace"]
 
 
 class PodGarbageCollector(Controller):
@@ -94,7 +97,7 @@ class PodGarbageCollector(Controller):
     def __init__(self, terminated_threshold: int = TERMINATED_POD_THRESHOLD) -> None:
         self._terminated_threshold = terminated_threshold
         self._missing_since: dict[str, float] = {}  # by node name
-        self._finished: set[tuple[str, str]] = set()
+        self._finished: dict[tuple[str, str], _Rank] = {}  # by namespace and name; omits terminating pods
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
@@ -104,10 +107,10 @@ class PodGarbageCollector(Controller):
 
     def _pod_keys(self, obj: JsonObject, current: JsonObject | None, lister: Lister) -> Iterable[str]:
         namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
-        if current is None or not is_finished(current):
-            self._finished.discard((namespace, name))
+        if current is None or not is_finished(current) or is_terminating(current):
+            self._finished.pop((namespace, name), None)
         else:
-            self._finished.add((namespace, name))
+            self._finished[namespace, name] = _rank_for_deletion(current)
             if len(self._finished) > self._terminated_threshold:
                 yield "finished"
         if current is None:
@@ -121,10 +124,17 @@ class PodGarbageCollector(Controller):
         elif not node and is_terminating(current):
             yield f"pod/{namespace}/{name}"
 
+    def _iter_excess_pods(self, lister: Lister) -> Iterable[JsonObject]:
+        """Yield the finished pods that must be deleted to meet the threshold, without decoding the others."""
+        finished = [key for key in self._finished if lister.exists(PODS, *key)]
+        for key in nsmallest(max(0, len(finished) - self._terminated_threshold), finished, self._finished.__getitem__):
+            if pod := lister.get(PODS, *key):
+                yield pod
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         kind, _, rest = key.partition("/")
         if kind == "finished":
-            return gc_terminated(lister.list(PODS), self._terminated_threshold)
+            return gc_terminated(self._iter_excess_pods(lister), self._terminated_threshold)
         if kind == "pod":
             namespace, _, name = rest.partition("/")
             return gc_unscheduled_terminating(lister.get(PODS, namespace, name))

@@ -48,6 +48,34 @@ def pod_claim_names(pod: JsonObject) -> Iterable[str]:
             yield f"{pod['metadata']['name']}-{volume['name']}"
 
 
+class PodsByClaim:
+    """An index of pods by the claims that they refer to."""
+
+    def __init__(self) -> None:
+        self._pod_names: dict[tuple[str, str], set[str]] = {}  # by namespace and claim name
+
+    def observe(self, pod: JsonObject, lister: Lister) -> None:
+        """Update the entries for the claims of `pod`, which may have been deleted or replaced since."""
+        namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
+        if not (claims := set(pod_claim_names(pod))):
+            return
+        current_claims = set(pod_claim_names(lister.get(PODS, namespace, name) or {}))
+        for claim in claims:
+            names = self._pod_names.setdefault((namespace, claim), set())
+            if claim in current_claims:
+                names.add(name)
+            else:
+                names.discard(name)
+            if not names:
+                del self._pod_names[namespace, claim]
+
+    def iter_pods(self, namespace: str, claim: str, lister: Lister) -> Iterable[JsonObject]:
+        """Yield the pods that refer to a claim, ordered by name."""
+        for name in sorted(self._pod_names.get((namespace, claim), ())):
+            if (pod := lister.get(PODS, namespace, name)) and claim in pod_claim_names(pod):
+                yield pod
+
+
 def _is_shut_down(pod: JsonObject) -> bool:
     """Return whether the pod was deleted with no grace period, as a kubelet does once the containers have stopped."""
     return bool(pod["metadata"].get("deletionGracePeriodSeconds") == 0)
@@ -105,9 +133,13 @@ class VolumeProtectionController(Controller):
     name = "volume-protection"
     watches = (CLAIMS, VOLUMES, CLASSES, PODS)
 
+    def __init__(self) -> None:
+        self._pods = PodsByClaim()
+
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == PODS:
+            self._pods.observe(obj, lister)
             names = list(pod_claim_names(obj))
             if names and (_is_shut_down(obj) or lister.get(PODS, metadata["namespace"], metadata["name"]) is None):
                 yield from (f"claim/{metadata['namespace']}/{name}" for name in names)
@@ -123,7 +155,7 @@ class VolumeProtectionController(Controller):
         if kind == "claim":
             namespace, _, name = rest.partition("/")
             claim = lister.get(CLAIMS, namespace, name)
-            return reconcile_claim(claim, lister.list(PODS, namespace) if _is_deletion_candidate(CLAIMS, claim) else ())
+            return reconcile_claim(claim, self._pods.iter_pods(namespace, name, lister))
         if kind == "volume":
             return reconcile_volume(lister.get(VOLUMES, "", rest))
         volume_class = lister.get(CLASSES, "", rest)

@@ -245,7 +245,8 @@ class DaemonSetController(AdoptingController):
         backoff = self._backoffs.setdefault(key, NodeBackoff())
         if owner["metadata"].get("generation") != owner.get("status", {}).get("observedGeneration"):
             backoff.failures.clear()
-        result = reconcile_daemonset(owner, pods, lister.list(NODES), now, _hash_of(history.latest), backoff)
+        nodes = self._nodes.list_nodes(lister)
+        result = reconcile_daemonset(owner, pods, nodes, now, _hash_of(history.latest), backoff)
         live = set(map(_hash_of, pods))
         pruning = history.truncate(lambda revision: _hash_of(revision) in live, count_live=True)
         return ReconcileResult((*result.actions, *pruning), now + MIN_AGE if mismatched else result.requeue_at)

@@ -38,17 +38,21 @@ class NodeTracker:
 
     def __init__(self, *, taints: bool = False) -> None:
         self._taints = taints
-        self._seen: dict[str, object] = {}
+        self._seen: dict[str, JsonObject] = {}
+
+    def list_nodes(self, lister: Lister) -> list[JsonObject]:
+        """Return the existing nodes in no particular order, with only their names and the tracked fields."""
+        return [node for name, node in self._seen.items() if lister.exists(NODES, "", name)]
 
     def affected_keys(self, node: JsonObject, lister: Lister) -> list[str]:
         """Return the keys of all DaemonSets if the node was added, deleted or changed since the last call."""
         name = node["metadata"]["name"]
         before = self._seen.pop(name, None)
         if (latest := lister.get(NODES, "", name)) is not None:
-            self._seen[name] = (
-                latest["metadata"].get("labels", {}),
-                self._taints and latest.get("spec", {}).get("taints"),
-            )
+            self._seen[name] = {
+                "metadata": {"name": name, "labels": latest["metadata"].get("labels", {})},
+                "spec": {"taints": latest.get("spec", {}).get("taints")} if self._taints else {},
+            }
         if before == self._seen.get(name):
             return []
         return [f"{obj['metadata']['namespace']}/{obj['metadata']['name']}" for obj in lister.list(DAEMONSETS)]

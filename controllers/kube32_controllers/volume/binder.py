@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from kube32_controllers.util.status import patch_status
 from kube32_controllers.volume.provisioner import PROVISIONED_BY, provision
-from kube32_controllers.volume_protection import CLAIMS, VOLUMES, pod_claim_names
+from kube32_controllers.volume_protection import CLAIMS, VOLUMES, PodsByClaim, pod_claim_names
 from kube32_sim.apimachinery.meta import annotations_of, labels_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -99,15 +99,18 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
 
     watches = (*PersistentVolumeBinder.watches, PODS)
 
+    def __init__(self) -> None:
+        super().__init__()
+        self._pods = PodsByClaim()
+
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == PODS:
+            self._pods.observe(obj, lister)
             return [f"{obj['metadata']['namespace']}/{name}" for name in pod_claim_names(obj)]
         return super().keys(resource, obj, lister)
 
     def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
-        pods = (
-            pod for pod in lister.list(PODS, claim["metadata"]["namespace"]) if name_of(claim) in pod_claim_names(pod)
-        )
+        pods = self._pods.iter_pods(claim["metadata"]["namespace"], name_of(claim), lister)
         return next(filter(None, (lister.get(NODES, "", pod["spec"].get("nodeName", "")) for pod in pods)), None)
 
 

@@ -163,4 +163,4 @@ class Kube32DaemonSetController(Controller):
         if daemonset is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()
         pods = lister.owned(PODS, daemonset["metadata"]["uid"])
-        return reconcile_daemonset(daemonset, pods, lister.list(NODES))
+        return reconcile_daemonset(daemonset, pods, self._nodes.list_nodes(lister))

@@ -1,7 +1,7 @@
 """Tests for collecting orphaned, unscheduled terminating and excess finished pods."""
 
 import pytest
-from kube32_controllers.pod_garbage_collector import PodGarbageCollector, gc_terminated, gc_unscheduled_terminating
+from kube32_controllers.pod_garbage_collector import PodGarbageCollector, gc_unscheduled_terminating
 
 from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
@@ -93,9 +93,15 @@ def test_a_terminating_pod_without_a_node_is_removed():
     assert gc_unscheduled_terminating(pod(deleting=True, nodeName="a")).actions == ()
 
 
-def test_oldest_finished_pods_above_threshold_are_deleted():
+def test_evicted_then_oldest_finished_pods_above_threshold_are_deleted():
     pods = [pod(phase="Succeeded", age=age, name=f"age-{age}") for age in (10, 40, 30, 20)] + [pod(name="running")]
-    assert [action.name for action in gc_terminated(pods, threshold=2).actions] == ["age-40", "age-30"]
+    pods += [pod(phase="Succeeded", age=50, deleting=True), pod(phase="Failed", age=1, name="evicted")]
+    pods[-1]["status"]["reason"] = "Evicted"
+    lister, collector = FakeLister({PODS: pods}), PodGarbageCollector(terminated_threshold=2)
+    for item in pods:
+        list(collector.keys(PODS, item, lister))
+    actions = collector.reconcile("finished", lister, NOW).actions
+    assert [action.name for action in actions] == ["evicted", "age-40", "age-30"]
 
 
 def test_finished_pod_collection_is_enqueued_only_above_threshold():

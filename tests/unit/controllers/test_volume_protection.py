@@ -56,7 +56,16 @@ def test_unused_claim_is_released():
 )
 def test_claim_is_protected_only_by_scheduled_pod_that_mounts_it(volumes, node, is_released):
     lister = FakeLister({CLAIMS: [claim()], PODS: [pod(volumes, node)]})
-    assert bool(VolumeProtectionController().reconcile("claim/default/disk", lister, NOW).actions) is is_released
+    controller = VolumeProtectionController()
+    list(controller.keys(PODS, pod(volumes, node), lister))
+    assert bool(controller.reconcile("claim/default/disk", lister, NOW).actions) is is_released
+
+
+def test_late_event_for_replaced_pod_does_not_release_its_claim():
+    lister, controller = FakeLister({CLAIMS: [claim()], PODS: [pod(MOUNTED)]}), VolumeProtectionController()
+    for observed in (pod(MOUNTED), pod([]), pod(MOUNTED, node="")):
+        list(controller.keys(PODS, observed, lister))
+        assert controller.reconcile("claim/default/disk", lister, NOW).actions == ()
 
 
 def test_pod_deletion_enqueues_its_claims():
