@@ -303,6 +303,12 @@ class PodManager:
             if can_delete:
                 await self._remove(entry)
         except ApiError as error:
+            if error.code == 413:
+                reference, message = object_reference("v1", "Pod", entry.pod), f"Cannot update status: {error.message}"
+                self._recorder.record(Emit(reference, "Warning", "FailedStatusUpdate", message, COMPONENT))
+                if can_delete:  # The final status may never fit, so it must not block the deletion.
+                    await self._remove(entry)
+                    return
             if error.code != 404:
                 raise  # Conflicts are retried once the watch has delivered the newer pod.
 
