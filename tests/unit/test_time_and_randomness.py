@@ -38,7 +38,7 @@ ALLOWED = {
     "kube32_sim/apimachinery/util/metrics.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/metrics/collector.py": {"kube32_sim.apimachinery.util.clock.RealClock", "os.times"},
     "kube32_sim/apimachinery/util/clock.py": {"time.time", "time.monotonic", "asyncio.sleep", "call_later"},
-    "kube32_sim/apimachinery/util/ids.py": {"random.Random", "uuid.UUID"},
+    "kube32_sim/apimachinery/util/ids.py": {"random.Random"},
     # Secrets must be unpredictable.
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},

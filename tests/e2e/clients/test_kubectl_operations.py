@@ -104,6 +104,8 @@ def restoring_node(kubectl: Kubectl, node: str) -> Iterator[None]:
 
 
 def test_drain_moves_pods_off_cordoned_node(kubectl):
+    # A drain covers all namespaces, and pods in the terminating namespaces of earlier tests cannot be evicted.
+    until(lambda: "Terminating" not in get_field(kubectl, "namespaces", ".items[*].status.phase"), "namespaces deleted")
     start_web(kubectl)
     node = get_field(kubectl, "pods", ".items[0].spec.nodeName")
     with restoring_node(kubectl, node):
