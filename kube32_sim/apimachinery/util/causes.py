@@ -71,8 +71,8 @@ class Cause:
 
 
 CURRENT_CAUSE: ContextVar[Cause | None] = ContextVar("current_cause", default=None)
-CURRENT_PLACEMENT: ContextVar[tuple[str, Placement] | None] = ContextVar("current_placement", default=None)
-"""The UID and placement of the last pod that this task scheduled during its create request."""
+_CURRENT_PLACEMENT: ContextVar[dict[str, Placement]] = ContextVar("current_placement")
+"""The placement of the pod that this task is creating, by UID."""
 
 
 @contextmanager
@@ -87,4 +87,12 @@ def caused_by(cause: Cause | None) -> Iterator[None]:
 
 def record_placement(pod: JsonObject, placement: Placement) -> None:
     """Record the scheduling decision for a pod that is about to be stored."""
-    CURRENT_PLACEMENT.set((pod["metadata"].get("uid", ""), placement))
+    _CURRENT_PLACEMENT.set({pod["metadata"].get("uid", ""): placement})
+
+
+def pop_placement(uid: str) -> Placement | None:
+    """Remove and return the placement that this task recorded for a pod, or None if there is none.
+
+    This also releases it from the tasks and timers that have copied the context.
+    """
+    return _CURRENT_PLACEMENT.get({}).pop(uid, None)

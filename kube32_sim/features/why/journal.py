@@ -11,7 +11,7 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, CURRENT_PLACEMENT, Cause, Placement
+from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, Cause, Placement, pop_placement
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -110,9 +110,7 @@ class Journal:
         node, placement = "", None
         if stored.group_resource == PODS:
             node = stored.value(NODE_NAME)
-            placed = CURRENT_PLACEMENT.get()
-            if placed is not None and placed[0] == stored.uid:
-                placement = placed[1]
+            placement = pop_placement(stored.uid)
         at, cause, owners = self._clock.now(), CURRENT_CAUSE.get(), stored.owners
         identity = stored.group_resource, stored.namespace, stored.name, stored.uid
         requester = request.user.name, request.manager, request.subresource
