@@ -47,6 +47,6 @@ async def test_compacted_resource_versions_match_recording() -> None:
         check_result(identity, CASES[identity], await asyncio.to_thread(play, CASES[identity], cluster.url))
 
 
-def test_known_gaps_are_cases_with_reasons() -> None:
+def test_every_known_gap_names_a_case_and_a_reason() -> None:
     assert KNOWN_GAPS.keys() <= all_cases().keys()
     assert all(gap["steps"] and len(gap["reason"].split()) >= 3 for gap in KNOWN_GAPS.values())

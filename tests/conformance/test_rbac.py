@@ -18,7 +18,7 @@ def options() -> ServeOptions:
     return ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", authorization_mode="RBAC")
 
 
-async def test_service_account_token_case_matches_with_rbac() -> None:
+async def test_service_account_token_responses_match_recording_with_rbac() -> None:
     case = load_cases()["subresources/serviceaccount-token"]
     async with Cluster(options()) as cluster:
         result = await asyncio.to_thread(play, case, cluster.url)
@@ -26,7 +26,7 @@ async def test_service_account_token_case_matches_with_rbac() -> None:
 
 
 @pytest.mark.slow
-async def test_kubectl_discovery_case_matches_with_rbac() -> None:
+async def test_kubectl_discovery_matches_recording_with_rbac() -> None:
     case = load_commands()["kubectl/discovery"]
     async with Cluster(options()) as cluster:
         kubectl = Path(await asyncio.to_thread(programs.KUBECTL[RELEASE].path))

@@ -15,7 +15,7 @@ PODS = "/api/v1/namespaces/default/pods"
 
 
 @pytest.mark.parametrize("flags", [(), pytest.param(("--strict",), marks=pytest.mark.slow)], ids=["default", "strict"])
-def test_example_kubelet_runs_a_pod_that_moves_when_it_is_killed(start_server, tmp_path, flags):
+def test_pod_is_rescheduled_when_example_kubelet_is_killed(start_server, tmp_path, flags):
     with start_server("--nodes", "1", "--clock", "virtual", *flags) as server, closing(server.http()) as http:
         kubectl = Kubectl(server.kubeconfig, tmp_path)
         kubectl("cordon", "esp32-node-01")

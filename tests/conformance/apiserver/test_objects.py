@@ -29,7 +29,9 @@ def definitions(pair: ServerPair) -> JsonObject:
 
 
 @pytest.mark.parametrize("kind", SAMPLES)
-def test_generated_objects_get_same_responses(pair: ServerPair, definitions: JsonObject, kind: str) -> None:
+def test_generated_objects_get_same_responses_as_from_kube_apiserver(
+    pair: ServerPair, definitions: JsonObject, kind: str
+) -> None:
     sample = SAMPLES[kind]
     mutator = Mutator(definitions, sample.resource_type.schema)
     namespace = f"objects-{list(SAMPLES).index(kind)}"

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("seed", os.environ.get("KUBE32_SIM_API_SEEDS", "1").split(","))
-def test_generated_requests_get_same_responses(pair: ServerPair, seed: str) -> None:
+def test_generated_requests_get_same_responses_as_from_kube_apiserver(pair: ServerPair, seed: str) -> None:
     with running_webhook() as variables, ThreadPoolExecutor(32) as pool:
         scenarios = [
             Scenario(pair, name, kind, int(seed), **variables) for name in TEMPLATES for kind in kinds_for(name)

@@ -82,7 +82,7 @@ def test_reference_boards_report_kube32_resources(cluster: BlockingCluster) -> N
         assert cardputer[field] == {"cpu": "2", "memory": heap, "hardware.kube32.io/sd": "8Gi", **others}
 
 
-async def test_only_the_control_plane_reserves_memory_also_in_a_fork() -> None:
+async def test_only_control_plane_reserves_memory_in_cluster_and_fork() -> None:
     async with Cluster(board="generic", clock="virtual") as cluster, cluster.fork() as fork:
         for target in (cluster, fork):
             await target.advance("1m")
@@ -91,7 +91,9 @@ async def test_only_the_control_plane_reserves_memory_also_in_a_fork() -> None:
 
 
 @pytest.mark.parametrize(("memory", "pressure"), [("83Ki", "False"), ("84Ki", "True")])
-def test_memory_pressure_and_aliases_follow_usage(cluster: BlockingCluster, memory: str, pressure: str) -> None:
+def test_memory_pressure_and_gpio_alias_reflect_pod_requests(
+    cluster: BlockingCluster, memory: str, pressure: str
+) -> None:
     manifest = with_kind("Pod", pod("p", requests={"memory": memory, "esp32.io/gpio": "2"}))
     manifest["spec"]["nodeName"] = WORKER
     cluster.apply(manifest)

@@ -58,7 +58,9 @@ def waiting(status: JsonObject) -> JsonObject:
     ("number", "node", "runs"),
     [(3, "", True), (4, "", True), (5, "", False), (6, GENERIC, False), (6, CARDPUTER, True)],
 )
-async def test_manifest_has_kube32_outcome(cluster: Cluster, number: int, node: str, runs: bool) -> None:
+async def test_manifest_runs_or_fails_admission_as_on_kube32(
+    cluster: Cluster, number: int, node: str, runs: bool
+) -> None:
     status = await run(cluster, load(number), node)
     expected = ("Running", None) if runs else ("Failed", "CapabilityAdmissionFailed")
     assert (status["phase"], status.get("reason")) == expected

@@ -76,5 +76,5 @@ def test_restricted_node_is_rejected_until_rollback() -> None:
     assert simulate(framework, pod("p"))["top"] == ["n"]
 
 
-def test_cluster_without_nodes_has_its_own_message() -> None:
+def test_empty_cluster_reports_no_nodes_available() -> None:
     assert simulate(build_framework([]), pod("p"))["message"] == "no nodes available to schedule pods"

@@ -62,7 +62,7 @@ def get_node_fault(http: Http, number: int) -> str | None:
     return fault
 
 
-def test_board_sets_and_clears_node_faults(faults: Callable[..., CommandResult], http: Http) -> None:
+def test_board_command_sets_and_clears_node_faults(faults: Callable[..., CommandResult], http: Http) -> None:
     assert faults("node", "esp32-node-01", "esp32-node-02", "slow:1ms") == (
         0,
         "node/esp32-node-01 slow:1ms\nnode/esp32-node-02 slow:1ms\n",
@@ -88,7 +88,9 @@ def test_unknown_fault_is_rejected(faults: Callable[..., CommandResult]) -> None
     assert (code, '"broken" for FAULT: must be one of none, partitioned, stopped, brownout' in stderr) == (2, True)
 
 
-def test_set_show_and_clear_scenario(faults: Callable[..., CommandResult], http: Http, file: Path) -> None:
+def test_fault_scenario_can_be_set_shown_and_cleared(
+    faults: Callable[..., CommandResult], http: Http, file: Path
+) -> None:
     assert faults("show") == (0, "no API faults are set\n", "")
     code, stdout, _ = faults("set", str(file))
     assert (code, stdout.splitlines()[0].startswith("seed 4, 0 requests since ")) == (0, True)

@@ -44,7 +44,7 @@ def fork(
     return run
 
 
-def test_create_use_list_and_delete_fork(
+def test_fork_can_be_created_used_listed_and_deleted(
     fork: Callable[..., CommandResult], virtual_server: Server, tmp_path: Path
 ) -> None:
     code, out, err = fork("one")

@@ -44,7 +44,7 @@ def snapshot(
     return run
 
 
-def test_load_and_save_dump_of_real_cluster(
+def test_real_cluster_dump_can_be_loaded_and_saved(
     server: Server, snapshot: Callable[..., CommandResult], tmp_path: Path
 ) -> None:
     server_args = ("--server", server.url)

@@ -103,7 +103,7 @@ def terminal(*arguments: str, **environment: str) -> Iterator[Terminal]:
         os.close(master)
 
 
-def test_prints_single_table_without_terminal(virtual_server: Server) -> None:
+def test_top_prints_single_table_without_terminal(virtual_server: Server) -> None:
     lines = run_top("--server", virtual_server.url).splitlines()
     assert lines[0].split()[:3] == ["BOARD", "STATUS", "HEAP-FREE"]
     assert [line.split()[:3] for line in lines[1:]] == [
@@ -175,7 +175,7 @@ def test_dumb_terminal_gets_single_plain_table(virtual_server: Server) -> None:
 
 
 @pytest.mark.slow
-def test_reports_outage_and_reconnects_to_restarted_server(tmp_path: Path) -> None:
+def test_top_reports_outage_and_reconnects_to_restarted_server(tmp_path: Path) -> None:
     (tmp_path / "second").mkdir()
     with killable_server(tmp_path, "--nodes", "1") as first:
         port = first.url.rpartition(":")[2]

@@ -46,7 +46,7 @@ def why(
     return run
 
 
-def test_prints_causal_chain(server: Server, why: Callable[..., CommandResult]) -> None:
+def test_why_command_prints_causal_chain(server: Server, why: Callable[..., CommandResult]) -> None:
     code, out, err = why("pod/one", "--server", server.url)
     assert (code, err) == (0, "")
     head, _, created, creator, scheduled, binding = out.splitlines()
@@ -58,7 +58,9 @@ def test_prints_causal_chain(server: Server, why: Callable[..., CommandResult]) 
 
 
 @pytest.mark.parametrize("name", ["one", "pods/one", "po/one", "Pod/one"])
-def test_accepts_kubectl_style_pod_references(server: Server, why: Callable[..., CommandResult], name: str) -> None:
+def test_why_command_accepts_kubectl_style_pod_references(
+    server: Server, why: Callable[..., CommandResult], name: str
+) -> None:
     assert why(name, "--server", server.url)[0] == 0
 
 
@@ -83,7 +85,9 @@ def test_unknown_pod_gets_suggestion(server: Server, why: Callable[..., CommandR
         ("pod/", "'pod/' is missing a pod name; use pod/NAME"),
     ],
 )
-def test_rejects_reference_that_is_not_a_pod(why: Callable[..., CommandResult], reference: str, message: str) -> None:
+def test_why_command_rejects_reference_that_is_not_a_pod(
+    why: Callable[..., CommandResult], reference: str, message: str
+) -> None:
     code, out, err = why(reference)
     assert (code, out, err.splitlines()[-1]) == (2, "", f"kube32-sim why: error: {message}")
 

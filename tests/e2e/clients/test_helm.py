@@ -34,7 +34,7 @@ def revision_statuses(helm: Helm) -> list[str]:
     return [revision["status"] for revision in helm.json("history", "lamp")]
 
 
-def test_install_upgrade_rollback_and_uninstall_release(helm, kubectl):
+def test_release_can_be_installed_upgraded_rolled_back_and_uninstalled(helm, kubectl):
     assert helm.run_without_warnings("version", "--template={{.Version}}").startswith(f"v{helm.major}.")
     output = helm.run_without_warnings("install", "lamp", CHART, *WAIT_FLAGS)
     assert "STATUS: deployed" in output

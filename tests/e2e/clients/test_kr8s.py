@@ -33,7 +33,7 @@ def config_map(api: Any, name: str) -> dict[str, Any]:
     }  # fmt: skip
 
 
-async def test_create_patch_list_and_delete_config_map(api):
+async def test_config_map_can_be_created_patched_listed_and_deleted(api):
     assert (await api.version())["gitVersion"].startswith("v1.36.")
     obj = await ConfigMap(config_map(api, "a"), api=api)
     await obj.create()
@@ -72,7 +72,7 @@ async def test_watch_receives_added_modified_and_deleted_events(api):
     assert seen == [("ADDED", "a"), ("MODIFIED", "a"), ("DELETED", "a")]
 
 
-async def test_scale_wait_for_and_delete_deployment(api):
+async def test_deployment_can_be_scaled_awaited_and_deleted(api):
     labels = {"app": "web"}
     web = await Deployment(
         {
@@ -95,7 +95,7 @@ async def test_scale_wait_for_and_delete_deployment(api):
     await web.wait("delete", timeout=WAIT_TIMEOUT)
 
 
-async def test_read_logs_of_ready_pod(api):
+async def test_logs_of_ready_pod_can_be_read(api):
     pod = await Pod(
         {
             "apiVersion": "v1", "kind": "Pod", "spec": {"containers": [CONTAINER]},

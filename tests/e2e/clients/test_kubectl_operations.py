@@ -42,7 +42,7 @@ def test_run_and_expose_create_pods_and_services(kubectl):
     kubectl.run_without_warnings("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/task")
 
 
-def test_scale_and_autoscale_deployment(kubectl):
+def test_deployment_can_be_scaled_and_autoscaled(kubectl):
     start_web(kubectl, 1)
     assert kubectl.run_without_warnings("scale", "deploy/web", "--replicas=3") == "deployment.apps/web scaled\n"
     kubectl.run_without_warnings("rollout", "status", "deploy/web")
@@ -76,7 +76,7 @@ def test_set_and_rollout_commands_update_deployment(kubectl):
     kubectl.run_without_warnings("rollout", "history", "deploy/web")
 
 
-def test_wait_for_condition_jsonpath_delete_and_create(kubectl):
+def test_wait_supports_condition_jsonpath_delete_and_create(kubectl):
     start_web(kubectl)
     kubectl.run_without_warnings("wait", "--for=condition=Available", "deploy", "--all")
     kubectl.run_without_warnings("wait", "--for=jsonpath={.status.readyReplicas}=2", "deploy/web")

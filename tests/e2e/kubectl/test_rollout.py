@@ -165,7 +165,7 @@ def test_delete_deployment_honors_cascade_option(kubectl):
     assert [("ownerReferences" in pod["metadata"], pod["status"]["phase"]) for pod in pods] == [(False, "Running")]
 
 
-def test_wait_for_a_job_to_complete(kubectl):
+def test_wait_returns_when_job_completes(kubectl):
     template = {
         "metadata": {"annotations": {"sim.kube32.io/run-seconds": "0"}},
         "spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "calibrate:1"}]},

@@ -203,7 +203,7 @@ def test_server_dry_run_does_not_persist_object(kubectl):
     assert "NotFound" in kubectl.fails("get", "deployment", "dry")
 
 
-def test_delete_by_name_by_label_and_all(kubectl, namespace):
+def test_delete_accepts_name_label_selector_and_all_flag(kubectl, namespace):
     for name in ("a", "b", "c", "d"):
         kubectl("create", "configmap", name)
     kubectl("label", "configmap", "b", "c", "go=yes")

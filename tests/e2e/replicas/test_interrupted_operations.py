@@ -80,7 +80,7 @@ async def test_leader_establishes_crd_whose_post_write_hooks_never_ran(pair: lis
     )
 
 
-async def test_concurrent_crds_with_same_kind_have_one_winner(pair: list[Cluster]) -> None:
+async def test_only_one_concurrent_crd_with_same_kind_is_accepted(pair: list[Cluster]) -> None:
     for number in range(4):
         kind = f"Kind{number}"
         crds = [definition(f"{letter}{number}s", kind) for letter in "ab"]

@@ -190,6 +190,6 @@ def test_narrow_window_has_no_horizontal_overflow(page: Browser) -> None:
         page.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
 
 
-def test_axe_is_pinned() -> None:
+def test_axe_core_version_is_pinned_in_lock_file() -> None:
     lock = Path(programs.NODE_PROJECT / "package-lock.json").read_text(encoding="utf-8")
     assert re.search(r'"node_modules/axe-core": \{\s+"version": "[\d.]+",\s+"(resolved|integrity)"', lock)

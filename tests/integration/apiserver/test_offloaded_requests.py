@@ -167,7 +167,7 @@ async def test_expensive_steps_leave_a_worker_thread_for_other_requests() -> Non
 
 
 @pytest.mark.parametrize(("count", "offloaded"), [(10, False), (10_000, True)])
-async def test_only_expensive_cel_leaves_the_event_loop(count: int, offloaded: bool) -> None:
+async def test_only_expensive_cel_is_offloaded_to_worker_thread(count: int, offloaded: bool) -> None:
     program = Environment({}).compile(f"lists.range({count}).all(i, i >= 0)")
     result, thread = await run_step(lambda: (program.evaluate({}), threading.current_thread()))
     assert (result, thread is not threading.current_thread()) == (True, offloaded)
@@ -177,7 +177,7 @@ async def test_offloaded_step_calls_decorated_function_on_the_event_loop() -> No
     assert await offload(on_event_loop(threading.current_thread)) is threading.current_thread()
 
 
-async def test_task_of_a_virtual_clock_does_not_offload() -> None:
+async def test_virtual_clock_task_does_not_offload_to_worker_thread() -> None:
     assert await VirtualClock().spawn(offload(threading.current_thread), "controller") is threading.current_thread()
 
 

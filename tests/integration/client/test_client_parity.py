@@ -83,7 +83,7 @@ def summarize(events: Iterable[WatchEvent]) -> list[tuple[str, str]]:
     return [(event.type, event.object["metadata"]["name"]) for event in events]
 
 
-async def test_create_get_list_update_patch_and_delete(client: Client) -> None:
+async def test_client_supports_create_get_list_update_patch_and_delete(client: Client) -> None:
     created = await client.create(MAPS, "default", config_map("a", k="1"))
     assert (created["kind"], created["apiVersion"], created["data"]) == ("ConfigMap", "v1", {"k": "1"})
     assert await client.get(MAPS, "default", "a") == created
@@ -113,7 +113,7 @@ async def test_strategic_patch_merges_lists_by_key(client: Client) -> None:
     assert patched["spec"]["containers"][0]["terminationMessagePath"] == "/dev/termination-log"
 
 
-async def test_pod_status_binding_and_eviction_subresources(client: Client) -> None:
+async def test_client_supports_pod_status_binding_and_eviction_subresources(client: Client) -> None:
     await client.create(PODS, "default", pod("p"))
     status = await client.patch(PODS, "default", "p", {"status": {"phase": "Running"}}, subresource="status")
     assert status["status"]["phase"] == "Running"

@@ -440,7 +440,7 @@ async def test_borrow_releases_lease_when_work_fails(election: Election) -> None
     assert "holderIdentity" not in await election.lease()
 
 
-async def test_borrowed_work_is_cancelled_when_lease_is_lost(election: Election) -> None:
+async def test_work_under_borrowed_lease_is_cancelled_when_lease_is_lost(election: Election) -> None:
     ended, taking = [], asyncio.Event()
 
     async def work() -> None:

@@ -37,7 +37,7 @@ async def test_api_rules_follow_profile_without_controllers(profile: str, is_kub
         assert ("taints" not in (await cluster.client.create(NODES, "", node("n")))["spec"]) == is_kube32
 
 
-async def test_numbered_slice_yields_its_name_to_a_service() -> None:
+async def test_numbered_slice_is_renamed_when_new_service_needs_its_name() -> None:
     async with Cluster(**BARE) as cluster:
         client, label = cluster.client, "kubernetes.io/service-name"
         for port in (1, 2):
@@ -53,7 +53,7 @@ async def test_numbered_slice_yields_its_name_to_a_service() -> None:
         assert await list_names(cluster, SLICES, f"{label}=web-1") == ["web-1"]
 
 
-async def test_store_and_fork_remember_profile(tmp_path: Path) -> None:
+async def test_store_and_fork_preserve_profile(tmp_path: Path) -> None:
     path = tmp_path / "store"
     async with Cluster(profile="kubernetes", store=f"sqlite:{path}", **BARE):
         pass
@@ -68,7 +68,7 @@ async def test_store_and_fork_remember_profile(tmp_path: Path) -> None:
         assert fork.profile.name == "kubernetes"
 
 
-async def test_store_without_profile_is_kube32(tmp_path: Path) -> None:
+async def test_store_without_profile_defaults_to_kube32(tmp_path: Path) -> None:
     path = tmp_path / "store"
     path.write_bytes(gzip.decompress(OLD_STORE.read_bytes()))
     with pytest.raises(StoreError, match="has the kube32 profile"):
@@ -84,7 +84,7 @@ async def test_snapshot_of_another_profile_is_rejected() -> None:
         assert (await load_objects(cluster, [config_map("c")], {"foreign": True})).loaded == 1
 
 
-async def test_recording_remembers_profile(tmp_path: Path) -> None:
+async def test_recording_preserves_profile(tmp_path: Path) -> None:
     async with Cluster(profile="kubernetes", **BARE) as cluster, record_to(cluster, tmp_path / "file"):
         pass
     recording = read_recording(str(tmp_path / "file"))

@@ -67,7 +67,7 @@ async def test_unschedulable_pod_is_retried_on_change_or_after_five_minutes(harn
     assert await placements(harness, "p") == ["n2"]
 
 
-async def test_why_lists_each_nodes_reason(harness: SchedulerHarness) -> None:
+async def test_explanation_lists_rejection_reason_per_node(harness: SchedulerHarness) -> None:
     await harness.node("n2", unschedulable=True)
     await harness.pod("p", cpu="3")
     assert await placements(harness, "p") == [""]

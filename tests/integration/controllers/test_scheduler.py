@@ -75,7 +75,7 @@ def test_bound_pod_skips_scheduling():
     assert (obj["spec"], obj["status"]) == before
 
 
-def test_condition_keeps_its_transition_time_until_it_flips():
+def test_condition_keeps_transition_time_until_status_changes():
     old = with_condition({}, build_unschedulable_condition("one", "2026-01-01T00:00:00Z"))
     assert with_condition(old, build_unschedulable_condition("two", NOW))["conditions"] == [
         build_unschedulable_condition("two", "2026-01-01T00:00:00Z")

@@ -103,7 +103,7 @@ async def test_orphaned_pods_and_revisions_are_adopted(sim):
     assert ([*await sim.read(PODS)], await sim.read(REVISIONS)) == (["other-0"], {})
 
 
-async def test_foreign_objects_with_the_same_names_are_left_alone(sim):
+async def test_unowned_objects_with_same_names_are_not_modified(sim):
     await sim.create(SETS, cache(0))
     (name,) = await sim.read(REVISIONS)
     await sim.delete(SETS, "cache")
@@ -139,7 +139,7 @@ async def test_rejected_claim_blocks_its_pod(sim):
     assert "FailedCreate" in await sim.reasons()
 
 
-async def test_why_pairs_a_pod_with_its_namesake(sim):
+async def test_explanation_links_pod_to_predecessor_with_same_ordinal(sim):
     await sim.create(SETS, cache())
     await sim.client.delete(PODS, "default", "cache-1")
     await sim.delete(PODS, "cache-0")

@@ -189,7 +189,7 @@ async def test_secret_is_assumed_only_for_the_installation_that_could_create_it(
     assert set(await pods(cluster, "status.phase=Running")) == running
 
 
-async def test_secret_of_certificate_is_assumed_unless_the_namespace_overrides_it(cluster: Cluster) -> None:
+async def test_certificate_secret_is_assumed_to_exist_unless_namespace_opts_out(cluster: Cluster) -> None:
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     spec = {
         "group": "cert-manager.io",

@@ -28,7 +28,7 @@ async def settled(cluster: Cluster, resource: Resource) -> list[JsonObject]:
     return (await cluster.client.list(resource, "n")).items
 
 
-async def test_terminating_pod_stays_in_slice_and_leaves_endpoints(cluster: Cluster) -> None:
+async def test_terminating_pod_stays_in_slice_but_is_removed_from_endpoints(cluster: Cluster) -> None:
     client, spec = cluster.client, {"containers": [container(lifecycle={"preStop": {"sleep": {"seconds": 5}}})]}
     await client.create(SERVICES, "n", service("s", {"app": "x"}))
     await client.create(PODS, "n", pod("p", labels={"app": "x"}, spec=spec))

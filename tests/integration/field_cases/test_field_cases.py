@@ -42,7 +42,9 @@ def list_running(cluster: BlockingCluster) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("number", "name", "condition"), [(1, "job/setup", "Complete"), (11, "crd/gadgets.example.com", "Established")]
 )
-def test_object_reaches_its_condition(cluster: BlockingCluster, number: int, name: str, condition: str) -> None:
+def test_applied_object_reaches_expected_status_condition(
+    cluster: BlockingCluster, number: int, name: str, condition: str
+) -> None:
     apply_case(cluster, number)
     cluster.wait_for(name, f"condition={condition}", timeout=1)
 

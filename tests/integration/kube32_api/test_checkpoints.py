@@ -73,7 +73,7 @@ async def test_move_recreates_pod_on_target_with_new_uid(cluster):
     assert {"Moving", "Moved"} <= await event_reasons(cluster)
 
 
-async def test_why_traces_a_move_to_its_checkpoint(cluster):
+async def test_explanation_traces_pod_move_to_its_checkpoint(cluster):
     await run_pod(cluster, wasm_pod())
     await checkpoint(cluster, action="Move")
     status = (await cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}}))["status"]
@@ -121,7 +121,7 @@ def test_callback_or_malformed_module_has_no_entry_point(sections):
     assert find_entry_point(b"\0asm\1\0\0\0" + sections) == ""
 
 
-async def test_entry_point_module_blocks_a_move(cluster):
+async def test_module_with_entry_point_blocks_pod_move(cluster):
     await run_pod(cluster, read_manifest("08-inline-module.yaml"))
     status = await checkpoint(cluster, action="Move", podName="no-op")
     assert (status["phase"], status["blockers"]) == ("Failed", ["entry point _start runs on its own thread"])

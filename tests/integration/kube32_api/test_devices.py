@@ -90,7 +90,7 @@ async def test_on_demand_driver_runs_until_idle_seconds_after_last_use(cluster, 
     assert {"Activated", "Idle"} <= await event_reasons(cluster)
 
 
-async def test_subscribed_pod_counts_as_a_use(cluster):
+async def test_subscribed_pod_keeps_on_demand_driver_running(cluster):
     await cluster.client.create(PODS, "default", wasm_pod(annotations={"kube32.io/event-topics": "a, device.d"}))
     await cluster.client.create(DEVICES, "default", device(idleSeconds=10))
     assert (await status_after(cluster, 30))["phase"] == "Running"
@@ -140,7 +140,7 @@ CHIP = {"bus": 0, "mux": "0x70", "channel": 2, "address": "0x77", "driver": "bme
         ("annotations", "kube32.io/i2c-devices", json.dumps([1, {}, CHIP | {"bus": 9}, CHIP])),
     ],
 )
-async def test_detected_chip_gets_a_device_that_becomes_absent(cluster, api, field, key, value):
+async def test_device_is_created_for_detected_chip_and_later_marked_absent(cluster, api, field, key, value):
     name = f"bme688-{WORKER}-b0-m70c2-77"
     for reported, phase in ((value, "Idle"), (None, "Absent"), (value, "Idle")):
         await cluster.client.patch(NODES, "", WORKER, {"metadata": {field: {key: reported}}})

@@ -68,7 +68,7 @@ async def test_image_is_uploaded_and_downloaded_in_ranges(cluster, api):
 
 
 @also_strict
-async def test_image_may_fill_the_whole_slot(api):
+async def test_image_as_large_as_firmware_slot_is_accepted(api):
     part = bytes(0x1A0000)
     for offset in (0, len(part)):
         await upload(api, part, offset, 0x340000, sha256(part * 2).hexdigest())

@@ -151,7 +151,7 @@ async def test_kubernetes_profile_has_no_kube32_group():
 
 
 @also_strict
-async def test_discovery_and_openapi_list_the_three_kinds(api):
+async def test_discovery_and_openapi_list_kube32_kinds(api):
     resources = (await api("GET", GROUP)).json()["resources"]
     short_names = {entry["name"]: entry["shortNames"] for entry in resources if "/" not in entry["name"]}
     assert short_names == {"checkpoints": ["ckpt"], "devices": ["dev"], "firmwarerollouts": ["fwr"]}

@@ -84,7 +84,7 @@ async def test_node_stores_its_definition_until_its_type_changes(tmp_path: Path)
 
 
 @pytest.mark.parametrize("definition", ["{", "[]", '{"memory": null}'])
-def test_invalid_stored_definition_gives_no_type(definition: str) -> None:
+def test_invalid_board_definition_annotation_yields_no_node_type(definition: str) -> None:
     metadata = {"labels": {"kube32.io/board": NAME}, "annotations": {BOARD_DEFINITION: definition}}
     assert node_type_of(node("a", metadata=metadata)) is None
 
@@ -93,7 +93,7 @@ def test_invalid_stored_definition_gives_no_type(definition: str) -> None:
     ("board", "pin", "options", "expected"),
     [("cardputer", 3, ["--explain", "p"], f"add one {NAME} board"), (NAME, 8, [], "CapabilityAdmissionFailed")],
 )
-def test_preview_uses_the_file(
+def test_preview_uses_board_file_definition(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], board: str, pin: int, options: list[str], expected: str
 ) -> None:
     manifest = with_kind("Pod", pod("p", requests={f"esp32.io/gpio-{pin}": "1"}))

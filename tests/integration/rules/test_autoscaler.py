@@ -70,7 +70,7 @@ async def test_scale_down_waits_five_minutes(env):
     assert [await replicas_after(env, seconds) for seconds in (299, 1)] == [2, 1]
 
 
-async def test_policy_limits_changes_per_period(env):
+async def test_scale_up_policy_limits_new_replicas_per_period(env):
     await create(env, 1, "1", behavior={"scaleUp": {"policies": [{"type": "Pods", "value": 1, "periodSeconds": 60}]}})
     assert [await replicas_after(env, seconds) for seconds in (59, 1)] == [2, 3]
     newest = max(await pods_of(env), key=lambda pod: pod["metadata"]["creationTimestamp"])

@@ -47,7 +47,7 @@ async def test_job_starts_at_the_next_full_minute(env):
 
 
 @pytest.mark.parametrize(("policy", "expected"), [("Allow", [1, 2]), ("Forbid", [1]), ("Replace", [2])])
-async def test_concurrency_policy_decides_about_overlapping_jobs(env, policy, expected):
+async def test_concurrency_policy_controls_overlapping_jobs(env, policy, expected):
     start = await create(env, job(seconds=70), concurrencyPolicy=policy)
     await env.wait(125)
     assert await minutes(env, start) == expected

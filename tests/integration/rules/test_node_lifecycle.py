@@ -230,7 +230,7 @@ async def test_recovery_cancels_pending_evictions_only(env: ClusterEnv) -> None:
 
 
 @pytest.mark.rule("N9")
-async def test_second_failure_repeats_all_stages(env: ClusterEnv) -> None:
+async def test_second_node_failure_repeats_all_lifecycle_stages(env: ClusterEnv) -> None:
     for times in (1, 2):
         node, renewed = await unplug_node(env)
         await wait_until(env, renewed + 14.9)
@@ -302,7 +302,7 @@ async def test_available_replicas_track_node_failure_and_recovery(env: ClusterEn
 
 @pytest.mark.all_environments
 @pytest.mark.rule("N3", "N4", "N6", "N7", "N9", "N20")
-async def test_node_failure_eviction_and_recovery(env: ClusterEnv) -> None:
+async def test_pod_is_evicted_from_failed_node_and_does_not_return_after_recovery(env: ClusterEnv) -> None:
     node, timings = env.nodes[0], env.timings
     await env.client.create(PODS, env.namespace, pod("p", spec={"nodeName": node}))
 

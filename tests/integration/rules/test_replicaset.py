@@ -96,7 +96,7 @@ async def test_disruption_budget_expects_the_deployment_replicas_during_a_surge(
     assert (status["expectedPods"], status["currentHealthy"]) == (2, 3)
 
 
-async def test_why_traces_pods_through_the_replica_set_to_the_deployment(env):
+async def test_explanation_traces_pod_through_replica_set_to_deployment(env):
     def explain(obj):
         chain = build_causal_chain(JournalIndex(env.cluster.journal), obj["metadata"]["uid"])
         return ", ".join(f"{link.about.kind} {link.reason}" for link in chain)

@@ -33,7 +33,7 @@ def test_every_marker_names_a_documented_rule() -> None:
     assert sorted(_tested_rules() - set(_documented_rules())) == []
 
 
-def test_identifiers_are_unique() -> None:
+def test_documented_rule_ids_are_unique() -> None:
     rules = _documented_rules()
     assert len(rules) > 70
     assert sorted(rules) == sorted(set(rules))

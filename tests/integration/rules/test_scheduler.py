@@ -67,7 +67,7 @@ async def test_pods_of_a_deployment_are_bound_when_they_first_appear(env: Cluste
 
 
 @pytest.mark.rule("S1")
-async def test_a_pod_is_stored_once_already_bound(make_env: MakeEnv) -> None:
+async def test_pod_is_created_and_bound_in_one_write(make_env: MakeEnv) -> None:
     env = await scheduler_only(make_env)
     await add_node(env, "n")
     created = await env.client.create(PODS, "default", pod("p"))

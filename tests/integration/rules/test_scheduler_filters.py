@@ -108,7 +108,7 @@ async def test_node_must_match_all_selector_labels(
 
 
 @pytest.mark.rule("S7")
-async def test_memory_fits_to_the_byte(empty_env: ClusterEnv) -> None:
+async def test_memory_filter_compares_exact_byte_counts(empty_env: ClusterEnv) -> None:
     await add_node(empty_env, "n", {"memory": "100Ki"})
     await assert_free(empty_env, "memory", 102_400)
 
@@ -147,7 +147,7 @@ async def test_init_containers_and_limits_beside_requests_are_ignored(empty_env:
 
 @pytest.mark.rule("S10", "S13")
 @pytest.mark.parametrize("requests", [{"esp.io/gpio": "5"}, {"esp32.io/gpio": 5}])
-async def test_aliases_and_unquoted_numbers_count(empty_env: ClusterEnv, requests) -> None:
+async def test_aliased_and_unquoted_gpio_requests_count_against_allocatable(empty_env: ClusterEnv, requests) -> None:
     await add_node(empty_env, "n", {"memory": "100Ki", "esp32.io/gpio": "4"})
     assert await try_schedule(empty_env, pod_requesting("p", requests)) == "Insufficient esp32.io/gpio"
 

@@ -223,7 +223,7 @@ async def run_churn(seed: int, steps: int) -> RandomChurn:
     return churn
 
 
-async def test_churn_is_deterministic_and_leaves_nothing_behind() -> None:
+async def test_crd_churn_is_deterministic_and_leaks_no_state() -> None:
     first, second = [await run_churn(1, 120) for _ in range(2)]
     assert first.succeeded > 40
     assert first.log == second.log
@@ -231,5 +231,5 @@ async def test_churn_is_deterministic_and_leaves_nothing_behind() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2, 42))
-async def test_long_churn_leaves_nothing_behind(seed: int) -> None:
+async def test_long_crd_churn_leaks_no_state(seed: int) -> None:
     await run_churn(seed, 400)

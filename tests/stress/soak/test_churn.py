@@ -84,7 +84,7 @@ async def take_idle_census(cluster: Cluster) -> Census:
 
 @pytest.mark.usefixtures("refreeze_gc")
 @pytest.mark.parametrize(("profile", "store"), [("kube32", "memory"), ("kube32", "sqlite"), ("kubernetes", "sqlite")])
-async def test_churn_leaves_nothing_behind(profile: str, store: str, tmp_path: Path) -> None:
+async def test_churn_leaks_no_state(profile: str, store: str, tmp_path: Path) -> None:
     async with cluster(profile, store, tmp_path) as sim:
         await churn(sim, range(1000, 1001), "1m")
         before = await take_idle_census(sim)

@@ -28,7 +28,7 @@ def test_definitions_are_read_without_importing_the_package() -> None:
         (("apps", "v1", "Pod"), None),
     ],
 )
-def test_key_for_maps_kind_to_definition(gvk: tuple[str, str, str], key: str | None) -> None:
+def test_kind_maps_to_definition_key(gvk: tuple[str, str, str], key: str | None) -> None:
     assert schema.key_for(*gvk) == key
     assert schema.is_registered(*gvk) is (key is not None)
 
@@ -52,7 +52,7 @@ def test_atomic_list_has_no_keys_or_patch_strategy() -> None:
     assert schema.patch_strategies(args) == frozenset()
 
 
-def test_references_resolve() -> None:
+def test_schema_references_resolve_to_definitions() -> None:
     affinity = schema.properties(POD_SPEC)["affinity"]
     assert schema.ref_key(affinity) == "io.k8s.api.core.v1.Affinity"
     assert "nodeAffinity" in schema.resolve_ref(affinity)["properties"]

@@ -90,7 +90,7 @@ def test_deprecated_type_has_warning() -> None:
     assert deprecation_warning(get_type("", "pods")) is None
 
 
-def test_tables_are_independent() -> None:
+def test_builtin_table_returns_independent_copies() -> None:
     first, other = builtin_table(), builtin_table()
     pods = first.by_path("", "v1", "pods")
     assert pods is not None

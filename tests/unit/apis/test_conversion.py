@@ -173,7 +173,7 @@ JSON_TEXT = st.recursive(
 
 
 @given(st.sampled_from(["metrics", "current-metrics", "conditions", "behavior"]), JSON_TEXT)
-def test_hpa_conversion_handles_arbitrary_annotations(name: str, text: str) -> None:
+def test_hpa_conversion_does_not_raise_on_arbitrary_annotations(name: str, text: str) -> None:
     old = {
         "metadata": {"name": "h", "annotations": {f"{PREFIX}{name}": text}},
         "spec": {"maxReplicas": 1},

@@ -40,7 +40,7 @@ def test_subscript_key_starts_at_first_bracket() -> None:
     assert "does not support subscript" not in str(error)
 
 
-def test_cel_errors_handle_very_long_tokens_and_whitespace() -> None:
+def test_cel_reports_compile_errors_despite_very_long_tokens_and_whitespace() -> None:
     scope = ExpressionCompiler(composed=True)
     assert "undeclared reference to 'x'" in scope.compile(f"'{'a' * 90_000}!' == x.y").compile_error
     assert scope.compile("variables." + " " * 90_000 + "?").compile_error

@@ -37,7 +37,7 @@ def driver(**spec: Any) -> JsonObject:
         (driver(tokenRequests=[{"audience": "a"}], serviceAccountTokenInSecrets=False), []),
     ],
 )
-def test_create_returns_warnings(body: JsonObject, expected: list[str]) -> None:
+def test_valid_create_returns_expected_warnings(body: JsonObject, expected: list[str]) -> None:
     _, errors, warnings = run_create(body)
     assert not errors
     assert [warning.partition(";")[0] for warning in warnings] == expected

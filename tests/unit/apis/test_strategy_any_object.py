@@ -115,7 +115,7 @@ def run_create_hooks(resource: ResourceType, obj: JsonObject) -> JsonObject:
 
 
 @pytest.mark.parametrize("resource", STORED_TYPES, ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
-def test_strategy_handles_random_objects(resource: ResourceType) -> None:
+def test_strategy_does_not_raise_on_random_objects(resource: ResourceType) -> None:
     generator = ObjectGenerator(7)
     for _ in range(12):
         old = run_create_hooks(resource, random_object(resource, generator))

@@ -13,7 +13,7 @@ from kube32_sim.options import OptionError, ServeOptions, flag_name
 
 
 @pytest.mark.parametrize("name", ["lease_interval", "not_ready_timeout", "eviction_timeout", "reconcile_interval"])
-def test_bare_number_is_milliseconds_and_must_not_be_small(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unitless_duration_is_milliseconds_and_has_a_minimum(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     parser = build_parser()
     assert getattr(parser.parse_args(["serve"]), name) == getattr(ServeOptions(), name)
     for text, seconds in {"15000": 15, "100": 0.1, "0": 0, "50ms": 0.05, "15s": 15}.items():

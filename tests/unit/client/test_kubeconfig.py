@@ -122,7 +122,7 @@ def test_server_lookup_follows_precedence_order(tmp_path: Path, monkeypatch: pyt
     assert find_access("", "", {}).server == "http://default"
 
 
-def test_several_files_are_merged(tmp_path: Path) -> None:
+def test_multiple_kubeconfig_files_are_merged(tmp_path: Path) -> None:
     first = write(tmp_path / "first", {"current-context": "b"})
     second = write(tmp_path / "second", config("http://b", "b"))
     third = write(tmp_path / "third", config("http://another-b", "b"))

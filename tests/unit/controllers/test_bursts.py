@@ -70,7 +70,7 @@ def test_many_pending_pods_throttle_creation():
     assert creation_budget(pending, NOW) == (BURST, None)
 
 
-def test_a_job_starts_and_stops_one_burst_at_a_time():
+def test_job_creates_and_deletes_pods_one_burst_at_a_time():
     job = make_job(parallelism=MAX_INT32, completions=MAX_INT32)
     assert len(actions_of(reconcile_job(job, [], NOW), Create)) == BURST
     running = [job_pod(job) for _ in range(2 * BURST)]

@@ -85,7 +85,7 @@ def job_pod(owner, **options):
     return obj
 
 
-def test_job_pod_creation_has_cause_missing():
+def test_job_pod_creation_is_attributed_to_missing_pod():
     owner = job()
     first, second = causes(reconcile_job(owner, [], NOW), Create)
     assert first == second

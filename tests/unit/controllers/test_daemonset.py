@@ -108,7 +108,7 @@ def test_pods_stay_on_unreachable_nodes():
     assert deleted(reconcile_daemonset(make_daemonset(), [daemon_pod("a", ready=True)], [node], NOW)) == []
 
 
-def test_oldest_duplicate_is_kept():
+def test_oldest_duplicate_pod_is_kept():
     pods = [daemon_pod("a", ready=True, age=50), daemon_pod("a", ready=True, age=90), daemon_pod("a", age=99)]
     for number, pod in enumerate(pods):
         pod["metadata"]["name"] = f"pod-{number}"

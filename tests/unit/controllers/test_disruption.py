@@ -148,7 +148,7 @@ def test_failed_scale_lookup_allows_no_disruptions(known_scales, message):
     assert counts(reconcile(budget(minAvailable=0), selected, known_scales)[0])[3] == 1, "an integer needs no scale"
 
 
-def test_unmanaged_pods_are_not_expected_and_emit_event():
+def test_unmanaged_pods_are_excluded_from_expected_count_and_emit_event():
     unmanaged = make_pod(OWNER, "Deployment", ready=True)
     del unmanaged["metadata"]["ownerReferences"]
     status, events, _ = reconcile(budget(maxUnavailable=1), [*pods(4), unmanaged])

@@ -199,7 +199,7 @@ async def test_foreground_deletion_waits_for_blocking_dependents(harness):
     assert last.patch["metadata"]["finalizers"] is None
 
 
-async def test_foreground_keeps_other_finalizers(harness):
+async def test_foreground_deletion_keeps_other_finalizers(harness):
     await harness.add("o", finalizers=["a.example/b", "foregroundDeletion"], **DELETING)
     (patch,) = harness.reconcile("uid-o")
     assert patch.patch["metadata"]["finalizers"] == ["a.example/b"]

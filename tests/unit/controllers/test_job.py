@@ -215,7 +215,7 @@ def test_ttl_is_ignored_without_finish_time():
     assert reconcile_job(job, [], NOW + 3600).actions == ()
 
 
-def test_a_job_managed_by_another_controller_is_left_alone():
+def test_job_managed_by_another_controller_is_not_reconciled():
     assert reconcile_job(make_job(managedBy="example.com/other"), [], NOW).actions == ()
 
 

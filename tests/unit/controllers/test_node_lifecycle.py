@@ -128,7 +128,7 @@ def test_existing_taints_are_not_added_again():
     assert reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 100) == ReconcileResult()
 
 
-def test_missing_time_added_is_filled_in():
+def test_missing_taint_time_added_is_filled_in():
     obj = unreachable_node(NO_SCHEDULE, {"key": UNREACHABLE, "effect": "NoExecute"})
     (patch,) = reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 20).actions
     assert patch.patch["spec"]["taints"] == [NO_SCHEDULE, no_execute(NOW + 20)]
@@ -144,7 +144,7 @@ def test_eviction_time_keeps_subsecond_precision():
     assert event_reasons(reconcile_node(NodeObservation(obj, NOW, NOW - 20, pods), 15.0, NOW + 315)) == ["Evicted"]
 
 
-def test_future_time_added_is_reset():
+def test_future_taint_time_added_is_reset():
     """Setting the clock back must not postpone evictions."""
     pods = (pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
     obj = unreachable_node(NO_SCHEDULE, no_execute(NOW + 3600), since=NOW + 3500)
@@ -301,7 +301,7 @@ def test_pods_on_unreachable_node_are_marked_not_ready():
     assert (result.actions[-1].type, result.actions[-1].message) == ("Warning", "Node is not ready")
 
 
-def test_only_pods_ready_before_outage_are_marked_later():
+def test_later_pass_marks_pod_unready_only_if_ready_before_outage():
     pods = (ready_pod("missed"), ready_pod("since", since=NOW + 3))
     result = monitor_node(NodeObservation(unreachable_node(NO_SCHEDULE), NOW, NOW, pods), NOW + 5)
     assert readiness_updates(result) == [("missed", "False", rfc3339(NOW + 5))]

@@ -145,7 +145,7 @@ def test_preemption_with_affinity_evaluates_only_best_node(evaluated_nodes):
     assert evaluated_nodes == ["n-0"]
 
 
-def test_preemption_prunes_nodes_despite_truncated_row(evaluated_nodes, monkeypatch):
+def test_preemption_prunes_candidates_despite_crowded_node(evaluated_nodes, monkeypatch):
     monkeypatch.setattr(candidates, "MAX_CELLS", 200)
     cluster = full_cluster(40)
     cluster.add_node(Node("crowded", "zone-0", {}, (), (300, 300), (300, 300)))

@@ -8,7 +8,7 @@ from tests.unit.kestrel.shorthand import UNSCHEDULABLE, last, node, placed, pod,
 ZONES = [node("a1"), node("a2"), node("b1", zone="b")]
 
 
-def test_contract_affinity_example_matches():
+def test_contract_affinity_example_gives_documented_result():
     database = {"app": "db", "apart": [term("zone", app="db")]}
     operations = [
         *ZONES,

@@ -87,7 +87,7 @@ def test_node_name_conflict_adds_no_nodes():
     assert last(nodes(count=0), nodes(count=0)) == 0
 
 
-def test_generated_pod_uses_drawn_requests():
+def test_generated_pod_uses_pseudorandom_requests():
     cpu, mem = (1 + drawn for drawn in list(draws(7, 8, 5, 5, 3))[1:3])
     result = run([nodes(count=1), pods(count=1), ["node_status", "n-0"]])
     assert result[2] == {"cpu_used": cpu, "mem_used": mem, "pods": ["p-0"]}
@@ -179,7 +179,7 @@ def test_all_pods_are_unschedulable_without_nodes():
 
 
 @pytest.mark.parametrize("prefix", ["\ud83d", "é", "a\nb", "-"])
-def test_digest_handles_unusual_prefixes(prefix):
+def test_digest_hashes_unusual_name_prefixes_verbatim(prefix):
     result = last(nodes(prefix=prefix), pods(prefix=prefix, count=1))
     assert result["digest"] == sha256(f"{prefix}-0={prefix}-0\n")
 

@@ -8,7 +8,7 @@ from tests.unit.kestrel.shorthand import UNSCHEDULABLE, last, log, node, placed,
 EVICTED = [node("n"), pod("old", 10), pod("boss", 10, priority=1)]  # leaves `old` pending and `n` full
 
 
-def test_contract_preemption_example_matches():
+def test_contract_preemption_example_gives_documented_result():
     operations = [
         node("n1", 4000, 8192),
         pod("old", 2500, 512),
@@ -55,7 +55,7 @@ def test_pod_with_never_policy_can_be_evicted():
     assert placed(node("n"), pod("p", 10, preemption="Never"), pod("q", 10, priority=1)) == ["n", "n"]
 
 
-def test_no_preemption_if_a_node_is_feasible():
+def test_preemption_is_skipped_if_a_node_is_feasible():
     operations = [node("a"), node("b", 4), pod("p", 9, 9), pod("q", 4, 9, priority=9)]
     assert log(*operations) == ["bind p a", "bind q b"]
 
@@ -133,7 +133,7 @@ def test_victims_come_from_a_single_node():
     assert placed(*guarded, preemptor)[-1] == UNSCHEDULABLE
 
 
-def test_removal_stops_once_pod_fits():
+def test_victim_removal_stops_once_pod_fits():
     # Removing the database as well would make the pod that needs it infeasible.
     near = pod("needs", 8, priority=1, near=[term("node", app="db")])
     assert log(node("n"), pod("db", app="db"), pod("f", 8), near)[2:4] == ["evict f n for needs", "bind needs n"]

@@ -21,7 +21,7 @@ def test_limits_do_not_affect_scheduling():
 
 
 @pytest.mark.parametrize("toleration", [{"key": "hw", "operator": "Exists"}, {"key": "", "operator": "Exists"}])
-def test_exists_tolerates_any_value(toleration):
+def test_exists_operator_tolerates_any_taint_value(toleration):
     assert placed(node("n", taints=GPU), pod("p", tolerations=[toleration])) == ["n"]
 
 
@@ -45,7 +45,7 @@ def test_score_is_relative_to_node_capacity():
 # Filter
 
 
-def test_contract_filter_example_matches():
+def test_contract_filter_example_gives_documented_result():
     half = {"requests": {"cpu": 1000, "mem": 1024}, "limits": {"cpu": 2000, "mem": 2048}}
     operations = [
         node("n-b", 4000, 8192),
@@ -136,7 +136,7 @@ def test_percentages_are_floored_before_their_mean():
     assert placed(node("a", 990, 980), node("b", 1000, 1000), pod("p", 331, 327)) == ["a"]
 
 
-def test_the_mean_is_floored():
+def test_mean_score_is_floored():
     # a has 90 % and 90 %, b has 90 % and 91 %, then 92 %.
     assert placed(node("a"), node("b", 10, 12), pod("p", 1, 1)) == ["a"]
     assert placed(node("a"), node("b", 10, 13), pod("p", 1, 1)) == ["b"]

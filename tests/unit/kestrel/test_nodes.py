@@ -36,7 +36,7 @@ def test_unchanged_put_is_not_journaled():
     assert (table.position, table.layout) == (position + 1, layout)
 
 
-def test_additions_and_removals_change_layout():
+def test_adding_or_removing_node_increments_layout_version():
     table = NodeTable(KESTREL)
     table.put(node("a"))
     assert table.layout == 1
@@ -73,7 +73,7 @@ def test_changed_since_returns_all_changes_or_none(monkeypatch):
     assert table.changed_since(0) is None
 
 
-def test_zone_change_changes_layout():
+def test_zone_change_increments_layout_version():
     table = NodeTable(KESTREL)
     table.put(node("a"))
     layout = table.layout

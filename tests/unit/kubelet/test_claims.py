@@ -102,7 +102,7 @@ def test_memory_is_checked_before_claims() -> None:
         ("cardputer", pod(SD, volumes=volumes("a")), ""),
     ],
 )
-def test_firewall_grants_units(name: str, obj: JsonObject, expected: str) -> None:
+def test_firewall_grants_requested_peripheral_units(name: str, obj: JsonObject, expected: str) -> None:
     assert units(admit(board(name), obj)) == set(expected.split())
 
 
@@ -143,7 +143,7 @@ def test_firewall_rejects_invalid_claims(name: str, obj: JsonObject, message: st
     ("first", "second"),
     [("gpio", "esp.io/gpio-1"), ("i2c", "i2c-bus-0"), ("i2c", "uart"), ("adc", "adc1-channel-0"), ("rmt-tx", "rmt-tx")],
 )
-def test_units_are_exclusive_until_released(first: str, second: str) -> None:
+def test_peripheral_units_are_exclusive_until_released(first: str, second: str) -> None:
     ledger = board("cardputer")
     grant = admit(ledger, pod(first))
     assert reject(ledger, pod(second)).endswith("already claimed by n/p")

@@ -27,7 +27,7 @@ def requested_amounts(**spec):
     return dict(zip(("memory", "psram", "gpio", "i2c", "uart"), pod_request(spec).amounts, strict=False))
 
 
-def test_filter_1_rejects_unschedulable_and_unready_nodes():
+def test_unschedulable_and_unready_nodes_are_rejected():
     assert score_or_reason({}, unschedulable=True, ready=False) == UNSCHEDULABLE
     assert score_or_reason({}, ready=False) == NOT_READY
     bare = {"metadata": {"name": "n"}, "spec": {}}
@@ -35,13 +35,13 @@ def test_filter_1_rejects_unschedulable_and_unready_nodes():
     assert evaluate(node_resources({**bare, "status": {}}), pod_request({})) == NOT_READY
 
 
-def test_filter_2_matches_node_name():
+def test_node_must_match_requested_node_name():
     resources = node_resources(node("n", allocatable=AMPLE_RESOURCES))
     assert evaluate(resources, pod_request({}, node_name="other")) == REASON_NODE_NAME
     assert isinstance(evaluate(resources, pod_request({}, node_name="n")), int)
 
 
-def test_filter_3_node_selector_matches_every_label():
+def test_node_must_match_every_selector_label():
     selector = {"spec": {"nodeSelector": {"board": "s3", "zone": "a"}}}
     assert score_or_reason({}, labels={"board": "s3"}, **selector) == REASON_NODE_SELECTOR
     assert score_or_reason({}, labels={"board": "s3", "zone": "b"}, **selector) == REASON_NODE_SELECTOR
@@ -53,13 +53,13 @@ def test_scheduler_and_kubelet_share_default_memory_request():
     assert KUBE32.defaults == {"memory": DEFAULT_MEMORY}
 
 
-def test_filter_4_memory_defaults_to_16_kib():
+def test_memory_request_defaults_to_16_kib():
     assert score_or_reason({}, allocatable={"memory": "16Ki"}) == 50
     assert score_or_reason({}, allocatable={"memory": str(DEFAULT_MEMORY - 1)}) == "Insufficient memory"
     assert score_or_reason({"memory": "0"}, allocatable={}) == "Insufficient memory"
 
 
-def test_filters_4_to_6_run_in_order():
+def test_insufficient_resources_are_reported_in_filter_order():
     everything = dict.fromkeys(AMPLE_RESOURCES, "1Gi")
     for name in AMPLE_RESOURCES:
         assert score_or_reason(everything) == f"Insufficient {name}"

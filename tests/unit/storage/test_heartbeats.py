@@ -77,7 +77,7 @@ async def test_heartbeat_stores_same_bytes_as_update(store: MemoryStore) -> None
     store.check()
 
 
-async def test_heartbeat_handles_growing_revision_length(store: MemoryStore) -> None:
+async def test_heartbeat_keeps_lease_intact_when_revision_gains_digits(store: MemoryStore) -> None:
     writer = create_writer(store)
     assert writer is not None
     for number in range(1200):
@@ -114,7 +114,7 @@ async def test_unchanged_time_writes_nothing(store: MemoryStore) -> None:
     assert store.revision == before + 1
 
 
-async def test_other_write_invalidates_writer(store: MemoryStore) -> None:
+async def test_regular_write_invalidates_heartbeat_writer(store: MemoryStore) -> None:
     writer = create_writer(store)
     assert writer is not None
     assert writer.beat(SECOND)

@@ -55,7 +55,7 @@ async def test_board_request_gets_the_kube32_response(send, purpose):
 
 
 @pytest.mark.parametrize("options", [{"profile": "kubernetes"}, {"strict": True}], ids=["kubernetes", "strict"])
-async def test_board_requests_follow_the_profile(send, options):
+async def test_board_request_status_codes_depend_on_profile(send, options):
     await send("POST", LEASES, LEASE)
     for purpose, (method, path, body, _, code, upstream_code) in REQUESTS.items():
         assert (await send(method, path, body)).status == (code if "strict" in options else upstream_code), purpose
@@ -72,7 +72,7 @@ async def test_board_reads_a_large_module_by_the_digest_in_its_pod_list(cluster,
     assert (response.status, response.body) == (200, module)
 
 
-async def test_other_resources_follow_upstream(send):
+async def test_non_board_requests_get_upstream_responses(send):
     leases = LEASES.replace("kube-node-lease", "default")
     assert "renewTime" not in (await send("POST", leases, LEASE)).json()["spec"]
     assert (await send("POST", leases, LEASE)).status == 409
@@ -96,7 +96,7 @@ async def test_board_without_a_clock_is_ready_while_it_renews_its_lease(cluster,
 
 
 @pytest.mark.parametrize("method", ["PATCH", "PUT"])
-async def test_whole_node_is_written_atomically(send, method):
+async def test_node_spec_and_status_are_written_atomically(send, method):
     node = REGISTRATION | {"spec": {"unschedulable": True}}
     assert (await send(method, NODE, node | {"status": {"capacity": {"cpu": "-1"}}})).status == 422
     assert "unschedulable" not in (await send("GET", NODE)).json()["spec"]

@@ -33,7 +33,7 @@ async def test_uploaded_sample_is_served_for_30_seconds(cluster, send):
     assert await list_names(send, "pods") == []
 
 
-async def test_pod_metrics_follow_the_pod(send):
+async def test_pod_metrics_are_listed_only_for_existing_matching_pods(send):
     await send("POST", f"{METRICS}/nodes/other", SAMPLE | {"node": "other"})
     assert await list_names(send, "pods") == []
     await send("POST", UPLOAD, SAMPLE)

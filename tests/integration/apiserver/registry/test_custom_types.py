@@ -277,7 +277,7 @@ async def test_malformed_embedded_resource_is_rejected(cluster: Cluster) -> None
     assert (await expect_error(cluster.client.create(WIDGETS, "default", bad))).code == 400
 
 
-async def test_concurrent_large_crds_with_same_kind_have_one_winner() -> None:
+async def test_only_one_concurrent_large_crd_with_same_kind_is_accepted() -> None:
     resource = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
     crds = [definition(f"{letter}s") for letter in "abcdefgh"]
     for crd in crds:

@@ -55,7 +55,7 @@ def test_hit_rate_approximates_probability() -> None:
     assert 2300 <= len(hits(start_scenario(rule(probability=0.25), seed=1), 10_000)) <= 2700
 
 
-def test_seed_determines_hits() -> None:
+def test_seed_determines_which_requests_get_faults() -> None:
     flaky = rule(probability=0.5)
     assert hits(start_scenario(flaky, seed=3), 100) == hits(start_scenario(flaky, seed=3), 100)
     assert hits(start_scenario(flaky, seed=3), 100) != hits(start_scenario(flaky, seed=4), 100)

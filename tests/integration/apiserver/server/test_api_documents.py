@@ -98,7 +98,7 @@ async def test_openapi_schemas_track_served_crd_versions(bare: Cluster, wire: Ra
     assert b"com.example.v1.Widget" not in (await wire("GET", "/openapi/v2")).body
 
 
-async def test_e1_discovery_lists_computed_resources_as_read_only() -> None:
+async def test_discovery_lists_computed_resources_as_read_only() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster, connected(cluster.port) as wire:
         resources = (await wire("GET", "/apis/discovery.k8s.io/v1")).json()["resources"]
         assert [entry["verbs"] for entry in resources] == [["get", "list", "watch"]]

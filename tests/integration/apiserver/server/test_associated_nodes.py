@@ -42,7 +42,7 @@ def test_service_account_can_impersonate_associated_node() -> None:
         ("a", AGENT, LIST),
     ],
 )
-def test_other_node_or_verb_is_denied(name: str, agent: User, attributes: Attributes) -> None:
+def test_impersonation_with_other_node_or_verb_is_denied(name: str, agent: User, attributes: Attributes) -> None:
     with pytest.raises(ApiError, match='cannot impersonate resource "users"'):
         impersonate_user(name, agent, attributes)
 

@@ -41,7 +41,7 @@ async def wire() -> AsyncIterator[RawConnection]:
         ("DELETE", "", b"no options", {}),
     ],
 )
-async def test_e1_every_write_returns_405(
+async def test_every_write_to_computed_endpoints_returns_405(
     wire: RawConnection, collection: str, method: str, name: str, body: bytes, headers: dict[str, Any]
 ) -> None:
     response = await wire(method, f"{collection}{name}", body, **headers)

@@ -76,7 +76,7 @@ async def test_queue_timeout_or_overflow_returns_429() -> None:
     assert limiter.free == 1
 
 
-async def test_seat_is_not_lost_when_release_races_with_cancellation() -> None:
+async def test_concurrency_seat_is_not_lost_when_release_races_with_cancellation() -> None:
     seats = ConcurrencyLimiter(1, wait_seconds=60.0, option="--x")
     seats.free -= 1
     first = asyncio.create_task(seats.wait())

@@ -105,7 +105,7 @@ async def test_storage_version_works_without_a_reachable_webhook(bare, wire) -> 
     assert not (await bare.client.list(CRDS)).items
 
 
-async def test_every_verb_converts(bare, wire, hook) -> None:
+async def test_every_verb_converts_between_crd_versions(bare, wire, hook) -> None:
     created = (await wire("POST", PATH, gadget("b", 2))).json()
     assert (created["apiVersion"], created["spec"]) == ("example.com/v2", {"count": 2})
     assert (await wire("GET", f"{PATH}/b")).json() == created
@@ -200,7 +200,7 @@ async def test_webhook_changes_only_labels_and_annotations_in_metadata(bare, hoo
     assert (await bare.client.get(V2, "", "a"))["metadata"] == original | {"labels": {"a": "b"}}
 
 
-async def test_admission_sees_the_version_that_it_matches(bare, hook) -> None:
+async def test_admission_receives_object_in_matched_version(bare, hook) -> None:
     def double(request: JsonObject) -> JsonObject:
         return patch_response({"op": "replace", "path": "/spec/size", "value": request["object"]["spec"]["size"] * 2})
 

@@ -82,7 +82,7 @@ async def test_writes_accept_and_return_protobuf(wire: RawConnection) -> None:
     assert (deleted.status, protobuf.decode(deleted.body)[2]["status"]) == (200, "Success")
 
 
-async def test_aggregated_discovery_in_protobuf(wire: RawConnection) -> None:
+async def test_aggregated_discovery_is_served_as_protobuf(wire: RawConnection) -> None:
     variant = ";g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
     plain = (await wire("GET", "/apis", Accept=f"application/json{variant}")).json()
     response = await wire("GET", "/apis", Accept=f"{PROTOBUF}{variant}")
@@ -121,7 +121,7 @@ async def read_frames(wire: RawConnection) -> AsyncIterator[tuple[str, JsonObjec
     assert rest == b""
 
 
-async def test_watches_in_protobuf(bare: Cluster, wire: RawConnection) -> None:
+async def test_watch_streams_protobuf_events(bare: Cluster, wire: RawConnection) -> None:
     await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
     query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
     await wire.send_request("GET", f"{PATH}?{query}", Accept=f"{PROTOBUF};stream=watch")
@@ -270,7 +270,7 @@ def test_yaml_string_quoting_matches_go(text: str, expected: str) -> None:
     assert to_yaml({"k": text}).decode() == f"k: {expected}\n"
 
 
-async def test_errors_and_missing_paths_in_yaml(wire: RawConnection) -> None:
+async def test_errors_and_missing_paths_are_reported_as_yaml(wire: RawConnection) -> None:
     for path, code in ((f"{PATH}/none", 404), ("/api/v1/nothings", 404), (f"{PATH}?watch=1", 406)):
         response = await wire("GET", path, Accept="application/yaml")
         assert (response.status, response.header("Content-Type")) == (code, "application/yaml")
@@ -336,7 +336,7 @@ async def test_cbor_is_rejected(
         ("/api/v1/namespaces/default/pods/p/log", "application/yaml", 404, 'pods "p" not found'),
     ],
 )
-async def test_accept_negotiation_for_discovery_version_and_logs(
+async def test_discovery_version_and_logs_negotiate_accept_header(
     wire: RawConnection, path: str, accept: str, status: int, message: str
 ) -> None:
     response = await wire("GET", path, Accept=accept)

@@ -317,7 +317,9 @@ async def test_unauthorized_user_cannot_set_scenario(wire: RawConnection) -> Non
     assert (rejected.status, "faultscenarios.sim.kube32.io" in rejected.json()["message"]) == (403, True)
 
 
-async def test_transcript_handles_malformed_user_agents(wire: RawConnection, other: RawConnection) -> None:
+async def test_transcript_records_requests_with_malformed_user_agents(
+    wire: RawConnection, other: RawConnection
+) -> None:
     await set_faults(wire, rule(match={"userAgents": ["*"]}))
     agents = (b"\xff\xfe\x80", "\u00e9".encode(), b"a" * 5000, b'"; drop')
     for agent in agents:

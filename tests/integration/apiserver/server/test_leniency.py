@@ -53,7 +53,7 @@ async def test_only_kube32_accepts_its_extensions_in_pods_and_templates(lenient,
     assert [CARD in item["spec"].get("volumes", ()) for item in pods] == ["volumes" in template["spec"]] * 2
 
 
-async def test_leniency_does_not_extend_to_similar_mistakes(lenient):
+async def test_kube32_rejects_invalid_fields_that_resemble_its_extensions(lenient):
     for fields, code in [
         ({"requests": {"example.com/gpu": "1"}}, 422),
         ({"spec": {"containers": [PROBED | {"image": "nginx"}]}}, 422),

@@ -247,7 +247,7 @@ async def test_warning_header_tolerates_special_characters(wire: RawConnection) 
     assert response.header("warning").startswith('299 - "unknown field')
 
 
-async def test_every_version_prints_the_same_table(bare: Cluster, wire: RawConnection) -> None:
+async def test_hpa_v1_and_v2_print_same_table_cells(bare: Cluster, wire: RawConnection) -> None:
     metric = {
         "type": "Resource",
         "resource": {"name": "memory", "target": {"type": "AverageValue", "averageValue": "1Gi"}},

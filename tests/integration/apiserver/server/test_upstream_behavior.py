@@ -53,7 +53,9 @@ async def test_only_compact_api_objects_end_with_a_newline(wire: RawConnection) 
         *((value, 201, 422) for value in ("v1", "-1", "+1", "1_0", "\u0663", str(2**64))),
     ],
 )
-async def test_resource_version_on_create(wire: RawConnection, value: str, post: int, upsert: int) -> None:
+async def test_create_ignores_or_rejects_client_resource_version(
+    wire: RawConnection, value: str, post: int, upsert: int
+) -> None:
     metadata = {"resourceVersion": value}
     for path, body in ((LIMIT_RANGES, limit_range(**metadata)), (WIDGETS, custom_object("a", metadata=metadata))):
         assert (await wire("POST", f"{path}?dryRun=All", body)).json()["metadata"]["resourceVersion"] == value

@@ -94,7 +94,7 @@ async def test_subresources_and_duplicate_creates_return_webhook_warnings(bare, 
             assert (await wire(method, path, body)).header("Warning") == '299 - "careful"', path
 
 
-async def test_scale_metadata_is_checked(bare, wire) -> None:
+async def test_scale_with_invalid_label_or_mismatched_name_is_rejected(bare, wire) -> None:
     await bare.client.create(DEPLOYMENTS, "default", deployment("d"))
     scale = {"metadata": {"name": "d", "labels": {"!": ""}}}
     assert [(await wire("PUT", f"{APPS}/deployments/{name}/scale", scale)).status for name in "dx"] == [422, 400]

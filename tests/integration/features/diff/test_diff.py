@@ -89,7 +89,7 @@ async def test_node_failure_is_reported_as_moved_pod_and_node_change() -> None:
         assert comparison.object()["summary"]["evicted"] == 1
 
 
-async def test_reports_restarts_and_added_removed_and_changed_objects() -> None:
+async def test_diff_reports_restarts_and_added_removed_and_changed_objects() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         crashes = {"sim.kube32.io/run-seconds": "20", "sim.kube32.io/exit-code": "1"}
         await cluster.client.create(PODS, "default", pod("crashes", annotations=crashes))
@@ -153,7 +153,7 @@ def test_standalone_pods_are_paired_by_name_only() -> None:
     }
 
 
-def test_owner_reference_cycle_terminates() -> None:
+def test_diff_terminates_on_owner_reference_cycle() -> None:
     owner = {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -175,7 +175,7 @@ def test_diff_fields_returns_changed_paths() -> None:
     assert len(diff_fields({}, {str(number): 1 for number in range(99)})) == MAX_FIELDS + 1
 
 
-def test_reports_added_removed_and_cordoned_nodes() -> None:
+def test_diff_reports_added_removed_and_cordoned_nodes() -> None:
     def build_node(name: str, **spec: Any) -> JsonObject:
         return {"apiVersion": "v1", "kind": "Node", **node(name), "spec": spec}
 
@@ -260,7 +260,7 @@ def test_usage_error_exits_with_2(diff: Callable[..., CommandResult]) -> None:
     assert diff("a", "b", "-o", "table")[0] == 2
 
 
-async def test_detects_and_loads_kubeconfig_file_and_server_sources(tmp_path: Path) -> None:
+async def test_diff_detects_and_loads_kubeconfig_file_and_server_sources(tmp_path: Path) -> None:
     kubeconfig = tmp_path / "config"
     async with Cluster(nodes=1, clock="virtual", kubeconfig=kubeconfig) as cluster:
         assert is_kubeconfig(str(kubeconfig))

@@ -36,7 +36,7 @@ async def create_expecting_error(client: HttpClient, body: JsonObject) -> ApiErr
     return caught.value
 
 
-async def test_create_get_list_and_delete_fork() -> None:
+async def test_fork_can_be_created_read_listed_and_deleted() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster, HttpClient(cluster.access) as client:
         await cluster.advance("30s")
         revision = cluster.store.revision

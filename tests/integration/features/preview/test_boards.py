@@ -52,7 +52,7 @@ def allocatable(state: ClusterState) -> JsonObject:
     return resources
 
 
-def test_replaced_running_pods_are_released_from_report() -> None:
+def test_releasing_running_pods_restores_board_allocatable() -> None:
     running = pod("a", "b0", memory="40Ki", gpio_5="1", gpio_6="1")
     starting = pod("b", "b0", phase="Pending", memory="40Ki")
     state = ClusterState([board("b0", memory="248Ki", gpio="32")], [], replaced=[running, starting])

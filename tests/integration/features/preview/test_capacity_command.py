@@ -110,7 +110,9 @@ def test_explain_suggests_change_for_pending_cluster_pod(profile: str, capsys: p
     assert change.split() == ["request", "20Ki", "less", "memory", "120Ki", "100Ki", "b"]
 
 
-def test_explain_suggests_pair_when_no_single_change_helps(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_explain_suggests_two_changes_when_no_single_change_helps(
+    files: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     candidate = pod("huge", "900Ki", nodeSelector={"board": "p4"})
     write(files / "huge.yaml", candidate)
     status = preview_json(capsys, "-f", "huge.yaml", "--explain", "huge")["status"]
@@ -120,7 +122,7 @@ def test_explain_suggests_pair_when_no_single_change_helps(files: Path, capsys: 
     assert "No single change helps. The pod fits with both of these changes:" in capsys.readouterr().out
 
 
-def test_explain_suggests_pair_for_oversized_pod_and_cordoned_node(
+def test_explain_suggests_two_changes_for_oversized_pod_and_cordoned_node(
     files: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cordoned = {**node("b", "right", board="s3"), "spec": {"unschedulable": True}}
@@ -136,7 +138,7 @@ def test_explain_suggests_pair_for_oversized_pod_and_cordoned_node(
         assert [(change["kind"], change["nodes"]) for change in pair] == [(kind, ["b"]) for kind in kinds]
 
 
-def test_explain_handles_cordoned_and_unready_node(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_explain_suggests_fixes_for_cordoned_and_unready_node(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
     dead = {**node("a", "left"), "spec": {"unschedulable": True}}
     dead["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     write(files / "nodes.yaml", dead)
@@ -196,7 +198,7 @@ def test_explain_and_how_many_work_against_running_server(tmp_path: Path, capsys
 
 
 @pytest.mark.usefixtures("files")
-def test_how_many_prints_count_and_limiting_factor(capsys: pytest.CaptureFixture[str]) -> None:
+def test_how_many_option_prints_count_and_limiting_factor(capsys: pytest.CaptureFixture[str]) -> None:
     assert preview("-f", "web.yaml", "--how-many") == 0
     lines = capsys.readouterr().out.splitlines()
     assert [line.split() for line in lines[:2]] == [["TEMPLATE", "MORE"], ["Deployment/web", "3"]]
@@ -204,7 +206,7 @@ def test_how_many_prints_count_and_limiting_factor(capsys: pytest.CaptureFixture
     assert lines[5].split() == ["memory", "200Ki", "160Ki", "10Ki", "95%"]
 
 
-def test_how_many_keeps_existing_pods_of_workload(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_how_many_option_keeps_existing_pods_of_workload(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
     owned = {**pod("web-x", "90Ki", nodeName="b"), "status": {"phase": "Pending"}}
     owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "1", "controller": True}
     owned["metadata"]["ownerReferences"] = [owner]
@@ -215,7 +217,7 @@ def test_how_many_keeps_existing_pods_of_workload(files: Path, capsys: pytest.Ca
 
 @pytest.mark.usefixtures("files")
 @pytest.mark.parametrize("profile", ["kube32", "kestrel"])
-def test_how_many_reports_each_workload_of_mix(profile: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_how_many_option_reports_each_workload(profile: str, capsys: pytest.CaptureFixture[str]) -> None:
     result = preview_json(
         capsys, "-f", "web.yaml", "-f", "db.yaml", "--how-many", "--count", "web=2", "--profile", profile
     )
@@ -235,7 +237,7 @@ def test_wide_output_includes_per_node_tables(capsys: pytest.CaptureFixture[str]
     assert "NODE   MOVED   STRANDED   PODS WITHOUT A NODE\n" in out
 
 
-def test_how_many_reports_unlimited_capacity(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_how_many_option_reports_unlimited_capacity(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write(files / "nodes.yaml", node("a", "left"), node("b", "right"))
     write(files / "idle.yaml", pod("idle", "0"))
     arguments = ("-f", "idle.yaml", "--how-many", "--survive", "node", "--profile", "kestrel")
@@ -260,7 +262,9 @@ def test_zone_names_are_escaped_for_terminal(output: str, files: Path, capsys: p
 
 @pytest.mark.usefixtures("files")
 @pytest.mark.parametrize("domain", ["node", "zone"])
-def test_how_many_with_survive_reports_safe_rounds(domain: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_how_many_and_survive_options_report_failure_tolerant_capacity(
+    domain: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     survival = preview_json(capsys, "-f", "db.yaml", "--how-many", "--count", "db=1", "--survive", domain)["status"][
         "survival"
     ]
@@ -269,7 +273,7 @@ def test_how_many_with_survive_reports_safe_rounds(domain: str, capsys: pytest.C
 
 
 @pytest.mark.usefixtures("files")
-def test_survive_reports_whether_pods_fit_after_failure(capsys: pytest.CaptureFixture[str]) -> None:
+def test_survive_option_reports_whether_pods_fit_after_failure(capsys: pytest.CaptureFixture[str]) -> None:
     assert preview("-f", "db.yaml", "--survive", "node") == 0
     assert capsys.readouterr().out.startswith(
         "The cluster survives the loss of any node: all pods fit on the other nodes.\n"
@@ -282,7 +286,9 @@ def test_survive_reports_whether_pods_fit_after_failure(capsys: pytest.CaptureFi
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kestrel"])
-def test_survive_does_not_move_daemonset_pods(profile: str, files: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_survive_option_does_not_move_daemonset_pods(
+    profile: str, files: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     daemonset = {**deployment("agent", 1, "20Ki"), "kind": "DaemonSet"}
     del daemonset["spec"]["replicas"]
     write(files / "agent.yaml", daemonset)

@@ -58,13 +58,13 @@ def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_operations_prints_results_as_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_operations_option_prints_results_as_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "ops.json").write_text(json.dumps(REPLAY))
     assert preview("--operations", str(tmp_path / "ops.json")) == 0
     assert capsys.readouterr() == ('[true, "n"]\n', "")
 
 
-def test_operations_reads_stdin_and_prints_yaml(
+def test_operations_option_reads_stdin_and_prints_yaml(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(json.dumps(REPLAY).encode()), "latin-1"))
@@ -72,7 +72,7 @@ def test_operations_reads_stdin_and_prints_yaml(
     assert capsys.readouterr().out == "- true\n- n\n"
 
 
-def test_operations_preserves_huge_integers_and_lone_surrogates(
+def test_operations_option_preserves_huge_integers_and_lone_surrogates(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     huge, odd = 10**5000, "\ud800"

@@ -187,7 +187,7 @@ def test_pod_translation_keeps_selector_tolerations_and_priority():
     )
 
 
-def test_pod_translation_defaults():
+def test_translated_pod_defaults_to_zero_priority_and_may_preempt():
     result = translate_pod({"metadata": {"name": "p", "namespace": "ns"}, "spec": {"containers": [{}]}}).spec
     assert (result.priority, result.preempts, result.request.node_name) == (0, True, "")
 

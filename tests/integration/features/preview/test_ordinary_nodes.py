@@ -56,7 +56,9 @@ RUNNING_POD = make_pod("resident", "10Gi", "linux-0")
         ({}, {"memory": "64Mi"}, False),
     ],
 )
-def test_boards_are_recognized(labels: dict[str, str], resources: dict[str, str], expected: bool) -> None:
+def test_only_board_nodes_report_free_resources(
+    labels: dict[str, str], resources: dict[str, str], expected: bool
+) -> None:
     assert reports_free_resources(make_node("n", labels, **resources)) is expected
 
 

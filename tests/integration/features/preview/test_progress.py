@@ -89,7 +89,7 @@ def test_bar_appears_after_delay_and_advances() -> None:
         assert "3/4" in written()
 
 
-def test_short_work_shows_nothing() -> None:
+def test_short_task_shows_no_progress_bar() -> None:
     with terminal() as written:
         with progress_bar(3, "placing pods", delay=NEVER) as advance:
             for _ in range(3):
@@ -118,7 +118,7 @@ def test_an_error_clears_the_bar() -> None:
         assert written().endswith(ERASE_LINE)
 
 
-def test_no_thread_is_started() -> None:
+def test_progress_bar_starts_no_thread() -> None:
     before = threading.active_count()
     with terminal(), progress_bar(3, "placing pods", delay=0) as advance:
         advance(1)
@@ -127,7 +127,7 @@ def test_no_thread_is_started() -> None:
 
 @pytest.mark.usefixtures("_no_rich")
 @pytest.mark.parametrize("total", [0, 1])
-def test_no_bar_for_fewer_than_two_steps(total: int) -> None:
+def test_progress_bar_is_hidden_for_fewer_than_two_steps(total: int) -> None:
     with terminal() as written:
         with progress_bar(total, "placing pods", delay=0) as advance:
             advance(total)
@@ -135,7 +135,7 @@ def test_no_bar_for_fewer_than_two_steps(total: int) -> None:
 
 
 @pytest.mark.usefixtures("_no_rich")
-def test_no_bar_when_stderr_is_not_a_terminal() -> None:
+def test_progress_bar_is_hidden_when_stderr_is_not_a_terminal() -> None:
     with contextlib.redirect_stderr(io.StringIO()) as stream, progress_bar(40, "placing pods", delay=0) as advance:
         advance(30)
     assert stream.getvalue() == ""

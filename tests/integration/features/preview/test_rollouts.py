@@ -69,7 +69,7 @@ def running(obj):
         ("1", app(None, kind="DaemonSet", updateStrategy=rolling(maxSurge=1, maxUnavailable=0)), [*"abc"], 3, False),
     ],
 )
-def test_update_of_pods_in_file_follows_strategy(preview_files, profile, cpu, new, nodes, deleted, stuck):
+def test_previewed_workload_update_respects_rollout_strategy(preview_files, profile, cpu, new, nodes, deleted, stuck):
     code, status, err = preview_files(running(app(3, cpu, kind=new["kind"])), [new], "--profile", profile)
     (workload,) = status["workloads"]
     assert (nodes_of(status), len(workload["deleted"]), workload["stuck"]) == (nodes, deleted, stuck)
@@ -150,7 +150,7 @@ def test_removed_field_is_detected_from_the_workload(preview_files):
     assert preview_files([*running(old), old], [app(3)])[1]["workloads"][0]["stuck"]
 
 
-def test_unchanged_pod_and_existing_job_add_nothing(preview_files):
+def test_unchanged_pod_and_existing_job_cause_no_placements(preview_files):
     job = with_kind("Job", objects.job("j", objects.pod_template("j", restartPolicy="Never")))
     code, out, _ = preview_files(
         [*MACHINES, job, objects.pod_manifest(nodeName="b")], [objects.pod_manifest(), job], output="table"
@@ -163,7 +163,7 @@ def test_pod_waits_for_later_pod_that_it_has_affinity_to(preview_files):
     assert nodes_of(preview_files(MACHINES, [follower, app(1)])[1]) == ["a", "a"]
 
 
-def test_analyses_start_from_the_planned_change(preview_files):
+def test_survive_and_explain_options_account_for_workload_update(preview_files):
     existing = running(app(3))
     assert preview_files(existing, [app(2)], "--survive", "node")[1]["survival"]["survives"]
     assert not preview_files(existing, [app(3)], "--survive", "node")[1]["survival"]["survives"]
@@ -171,7 +171,7 @@ def test_analyses_start_from_the_planned_change(preview_files):
     assert preview_files(existing, [app(3, "2", strategy={"type": "Recreate"})], "--explain", "web-3")[1]["fits"]
 
 
-async def test_scaling_up_with_new_template_fills_the_room_with_old_pods():
+async def test_scaling_up_with_new_template_fills_free_capacity_with_old_pods():
     async with Cluster(profile="kubernetes", nodes=3, clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", app(2))
         await cluster.advance(10)
@@ -184,7 +184,7 @@ async def test_scaling_up_with_new_template_fills_the_room_with_old_pods():
 
 
 @pytest.mark.parametrize("profile", ["kubernetes", "kestrel"])
-def test_scaling_up_with_new_template_completes_if_there_is_room(preview_files, profile):
+def test_scaling_up_with_new_template_completes_if_capacity_suffices(preview_files, profile):
     code, status, err = preview_files(running(app(3, "1")), [app(5, "1", "v2")], "--verify", "--profile", profile)
     assert (code, len(nodes_of(status)), status["workloads"][0]["kept"]) == (0, 5, []), err
 

@@ -55,7 +55,7 @@ def test_preview_matches_recorded_decision(preview_files, number):
     ],
     ids=["cpu", "preferred-anti-affinity", "small-replicas", "host-port", "extended-resource"],
 )
-async def test_preview_scheduler_and_why_agree_with_kubernetes(spec, nodes, reason):
+async def test_preview_scheduler_and_explanation_match_kubernetes(spec, nodes, reason):
     async with Cluster(profile="kubernetes", clock="virtual") as cluster:
         gpu = {field: {"example.com/gpu": "1"} for field in ("capacity", "allocatable")}
         await cluster.client.patch(NODES, "", "linux-1", {"status": gpu}, subresource="status")
@@ -73,7 +73,7 @@ async def test_preview_scheduler_and_why_agree_with_kubernetes(spec, nodes, reas
             assert [node["reason"] for node in why["status"]["nodes"]] == [reason, reason]
 
 
-async def test_state_of_simulator_names_its_scheduler():
+async def test_read_cluster_reports_server_profile_and_scheduler():
     async with Cluster(scheduler_profile="kestrel", nodes=0, clock="virtual") as cluster:
         state = await read_cluster(cluster.access)
     assert (state.server_profile, state.server_scheduler) == ("kube32", "kestrel")
@@ -141,7 +141,7 @@ def test_capacity_respects_pod_limit_and_host_ports(preview_files, spec, fit, su
     assert status["capacity"]["stop"]["lacking"] == lacking
 
 
-def test_repeated_invalid_and_custom_objects_do_not_prevent_an_answer(preview_files):
+def test_preview_tolerates_duplicate_invalid_and_custom_objects(preview_files):
     node = machine("a")
     node["metadata"]["uid"] = "1"
     flux = {"apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": "Kustomization", "metadata": {"name": "f"}}

@@ -147,7 +147,7 @@ async def test_write_after_the_last_poll_is_recorded(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("after", [-1, 2, 2**31 - 1])
-async def test_out_of_range_after_is_rejected(wire: RawConnection, after: int) -> None:
+async def test_out_of_range_after_cursor_is_rejected(wire: RawConnection, after: int) -> None:
     await post(wire)
     await wire("POST", MAPS_PATH, {"metadata": {"name": "a"}})
     rejected = await post(wire, after=after)

@@ -169,7 +169,7 @@ async def test_terminating_object_waits_for_its_finalizer(cluster: Cluster) -> N
     assert "held" not in [item["metadata"]["name"] for item in (await cluster.client.list(CONFIG_MAPS)).items]
 
 
-async def test_leave_nodes_starts_no_kubelets(cluster: Cluster) -> None:
+async def test_leave_nodes_option_starts_no_kubelets(cluster: Cluster) -> None:
     await load_files(cluster, KIND, leave_nodes=True)
     node = await cluster.client.get(NODES, "", "kind-worker")
     assert "sim.kube32.io/runs-as" not in node["metadata"]["annotations"]

@@ -232,7 +232,7 @@ async def post(cluster: Cluster, name: str, **spec: Any) -> JsonObject:
 LINE = '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%s","namespace":"default"}}\n'
 
 
-async def test_parts_are_staged_until_the_last_one(cluster: Cluster) -> None:
+async def test_snapshot_parts_are_staged_until_last_part_arrives(cluster: Cluster) -> None:
     staged = await post(cluster, "one", part=0, more=True, lines=LINE % "a")
     assert staged["status"]["phase"] == "Staged"
     assert await find_config_map(cluster, "a") is None

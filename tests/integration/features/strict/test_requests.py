@@ -63,7 +63,7 @@ async def send_rejected_writes(wire: RawConnection) -> list[RawResponse]:
     return responses + [await wire(method, path, body, **headers) for _, method, path, body, headers in REJECTED_WRITES]
 
 
-async def test_strict_rejects_writes_and_stores_nothing() -> None:
+async def test_strict_mode_rejects_writes_and_stores_nothing() -> None:
     async with serving() as (cluster, wire):
         await cluster.settle()
         revision = cluster.store.revision
@@ -112,7 +112,7 @@ def test_warning_names_ignored_fields(resource: str, body: Any, expected: str) -
     assert [message[-len(expected) :] for message in messages] == ([expected] if expected else [])
 
 
-async def test_strict_describes_and_serves_only_kube32_api() -> None:
+async def test_strict_mode_describes_and_serves_only_kube32_api() -> None:
     async with serving() as (_, wire):
         assert (await wire("GET", "/version")).json()["gitVersion"] == "v1.33.0-kube32"
         groups = {group["name"].split(".")[0] for group in (await wire("GET", "/apis")).json()["groups"]}
@@ -132,12 +132,12 @@ async def test_strict_describes_and_serves_only_kube32_api() -> None:
         assert (await wire("PATCH", f"{MAPS}/p", [], Content_Type="application/json-patch+json")).status == 200
 
 
-async def test_strict_requires_token_except_for_version_and_health(tmp_path: Path) -> None:
+async def test_strict_mode_requires_token_except_for_version_and_health(tmp_path: Path) -> None:
     async with serving(token_file=admin_token_file(tmp_path)) as (_, wire):
         assert [(await wire("GET", path)).status for path in ("/version", "/readyz", "/api")] == [200, 200, 401]
 
 
-async def test_strict_ignores_stale_versions_finalizers_and_propagation() -> None:
+async def test_strict_mode_ignores_stale_versions_finalizers_and_propagation() -> None:
     async with serving(nodes=1) as (cluster, wire):
         web = f"{APPS}/deployments/web"
         stale = (await wire("POST", f"{APPS}/deployments", deployment("web"))).json()
@@ -201,7 +201,7 @@ async def test_full_store_rejects_growth_until_space_is_freed() -> None:
         assert (await wire("POST", MAPS, config_map("c8", text="x" * 60_000))).status == 201
 
 
-async def test_strict_drops_least_recently_written_event() -> None:
+async def test_strict_mode_drops_least_recently_written_event() -> None:
     async with serving() as (cluster, _):
         for number in range(65):
             event = {"metadata": {"name": f"e{number}"}, "involvedObject": {"namespace": "default"}}

@@ -149,7 +149,7 @@ async def test_malformed_spec_returns_400(wire: RawConnection, spec: Any) -> Non
     assert (await post(wire, spec)).status == 400
 
 
-async def test_get_is_not_supported(wire: RawConnection) -> None:
+async def test_explanations_do_not_support_get(wire: RawConnection) -> None:
     assert (await wire("GET", PATH)).status == 405
     assert (await wire("GET", f"{PATH}/p")).status in (404, 405)
 

@@ -114,7 +114,7 @@ def test_keyed_list_items_are_owned_separately():
     assert [item["name"] for item in obj["spec"]["template"]["spec"]["containers"]] == ["side"]
 
 
-def test_removed_list_item_takes_fields_added_by_others():
+def test_removing_list_item_removes_fields_added_by_other_managers():
     obj = applied("Deployment", None, web(), "one", T0)
     container = obj["spec"]["template"]["spec"]["containers"][0] | {"imagePullPolicy": "Always"}
     obj = changed("Deployment", obj, {**obj, "spec": {"template": {"spec": {"containers": [container]}}}}, "patcher")

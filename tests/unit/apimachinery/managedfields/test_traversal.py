@@ -148,7 +148,7 @@ CHILD = {"f:a": {}}
         ({"x": [1]}, {"x": None}, {"f:x": {}}, {}),
     ],
 )
-def test_compare_handles_schemaless_type_changes(old, new, changed, removed):
+def test_compare_reports_schemaless_type_changes(old, new, changed, removed):
     assert compare_values(FREE, old, new) == (changed, removed)
 
 

@@ -285,7 +285,7 @@ def test_list_merge_uses_linear_number_of_comparisons(
     assert CountingStr.compared <= 4 * LARGE
 
 
-def test_deleting_true_does_not_delete_one() -> None:
+def test_deleting_boolean_true_does_not_delete_integer_one() -> None:
     assert patched({"x": None, "$deleteFromPrimitiveList/y": [True]}, {"x": 1, "y": [1, 2]}) == {"y": [1, 2]}
 
 

@@ -150,7 +150,7 @@ SCHEMA_VERSIONS = [
         ("v1", "PodList", {"metadata": {"resourceVersion": "1"}, "items": [{"metadata": {"name": "a"}}]}),
     ],
 )
-def test_object_round_trips(api_version: str, kind: str, obj: JsonObject) -> None:
+def test_object_round_trips_through_protobuf(api_version: str, kind: str, obj: JsonObject) -> None:
     assert round_trip(api_version, kind, obj) == obj
 
 

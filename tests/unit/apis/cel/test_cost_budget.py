@@ -49,7 +49,7 @@ def test_rule_over_limit_is_rejected_with_factor(cost: int, factor: str) -> None
     assert errors[0].reason == "FieldValueForbidden"
 
 
-def test_a_rule_at_the_limit_is_accepted() -> None:
+def test_rule_at_cost_limit_is_accepted() -> None:
     assert CostBudget().rule(_RULE, 10_000_000, _TEXT, _ONCE) == []
 
 
@@ -121,7 +121,7 @@ def test_unbounded_cardinality_is_limited_by_request_size(schema: dict[str, Any]
     assert budget.total == times
 
 
-def test_total_error_names_four_most_expensive_rules() -> None:
+def test_total_cost_error_names_four_most_expensive_rules() -> None:
     budget = CostBudget()
     for index, millions in enumerate((9, 8, 10, 9.5, 0.5)):
         assert budget.rule(f"rule{index}", int(millions * 1_000_000), _TEXT, _ONCE) == []
@@ -138,14 +138,14 @@ def test_total_error_names_four_most_expensive_rules() -> None:
     ]
 
 
-def test_a_total_at_the_limit_is_accepted() -> None:
+def test_total_cost_at_limit_is_accepted() -> None:
     budget = CostBudget()
     for _ in range(10):
         budget.rule(_RULE, 10_000_000, _TEXT, _ONCE)
     assert budget.validate_total("openAPIV3Schema") == []
 
 
-def test_a_total_does_not_overflow() -> None:
+def test_total_cost_does_not_overflow() -> None:
     budget = CostBudget()
     budget.rule(_RULE, 2**63, _TEXT, Cardinality(4))
     budget.rule(_RULE, 2**63, _TEXT, Cardinality(4))

@@ -115,7 +115,7 @@ def test_missing_run_seconds_warns_on_create_only(policy: str) -> None:
     assert warnings_for(PODS, batch_pod(policy), config=AdmissionConfig()) == []
 
 
-def test_no_run_seconds_warning_for_bounded_or_long_running_pods() -> None:
+def test_run_seconds_warning_is_omitted_for_bounded_or_long_running_pods() -> None:
     for obj in (
         batch_pod(run_seconds="1"),
         batch_pod(run_seconds="forever"),
@@ -136,7 +136,7 @@ def test_no_run_seconds_warning_for_bounded_or_long_running_pods() -> None:
 
 
 @pytest.mark.parametrize("owner", ["Job", "CronJob", "Workflow"])
-def test_no_run_seconds_warning_for_owned_objects(owner: str) -> None:
+def test_run_seconds_warning_is_omitted_for_owned_objects(owner: str) -> None:
     """Any owner counts, because kubectl 1.25 omits `controller` when it creates a Job from a CronJob."""
     for group_resource, obj in ((PODS, batch_pod()), (JOBS, job("j", batch_pod()))):
         obj["metadata"]["ownerReferences"] = [{"kind": owner, "name": "j", "uid": "u"}]

@@ -60,7 +60,7 @@ def test_warning_describes_missing_behavior(plural: str, group: str, text: str) 
     assert warnings_for(plural, group) == [text]
 
 
-def test_no_warning_on_update_or_without_controllers() -> None:
+def test_warning_is_omitted_on_update_or_without_controllers() -> None:
     assert warnings_for("statefulsets", "apps", verb="update") == []
     assert warnings_for("statefulsets", "apps", AdmissionConfig()) == []
     assert warnings_for("deployments", "apps") == []

@@ -153,7 +153,7 @@ def test_v3_document_contains_only_referenced_definitions() -> None:
     assert kinds.isdisjoint(("DeleteOptions", "Patch", "Status", "TokenReviewList"))
 
 
-def test_only_v3_states_defaults() -> None:
+def test_only_openapi_v3_publishes_defaults() -> None:
     container = properties("v3/api/v1", "io.k8s.api.core.v1.Container")
     assert container["name"]["default"] == ""
     assert container["resources"]["default"] == {}

@@ -179,7 +179,7 @@ async def test_failing_key_backs_off_exponentially_until_success():
         assert len(controller.seen) == seen
 
 
-async def test_error_in_keys_is_logged_and_skipped(caplog):
+async def test_object_is_logged_and_skipped_if_computing_its_keys_fails(caplog):
     class FailingKeysController(FakeController):
         def keys(self, resource, obj, lister):
             if obj["metadata"]["name"] == "a":

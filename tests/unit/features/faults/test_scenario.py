@@ -152,7 +152,7 @@ def test_status_applies_only_to_verbs_that_can_return_it(status: int) -> None:
     assert matched_historical == {409: {"update", "patch", "delete"}, 410: {"list", "watch"}}.get(status, set(VERBS))
 
 
-def test_effect_text_summarizes_effect() -> None:
+def test_fault_effect_is_formatted_as_summary() -> None:
     expected = {
         "500 after": {"status": 500, "when": "After"},
         "latency 0.2s to 2s, 503": {"status": 503, "latency": "200ms", "latencyMost": "2s"},

@@ -42,7 +42,7 @@ def test_missing_and_cyclic_owners_do_not_block_import() -> None:
     assert sorted(name for batch in batches for name in batch) == ["a", "b", "own"]
 
 
-def test_long_owner_chain_is_ordered() -> None:
+def test_long_owner_chain_is_ordered_owners_first() -> None:
     assert names(*(validated(str(n), str(n + 1)) for n in range(5000))) == [[str(n)] for n in reversed(range(5000))]
 
 

@@ -106,7 +106,7 @@ def test_pattern_matches_like_go(pattern: str, text: str) -> None:
 
 
 @pytest.mark.parametrize(("pattern", "text"), NOT_MATCHING)
-def test_pattern_fails_to_match_like_go(pattern: str, text: str) -> None:
+def test_pattern_rejects_same_strings_as_go(pattern: str, text: str) -> None:
     assert not compile_matcher(pattern)(text)
 
 

@@ -169,7 +169,7 @@ def test_non_integer_value_or_bound_adds_format_error() -> None:
     ]
 
 
-def test_any_of_reports_errors_of_best_matching_schema() -> None:
+def test_any_of_keyword_reports_errors_of_best_matching_schema() -> None:
     schema = {
         "anyOf": [
             {"required": ["a"], "properties": {"b": STRING}},
@@ -183,7 +183,7 @@ def test_any_of_reports_errors_of_best_matching_schema() -> None:
     assert validate(schema, {"b": "s"})[1:] == [(REQUIRED, "spec.x.a", "Required value")]
 
 
-def test_one_of_reports_number_of_matches() -> None:
+def test_one_of_keyword_reports_number_of_matches() -> None:
     schema = {"oneOf": [{"required": ["a"]}, {"required": ["b"]}]}
     assert validate(schema, {}) == [
         (INVALID, "<nil>", '"": "spec.x" must validate one and only one schema (oneOf). Found none valid'),
@@ -194,7 +194,7 @@ def test_one_of_reports_number_of_matches() -> None:
     ]
 
 
-def test_all_of_reports_every_error() -> None:
+def test_all_of_keyword_reports_every_error() -> None:
     schema = {"allOf": [{"required": ["a"]}, {"required": ["b"]}]}
     assert validate(schema, {}) == [
         (REQUIRED, "spec.x.a", "Required value"),

@@ -203,7 +203,7 @@ def _nested_schemas(inner: st.SearchStrategy[JsonObject]) -> st.SearchStrategy[J
 
 @settings(max_examples=100)
 @given(schema=st.recursive(LEAVES, _nested_schemas, max_leaves=12), apart=st.booleans())
-def test_validation_handles_arbitrary_schemas(schema: JsonObject, apart: bool) -> None:
+def test_arbitrary_schema_accepted_on_create_is_accepted_on_update(schema: JsonObject, apart: bool) -> None:
     body = crd(versions=[version(schema=schema, subresources=STATUS if apart else None)])
     errors = crd_create_errors(body)
     if not errors:

@@ -140,7 +140,7 @@ def test_node_ports_can_be_exhausted_and_reused() -> None:
     assert create_service(allocators, type="NodePort")["spec"]["ports"] == services[0]["spec"]["ports"]
 
 
-def test_allocation_is_determined_by_seed() -> None:
+def test_service_allocation_is_determined_by_seed() -> None:
     first, second = (create_service(ServiceAllocators(IdGenerator(5)))["spec"]["clusterIP"] for _ in range(2))
     assert first == second != create_service(ServiceAllocators(IdGenerator(6)))["spec"]["clusterIP"]
 
@@ -252,7 +252,7 @@ def test_ingress_hosts_paths_and_backends_are_validated() -> None:
     ]
 
 
-def test_endpoint_slice_defaults_generation_and_address_validation() -> None:
+def test_endpoint_slice_is_defaulted_validated_and_tracks_generation() -> None:
     body = {
         "apiVersion": "discovery.k8s.io/v1",
         "kind": "EndpointSlice",
