@@ -28,14 +28,14 @@ def flag_name(name: str) -> str:
     return f"--{name.replace('_', '-')}"
 
 
-def invalid_value(option: str, value: object, reason: str) -> str:
+def format_invalid_value(option: str, value: object, reason: str) -> str:
     """Format the usage error for an invalid option value."""
     escaped = repr(str(value))[1:-1]  # Keeps control characters out of terminals and logs.
     return f'invalid value "{escaped}" for {option}: {reason}'
 
 
-def one_of(choices: Iterable[str]) -> str:
-    """Format a list of valid values as the reason for `invalid_value`."""
+def format_choices(choices: Iterable[str]) -> str:
+    """Format a list of valid values as the reason for `format_invalid_value`."""
     return f"must be one of {', '.join(choices)}"
 
 
@@ -99,7 +99,7 @@ class Limits:
         for limit in fields(self):
             value, minimum = getattr(self, limit.name), limit.metadata["minimum"]
             if value < minimum:
-                raise ValueError(invalid_value(flag_name(limit.name), value, f"must be at least {minimum}"))
+                raise ValueError(format_invalid_value(flag_name(limit.name), value, f"must be at least {minimum}"))
 
 
 DEFAULT_LIMITS = Limits()
@@ -137,18 +137,18 @@ class LeaderElectionOptions:
         retry = self.leader_elect_retry_period
         if lease < 1 or lease != int(lease):
             reason = "must be a whole number of seconds, at least 1"
-            raise ValueError(invalid_value("--leader-elect-lease-duration", f"{lease:g}s", reason))
+            raise ValueError(format_invalid_value("--leader-elect-lease-duration", f"{lease:g}s", reason))
         if lease <= deadline:
             reason = f"must be longer than --leader-elect-renew-deadline ({deadline:g}s)"
-            raise ValueError(invalid_value("--leader-elect-lease-duration", f"{lease:g}s", reason))
+            raise ValueError(format_invalid_value("--leader-elect-lease-duration", f"{lease:g}s", reason))
         if retry <= 0:
-            raise ValueError(invalid_value("--leader-elect-retry-period", f"{retry:g}s", "must be positive"))
+            raise ValueError(format_invalid_value("--leader-elect-retry-period", f"{retry:g}s", "must be positive"))
         if deadline <= ELECTION_JITTER * retry:
             reason = f"must be longer than {ELECTION_JITTER} times --leader-elect-retry-period ({retry:g}s)"
-            raise ValueError(invalid_value("--leader-elect-renew-deadline", f"{deadline:g}s", reason))
+            raise ValueError(format_invalid_value("--leader-elect-renew-deadline", f"{deadline:g}s", reason))
         for name in ("leader_elect_resource_name", "leader_elect_resource_namespace"):
             if not getattr(self, name):
-                raise ValueError(invalid_value(flag_name(name), "", "must not be empty"))
+                raise ValueError(format_invalid_value(flag_name(name), "", "must not be empty"))
 
 
 def add_election_flags(group: argparse._ArgumentGroup, parse_duration: Callable[[str], float]) -> None:
@@ -271,7 +271,7 @@ def parse_controllers(selection: str) -> frozenset[str]:
         return frozenset()
     for word in words:
         if word != "*" and word.removeprefix("-") not in CONTROLLER_NAMES:
-            raise OptionError(invalid_value("--controllers", word, one_of(CONTROLLER_NAMES)))
+            raise OptionError(format_invalid_value("--controllers", word, format_choices(CONTROLLER_NAMES)))
     disabled = {word[1:] for word in words if word.startswith("-")}
     enabled = set(CONTROLLER_NAMES) - disabled if "*" in words else set()
     return frozenset(enabled | {word for word in words if word in CONTROLLER_NAMES})
@@ -283,9 +283,13 @@ def parse_authorization_modes(selection: str) -> tuple[str, ...]:
     for mode in modes:
         if mode not in AUTHORIZATION_MODES:
             hint = "; to authorize nodes, bind the ClusterRole system:node to the group system:nodes" * (mode == "Node")
-            raise OptionError(invalid_value("--authorization-mode", mode, one_of(AUTHORIZATION_MODES) + hint))
+            raise OptionError(
+                format_invalid_value("--authorization-mode", mode, format_choices(AUTHORIZATION_MODES) + hint)
+            )
         if modes.count(mode) > 1:
-            raise OptionError(invalid_value("--authorization-mode", selection, f"{mode} must be listed only once"))
+            raise OptionError(
+                format_invalid_value("--authorization-mode", selection, f"{mode} must be listed only once")
+            )
     return tuple(modes)
 
 
@@ -307,9 +311,11 @@ def parse_store_url(url: str) -> StoreConfig:
     scheme, colon, rest = url.partition(":")
     if scheme == "sqlite" and colon:
         if not rest or rest.endswith("/"):
-            raise OptionError(invalid_value("--store", url, "must name a file, as in sqlite:PATH"))
+            raise OptionError(format_invalid_value("--store", url, "must name a file, as in sqlite:PATH"))
         if rest == ":memory:":
-            raise OptionError(invalid_value("--store", url, "use memory, or sqlite:./:memory: for a file of that name"))
+            raise OptionError(
+                format_invalid_value("--store", url, "use memory, or sqlite:./:memory: for a file of that name")
+            )
         return StoreConfig("sqlite", path=Path(rest).expanduser())
     if scheme == "etcd" and rest.startswith("//"):
         hosts, _, prefix = rest[2:].partition("/")
@@ -317,7 +323,7 @@ def parse_store_url(url: str) -> StoreConfig:
         endpoints = tuple(_parse_endpoint(url, host) for host in hosts.split(","))
         return StoreConfig("etcd", endpoints=endpoints, prefix=f"/{prefix or ETCD_PREFIX}")
     raise OptionError(
-        invalid_value("--store", url, "must be memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]")
+        format_invalid_value("--store", url, "must be memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]")
     )
 
 
@@ -329,7 +335,9 @@ def _parse_endpoint(url: str, text: str) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not host or not _is_number(port) or not 1 <= int(port) <= 65535:
-        raise OptionError(invalid_value("--store", url, f'etcd endpoint "{text}" must be HOST:PORT (port 1-65535)'))
+        raise OptionError(
+            format_invalid_value("--store", url, f'etcd endpoint "{text}" must be HOST:PORT (port 1-65535)')
+        )
     return host, int(port)
 
 
@@ -345,10 +353,12 @@ def parse_webhook_routes(values: Sequence[str]) -> WebhookRoutes:
         host = normalize_host(match[4].removeprefix("[").removesuffix("]")) if match else ""
         if not match or not host or not all(1 <= int(port) <= 65535 for port in match.group(3, 5) if port):
             reason = "must be NAMESPACE/NAME[:PORT]=HOST:PORT, as in system/hook=localhost:9443"
-            raise OptionError(invalid_value("--webhook-route", value, reason))
+            raise OptionError(format_invalid_value("--webhook-route", value, reason))
         service = match[1], match[2], int(match[3] or 0)
         if service in routes:
-            raise OptionError(invalid_value("--webhook-route", value, "each Service port must be routed only once"))
+            raise OptionError(
+                format_invalid_value("--webhook-route", value, "each Service port must be routed only once")
+            )
         routes[service] = host, int(match[5])
     return routes
 
@@ -383,12 +393,12 @@ def parse_board_counts(text: str) -> dict[str, int]:
         kind, equals, number = (part.strip() for part in word.partition("="))
         if not equals:
             raise OptionError(
-                invalid_value("--nodes", text, "must be a number or a list such as esp32-s3=20,esp32-c3=5")
+                format_invalid_value("--nodes", text, "must be a number or a list such as esp32-s3=20,esp32-c3=5")
             )
         if kind in counts:
-            raise OptionError(invalid_value("--nodes", text, f"{kind} must be listed only once"))
+            raise OptionError(format_invalid_value("--nodes", text, f"{kind} must be listed only once"))
         if not _is_number(number):
-            raise OptionError(invalid_value("--nodes", text, f"the {kind} count must be a non-negative integer"))
+            raise OptionError(format_invalid_value("--nodes", text, f"the {kind} count must be a non-negative integer"))
         counts[kind] = int(number)
     return counts
 
@@ -489,12 +499,12 @@ class ServeOptions:
     """TLS settings for connecting to etcd."""
 
     def __post_init__(self) -> None:
-        _check_numbers(self)
+        _check_numeric_options(self)
         _check_boards(self)
         _ = self.heartbeat
         _check_choices(self)
-        _check_access(self)
-        _check_replicas(self)
+        _check_access_options(self)
+        _check_replica_options(self)
         parse_webhook_routes(self.webhook_routes)
         _ = self.enabled_controllers, self.service_network, self.node_ports, self.authorization_modes, self.store_config
 
@@ -553,7 +563,7 @@ class ServeOptions:
         A plain count gives names such as `esp32-node-01` or `linux-0`. Counts by type give names such as `esp32-s3-0`.
         """
         if isinstance(count := _parse_node_count(self.nodes), int):
-            first, other = _first_and_other_types(self)
+            first, other = _resolve_node_types(self)
             kinds = [other if number else first for number in range(count)]
             boards = [kind for kind in kinds if kind != LINUX]
             named = [(f"{NODE_PREFIX}{number:02}", kind) for number, kind in enumerate(boards, 1)]
@@ -568,10 +578,10 @@ class ServeOptions:
             network = ipaddress.IPv4Network(cidr)
         except ValueError as error:
             reason = f"must be an IPv4 CIDR ({error})"
-            raise OptionError(invalid_value("--service-cluster-ip-range", cidr, reason)) from None
+            raise OptionError(format_invalid_value("--service-cluster-ip-range", cidr, reason)) from None
         if not 12 <= network.prefixlen <= 28:
             raise OptionError(
-                invalid_value("--service-cluster-ip-range", network, "prefix length must be between 12 and 28")
+                format_invalid_value("--service-cluster-ip-range", network, "prefix length must be between 12 and 28")
             )
         return network
 
@@ -582,31 +592,33 @@ class ServeOptions:
         low, dash, high = text.partition("-")
         if not (dash and low.isdecimal() and high.isdecimal() and 1 <= int(low) <= int(high) <= 65535):
             reason = "must be a range such as 30000-32767, with ports between 1 and 65535 and the lower port first"
-            raise OptionError(invalid_value("--service-node-port-range", text, reason))
+            raise OptionError(format_invalid_value("--service-node-port-range", text, reason))
         return range(int(low), int(high) + 1)
 
 
-def _check_numbers(options: ServeOptions) -> None:
+def _check_numeric_options(options: ServeOptions) -> None:
     if not 0 <= options.port <= 65535:
-        raise OptionError(invalid_value("--port", options.port, "must be between 0 and 65535"))
+        raise OptionError(format_invalid_value("--port", options.port, "must be between 0 and 65535"))
     if options.default_toleration_seconds < 0:
         raise OptionError(
-            invalid_value("--default-toleration-seconds", options.default_toleration_seconds, "must be at least 0")
+            format_invalid_value(
+                "--default-toleration-seconds", options.default_toleration_seconds, "must be at least 0"
+            )
         )
     for option, seconds in (
         ("--reconcile-interval", options.reconcile_interval),
         ("--lease-check-interval", options.lease_check_interval),
     ):
         if seconds < 0.01:
-            raise OptionError(invalid_value(option, f"{seconds:g}s", "must be at least 10ms"))
+            raise OptionError(format_invalid_value(option, f"{seconds:g}s", "must be at least 10ms"))
 
 
 def default_node_type(profile: str) -> str:
     """Return the default of `--board` for a profile."""
-    return _first_and_other_types(ServeOptions(profile=profile))[0]
+    return _resolve_node_types(ServeOptions(profile=profile))[0]
 
 
-def _first_and_other_types(options: ServeOptions) -> tuple[str, str]:
+def _resolve_node_types(options: ServeOptions) -> tuple[str, str]:
     board = options.board or (LINUX if options.profile == "kubernetes" else None)
     return board or DEFAULT_BOARD, options.worker_board or board or DEFAULT_WORKER_BOARD
 
@@ -617,19 +629,19 @@ def _check_boards(options: ServeOptions) -> None:
     counts = {} if isinstance(count, int) else parse_board_counts(count)
     for flag, board in (("--board", options.board), ("--worker-board", options.worker_board)):
         if board is not None and board not in known:
-            raise OptionError(invalid_value(flag, board, one_of(known)))
+            raise OptionError(format_invalid_value(flag, board, format_choices(known)))
         if board is not None and counts:
             raise OptionError(f"{flag} cannot be used when --nodes lists node types ({options.nodes})")
-    maximum = MAX_LINUX_NODES if _first_and_other_types(options)[1] == LINUX else MAX_BOARDS
+    maximum = MAX_LINUX_NODES if _resolve_node_types(options)[1] == LINUX else MAX_BOARDS
     if isinstance(count, int) and not 0 <= count <= maximum:
-        raise OptionError(invalid_value("--nodes", count, f"must be between 0 and {maximum}"))
+        raise OptionError(format_invalid_value("--nodes", count, f"must be between 0 and {maximum}"))
     share = MAX_BOARDS // len(BOARDS) if len(counts.keys() - {LINUX}) > 1 else MAX_BOARDS
     for kind, node_count in counts.items():
         if kind not in known:
-            raise OptionError(invalid_value("--nodes", count, f'node type "{kind}" {one_of(known)}'))
+            raise OptionError(format_invalid_value("--nodes", count, f'node type "{kind}" {format_choices(known)}'))
         maximum = MAX_LINUX_NODES if kind == LINUX else share
         if node_count > maximum:
-            raise OptionError(invalid_value("--nodes", count, f"the {kind} count must be at most {maximum}"))
+            raise OptionError(format_invalid_value("--nodes", count, f"the {kind} count must be at most {maximum}"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -670,30 +682,32 @@ def resolve_heartbeat(lease: int | None, report: float, renew: float | None) -> 
     If only one of the Lease duration and the renewal interval is set, the other is derived from it.
     """
     if renew is not None and not 0.01 <= renew <= 10_000 * 3600:  # The Lease duration is a 32-bit integer.
-        raise OptionError(invalid_value("--lease-interval", f"{renew:g}s", "must be between 10ms and 10000h"))
+        raise OptionError(format_invalid_value("--lease-interval", f"{renew:g}s", "must be between 10ms and 10000h"))
     if lease is not None and lease < 1:
-        raise OptionError(invalid_value("--node-lease-duration-seconds", lease, "must be at least 1"))
+        raise OptionError(format_invalid_value("--node-lease-duration-seconds", lease, "must be at least 1"))
     if report < 0.1:
-        raise OptionError(invalid_value("--node-status-update-frequency", f"{report:g}s", "must be at least 100ms"))
+        raise OptionError(
+            format_invalid_value("--node-status-update-frequency", f"{report:g}s", "must be at least 100ms")
+        )
     lease = lease or max(15, math.ceil(RENEWALS_PER_LEASE * (renew or 0)))
     return HeartbeatConfig(lease, report, renew or lease / RENEWALS_PER_LEASE)
 
 
 def _check_choices(options: ServeOptions) -> None:
     if options.profile not in (None, *PROFILES):
-        raise OptionError(invalid_value("--profile", options.profile, one_of(PROFILES)))
+        raise OptionError(format_invalid_value("--profile", options.profile, format_choices(PROFILES)))
     if options.strict and options.profile == "kubernetes":
         raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
     profile = options.scheduler_profile
     if profile not in (None, *SCHEDULER_PROFILES):
-        raise OptionError(invalid_value("--scheduler-profile", profile, one_of(SCHEDULER_PROFILES)))
+        raise OptionError(format_invalid_value("--scheduler-profile", profile, format_choices(SCHEDULER_PROFILES)))
     if profile not in (None, SCHEDULER_PROFILES[0]) and "scheduler" not in options.enabled_controllers:
         raise OptionError(f"--scheduler-profile {profile} requires the scheduler, which --controllers disables")
     if options.clock not in ("real", "virtual"):
-        raise OptionError(invalid_value("--clock", options.clock, "must be one of real, virtual"))
+        raise OptionError(format_invalid_value("--clock", options.clock, "must be one of real, virtual"))
 
 
-def _check_replicas(options: ServeOptions) -> None:
+def _check_replica_options(options: ServeOptions) -> None:
     if options.store_config.kind != "etcd":
         if options.etcd.enabled:
             raise OptionError(f"--etcd-cafile requires --store etcd://HOST:PORT, not {options.store}")
@@ -706,7 +720,7 @@ def _check_replicas(options: ServeOptions) -> None:
         raise OptionError("--seed cannot be used with etcd: all replicas would generate the same names and UIDs")
 
 
-def _check_access(options: ServeOptions) -> None:
+def _check_access_options(options: ServeOptions) -> None:
     if (options.tls_cert is None) != (options.tls_key is None):
         raise OptionError("--tls-cert and --tls-key must be used together")
     if options.tls_self_signed and options.tls_cert is not None:
@@ -719,12 +733,12 @@ def _check_access(options: ServeOptions) -> None:
 def _check_hosts(options: ServeOptions) -> None:
     if not options.host.strip():
         raise OptionError(
-            invalid_value("--host", options.host, "must not be empty; use 0.0.0.0 or :: for all addresses")
+            format_invalid_value("--host", options.host, "must not be empty; use 0.0.0.0 or :: for all addresses")
         )
     for host in options.allowed_hosts:
         if not normalize_host(host):
             raise OptionError(
-                invalid_value("--allowed-host", host, "must be a hostname or IP address without scheme or port")
+                format_invalid_value("--allowed-host", host, "must be a hostname or IP address without scheme or port")
             )
     if not is_loopback(options.host) and not options.authenticated and not options.allow_anonymous:
         raise OptionError(

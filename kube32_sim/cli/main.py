@@ -53,16 +53,16 @@ def run(arguments: Sequence[str] | None = None) -> int:
     except OptionError as error:
         return int(parsed.error(str(error)))  # exits with 2
     except CommandError as error:
-        return _fail(str(error))
+        return _report_failure(str(error))
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED
     except BrokenPipeError:
         return _handle_broken_pipe()
     except OSError as error:
-        return _fail(_format_os_error(error))
+        return _report_failure(_format_os_error(error))
 
 
-def _fail(message: str) -> int:
+def _report_failure(message: str) -> int:
     lines = message.splitlines()
     omitted = len(lines) - MAX_ERROR_LINES
     for line in [*lines[:MAX_ERROR_LINES], *([f"and {omitted} more"] if omitted > 0 else [])]:

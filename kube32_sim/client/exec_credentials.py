@@ -60,10 +60,10 @@ class ExecPlugin:
             self._refresh = Future()
             self._refresh.set_running_or_notify_cancel()  # A cancelled caller must not cancel the others.
             # Executor threads are joined at exit, so a plugin waiting for a login would prevent shutdown.
-            threading.Thread(target=self._resolve, args=(self._refresh,), daemon=True).start()
+            threading.Thread(target=self._run_and_set_result, args=(self._refresh,), daemon=True).start()
         return await asyncio.wrap_future(self._refresh)
 
-    def _resolve(self, future: Future[Credential]) -> None:
+    def _run_and_set_result(self, future: Future[Credential]) -> None:
         try:
             future.set_result(self.run())
         except Exception as error:

@@ -109,7 +109,7 @@ class HttpClient:
         result = await self.request("GET", path, query)
         items, metadata = result.get("items") or [], result.get("metadata")
         version = metadata.get("resourceVersion") if isinstance(metadata, dict) else None
-        if not isinstance(version, str) or not isinstance(items, list) or not all(map(_is_object, items)):
+        if not isinstance(version, str) or not isinstance(items, list) or not all(map(_is_api_object, items)):
             raise UnreachableError(f"GET {self._base}{path}: the response is not a list of {resource.plural}")
         return ListResult(items, version)
 
@@ -130,17 +130,17 @@ class HttpClient:
         if resource_version:
             query["resourceVersion"] = resource_version
         path = build_path(resource, namespace)
-        response = await self._open(path, query)
+        response = await self._open_stream(path, query)
         self._watches.add(response)
         try:
             if response.status != 200:
-                raise _parse_error(response, await _read(response))
+                raise _parse_error(response, await _read_body(response))
             yield _read_events(response)
         finally:
             self._watches.discard(response)
             response.close()
 
-    async def _open(self, path: str, query: Mapping[str, str]) -> aiohttp.ClientResponse:
+    async def _open_stream(self, path: str, query: Mapping[str, str]) -> aiohttp.ClientResponse:
         """Open a streaming response, applying the timeout only to its headers."""
         try:
             async with asyncio.timeout(self._timeout):
@@ -193,7 +193,7 @@ class HttpClient:
         """
         response = await self._send(method, path, query, body=body, media=media or JSON)
         try:
-            content = await _read(response)
+            content = await _read_body(response)
         finally:
             response.release()
         if response.status >= 300:
@@ -295,7 +295,7 @@ def _build_selector_query(label_selector: str, field_selector: str) -> dict[str,
     return {key: value for key, value in selectors.items() if value}
 
 
-async def _read(response: aiohttp.ClientResponse) -> bytes:
+async def _read_body(response: aiohttp.ClientResponse) -> bytes:
     try:
         return await response.read()
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
@@ -325,7 +325,7 @@ def _parse_event(response: aiohttp.ClientResponse, line: bytes) -> WatchEvent:
     return WatchEvent(str(event.get("type")), event["object"])
 
 
-def _is_object(value: object) -> bool:
+def _is_api_object(value: object) -> bool:
     """Return whether a value looks like an API object, that is, has a `metadata.name`."""
     metadata = value.get("metadata") if isinstance(value, dict) else None
     return isinstance(metadata, dict) and isinstance(metadata.get("name"), str)

@@ -132,7 +132,7 @@ def read_server_url(path: Path) -> str:
     path = path.expanduser()
     if not path.exists():
         return ""
-    clusters = _index_entries(_load(path), "clusters", "cluster", path)
+    clusters = _index_entries(_load_kubeconfig(path), "clusters", "cluster", path)
     foreign = [name for name in clusters if name != CONTEXT_NAME]
     if foreign:
         raise KubeconfigError(
@@ -208,7 +208,7 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
         KubeconfigError: A file is invalid or the context does not exist.
         ExecPluginError: The plugin did not return a credential.
     """
-    documents = [(path, _load(path)) for path in paths]
+    documents = [(path, _load_kubeconfig(path)) for path in paths]
     source = os.pathsep.join(str(path) for path in paths)
     current = context_name or next(
         (name for _, document in documents if (name := document.get("current-context"))), None
@@ -320,7 +320,7 @@ def _get_username(user: JsonObject, source: str) -> str:
     return name
 
 
-def _load(path: Path) -> JsonObject:
+def _load_kubeconfig(path: Path) -> JsonObject:
     import yaml
 
     try:

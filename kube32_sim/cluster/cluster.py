@@ -66,13 +66,13 @@ from kube32_sim.cluster.credentials import ensure_signing_key
 from kube32_sim.cluster.dependencies import build_dependencies, build_server_tls, fork_dependencies
 from kube32_sim.cluster.leadership import LazyComponents, LeaderCandidate, LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.cluster.store_factory import startup_error
+from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.wiring import (
     LazyForkResource,
     RecordingSink,
     SimApiDependencies,
     Stoppable,
-    admission_config,
+    build_admission_config,
     load_faults,
     placement_options,
     register_metrics_api,
@@ -135,7 +135,7 @@ class Cluster:
             await self._build()
         except StoreUnavailableError as error:
             await self.stop()
-            raise startup_error(error, self.options.store_config) from error
+            raise to_startup_error(error, self.options.store_config) from error
         except BaseException:
             await self.stop()
             raise
@@ -184,7 +184,7 @@ class Cluster:
         self._aggregation = ClusterRoleAggregator(self.store, create_rules_writer(aggregation_client))
         if self.profile.controllers:
             hooks.add_post_write_hook(CLUSTER_ROLES, self._aggregation.sync)
-        await self._repair()
+        await self._resume_unfinished_work()
         self.recorder.start()
         self._stop_stack.append(self.recorder)
         await self._start_components(scheduler, table)
@@ -223,7 +223,7 @@ class Cluster:
             self.store,
             self.clock,
             self.ids,
-            admission_config(self.options),
+            build_admission_config(self.options),
             self.hooks,
             cascade_by_default=self.profile.api.cascade_by_default,
             force_status_writes=scheduler is not None and not scheduler.framework.plugins.event_driven,
@@ -421,9 +421,9 @@ class Cluster:
     async def _on_started_leading(self) -> None:
         await self._crd_controller.start()
         await self._ensure_default_objects()
-        await self._repair()
+        await self._resume_unfinished_work()
 
-    async def _repair(self) -> None:
+    async def _resume_unfinished_work(self) -> None:
         """Complete work that an earlier process left unfinished.
 
         Unless the API is in strict mode, also publish the API server's endpoints.

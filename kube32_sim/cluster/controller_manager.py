@@ -33,7 +33,7 @@ from kube32_sim.cluster.on_demand_controllers import (
     KUBE32_GROUP_TRIGGERS,
     OnDemandControllers,
     load_autoscaler,
-    load_kube32_group,
+    load_kube32_group_controllers,
 )
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
@@ -211,7 +211,7 @@ class ControllerManager:
             self._runners.append(on_demand(AUTOSCALER_TRIGGERS, partial(load_autoscaler, self._table, self._store)))
         if profile.api.kube32_group:
             framework = self._scheduler.framework if self._scheduler else None
-            self._runners.append(on_demand(KUBE32_GROUP_TRIGGERS, partial(load_kube32_group, framework)))
+            self._runners.append(on_demand(KUBE32_GROUP_TRIGGERS, partial(load_kube32_group_controllers, framework)))
 
     def _add_core_controllers(self, ca: str, key: SigningKey, timeouts: NodeTimeouts) -> None:
         """Add the enabled controllers for workloads, nodes, ServiceAccounts and the root CA ConfigMap."""

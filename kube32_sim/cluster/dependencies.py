@@ -20,7 +20,7 @@ from kube32_sim.apiserver.authentication.client_certificates import configure_tl
 from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, last_revision
-from kube32_sim.cluster.store_factory import check_profile, ensure_profile, open_store
+from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve_stored_profile
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store, StoreUnavailableError
@@ -75,7 +75,9 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
     virtual = options.clock == "virtual"
     clock: Clock = VirtualClock() if virtual else RealClock()
     table = builtin_table()
-    store = await open_store(options.store_config, table, clock, options.limits, partial(check_profile, options))
+    store = await open_store(
+        options.store_config, table, clock, options.limits, partial(resolve_stored_profile, options)
+    )
     closer = _StoreCloser(store, clock)
     try:
         profile = await ensure_profile(store, options)

@@ -77,11 +77,13 @@ class LocalKubelets:
         """Start the kubelets and wait for their first registration attempt. Rejected kubelets retry later."""
         self._context = copy_context()
         if self._options.boards:
-            await self._ensure_group().start()
+            await self._ensure_kubelet_group().start()
         if self._resuming:
-            await self._ensure_group().resume(running_nodes(self._store, self._clock.now()))
+            await self._ensure_kubelet_group().resume(running_nodes(self._store, self._clock.now()))
         self._unsubscribe = self._store.subscribe(self._on_event, [NODE_RESOURCE])
-        self._pending.update((stored.name, None) for stored in self._store.list(NODE_RESOURCE) if _has_runs_as(stored))
+        self._pending.update(
+            (stored.name, None) for stored in self._store.list(NODE_RESOURCE) if _has_runs_as_annotation(stored)
+        )
         await self._start_pending()
 
     async def stop(self) -> None:
@@ -98,7 +100,7 @@ class LocalKubelets:
         kubelet = None if self._kubelets is None else self._kubelets.get(node_name)
         return None if kubelet is None else kubelet.next_renewal_time()
 
-    def _ensure_group(self) -> KubeletGroup:
+    def _ensure_kubelet_group(self) -> KubeletGroup:
         if self._kubelets is None:
             options, client = self._options, self._client
             nodes, node_types = local_nodes(options, self._store), self._profile.load_node_types()
@@ -115,9 +117,9 @@ class LocalKubelets:
         return self._kubelets
 
     def _on_event(self, event: Event) -> None:
-        if event.type == "DELETED" or not _has_runs_as(event.stored):
+        if event.type == "DELETED" or not _has_runs_as_annotation(event.stored):
             return
-        if event.previous is None or not _has_runs_as(event.previous):
+        if event.previous is None or not _has_runs_as_annotation(event.previous):
             if not self._pending:
                 task = self._context.run(self._clock.spawn, self._start_pending(), "kubelets for imported nodes")
                 self._starting.add(task)
@@ -128,10 +130,10 @@ class LocalKubelets:
         while self._pending:
             names, self._pending = self._pending, {}
             nodes = (self._store.get(NODE_RESOURCE, name) for name in names)
-            await self._ensure_group().start_imported(stored.object() for stored in nodes if stored is not None)
+            await self._ensure_kubelet_group().start_imported(stored.object() for stored in nodes if stored is not None)
 
 
-def _has_runs_as(stored: StoredObject) -> bool:
+def _has_runs_as_annotation(stored: StoredObject) -> bool:
     return _RUNS_AS in stored.raw
 
 
@@ -209,7 +211,7 @@ class LeaderTerm:
             await asyncio.gather(self._background_task, return_exceptions=True)
 
 
-def election_config(election: LeaderElectionOptions) -> LeaderElectionConfig:
+def build_election_config(election: LeaderElectionOptions) -> LeaderElectionConfig:
     return LeaderElectionConfig(
         election.leader_elect_resource_namespace,
         election.leader_elect_resource_name,
@@ -242,7 +244,7 @@ class LeaderCandidate:
         """
         self._store, self._client, self._clock, self._recorder, self._ids = store, client, clock, recorder, ids
         self._on_start, self._background, self._factory = on_start, background, factory
-        self._config = election_config(election)
+        self._config = build_election_config(election)
         identity = f"{socket.gethostname()}:{port}_{ids.uid()}"
         self.elector = LeaderElector(
             client.with_identity(COMPONENT), clock, ids, self._config, identity, self._create_term, self._record_event
@@ -264,7 +266,7 @@ class LeaderCandidate:
         """
         identity = f"{self.elector.identity}_{self._ids.suffix()}{BORROWER_SUFFIX}"
         client, clock, ids = self._client.with_identity(COMPONENT), self._clock, self._ids
-        return await LeaderElector(client, clock, ids, self._config, identity, self._create_term).borrow(work)
+        return await LeaderElector(client, clock, ids, self._config, identity, self._create_term).run_with_lease(work)
 
     def _on_event(self, event: Event) -> None:
         if event.stored.key == f"{self._config.namespace}/{self._config.name}":

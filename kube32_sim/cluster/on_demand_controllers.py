@@ -92,7 +92,7 @@ def load_autoscaler(table: ResourceTable, store: Store) -> Iterable[Controller]:
     return (AutoscalerController(table, lambda pod: simulate_usage(store, ("", "pods"), pod)),)
 
 
-def load_kube32_group(framework: Framework | None) -> Iterable[Controller]:
+def load_kube32_group_controllers(framework: Framework | None) -> Iterable[Controller]:
     """Import and create the controllers of the `kube32.io` kinds and of kube32's Ingresses."""
     from kube32_controllers.checkpoint import CheckpointController
     from kube32_controllers.device.controller import DeviceController
@@ -136,7 +136,7 @@ class OnDemandControllers:
         for runner in self._runners:
             await runner.stop()
 
-    def _observe(self, stored: StoredObject) -> None:
+    def _signal_if_triggered(self, stored: StoredObject) -> None:
         markers = self._triggers[stored.group_resource]
         if not markers or any(marker in stored.raw for marker in markers):
             self._needed.set()
@@ -144,8 +144,8 @@ class OnDemandControllers:
     async def _start_when_needed(self) -> None:
         for group_resource in self._triggers:
             for stored in self._store.list_unordered(group_resource):
-                self._observe(stored)
-        unsubscribe = self._store.subscribe(lambda event: self._observe(event.stored), self._triggers)
+                self._signal_if_triggered(stored)
+        unsubscribe = self._store.subscribe(lambda event: self._signal_if_triggered(event.stored), self._triggers)
         try:
             await self._needed.wait()
         finally:

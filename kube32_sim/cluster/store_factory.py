@@ -51,7 +51,7 @@ async def open_store(
     raise StoreError(f"--store: {config.kind} is not supported")
 
 
-def check_profile(options: ServeOptions, private: Mapping[str, bytes]) -> str:
+def resolve_stored_profile(options: ServeOptions, private: Mapping[str, bytes]) -> str:
     """Return the profile name recorded in a store's private entries, or the default if none is recorded.
 
     Raises:
@@ -70,14 +70,16 @@ def check_profile(options: ServeOptions, private: Mapping[str, bytes]) -> str:
 async def ensure_profile(store: Store, options: ServeOptions) -> str:
     """Return the profile of a store, and record it if the store has none yet. Raise StoreError on a conflict."""
 
-    def choose() -> bytes:
+    def choose_profile() -> bytes:
         has_objects = any(map(store.count, store.group_resources()))
-        return (check_profile(options, {}) if has_objects else options.profile or DEFAULT_PROFILE).encode()
+        return (resolve_stored_profile(options, {}) if has_objects else options.profile or DEFAULT_PROFILE).encode()
 
-    return check_profile(options, {_PROFILE_KEY: await store.get_or_create_private(_PROFILE_KEY, choose)})
+    return resolve_stored_profile(
+        options, {_PROFILE_KEY: await store.get_or_create_private(_PROFILE_KEY, choose_profile)}
+    )
 
 
-def startup_error(error: StoreUnavailableError, config: StoreConfig) -> StoreError:
+def to_startup_error(error: StoreUnavailableError, config: StoreConfig) -> StoreError:
     """Convert a write failure during startup into an error for the user."""
     if config.kind != "sqlite":
         return StoreError(error.message)

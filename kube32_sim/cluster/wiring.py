@@ -73,7 +73,7 @@ class SimApiDependencies:
     journal: Journal
 
 
-def admission_config(options: ServeOptions) -> AdmissionConfig:
+def build_admission_config(options: ServeOptions) -> AdmissionConfig:
     profile = resolve_profile(options)
     controllers = profile.controllers
     return AdmissionConfig(

@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, node_type_name
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
-from kube32_sim.options import LINUX, OptionError, one_of, read_board_file
+from kube32_sim.options import LINUX, OptionError, format_choices, read_board_file
 
 KIB = 1024
 COUNTED_RESOURCES = (
@@ -211,7 +211,7 @@ class _BoardParser:
             raise ValueError(f"{self._name}: must be a table; start each board with a line such as [my-board]")
         for key in self._table:
             if key not in self._FIELDS:
-                self._fail(key, f"unknown field; {one_of(self._FIELDS)}")
+                self._fail(key, f"unknown field; {format_choices(self._FIELDS)}")
         memory, reserved, extra = map(self._parse_size, ("memory", "reserved", "control-plane-reserved"))
         if not memory:
             self._fail("memory", 'must be set to a positive size such as "256Ki"')

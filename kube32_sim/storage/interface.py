@@ -152,7 +152,7 @@ class Store(Protocol):
     def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         """Return a type's events after `revision`, oldest first. Raise `CompactedError` if it is too old."""
 
-    def oldest(self, group_resource: GroupResource) -> int:
+    def oldest_revision(self, group_resource: GroupResource) -> int:
         """Return the earliest revision that a watch of this type may start from."""
 
     def compact(self, revision: int) -> None:

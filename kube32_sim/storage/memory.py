@@ -242,7 +242,7 @@ class MemoryStore:
     def by_uid(self, uid: str) -> StoredObject | None:
         return self._uids.get(uid)
 
-    def oldest(self, group_resource: GroupResource) -> int:
+    def oldest_revision(self, group_resource: GroupResource) -> int:
         return self.bucket(group_resource).oldest
 
     def page(

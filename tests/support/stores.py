@@ -14,7 +14,9 @@ MakeStore = Callable[..., MemoryStore]
 def dump_store(store: MemoryStore) -> dict[str, Any]:
     """Check the store's invariants and return its objects, indexes and event history."""
     store.check()
-    used = {resource for resource in store.group_resources() if store.count(resource) or store.oldest(resource)}
+    used = {
+        resource for resource in store.group_resources() if store.count(resource) or store.oldest_revision(resource)
+    }
     resources = sorted(used | {("", "pods"), ("", "configmaps")})
     return {
         "revision": store.revision,
@@ -22,9 +24,10 @@ def dump_store(store: MemoryStore) -> dict[str, Any]:
         "indexes": {resource: _indexes(store, resource) for resource in resources},
         "owned": {uid: sorted(owned) for uid, owned in store._owned.items()},
         "events": {
-            resource: list(map(_event, store.events_since(resource, store.oldest(resource)))) for resource in resources
+            resource: list(map(_event, store.events_since(resource, store.oldest_revision(resource))))
+            for resource in resources
         },
-        "oldest": {resource: store.oldest(resource) for resource in resources},
+        "oldest": {resource: store.oldest_revision(resource) for resource in resources},
         "order": [event.revision for event in store._log],
         "bytes": store._log_bytes,
     }

@@ -338,7 +338,7 @@ class JobController(Controller):
         metadata = obj["metadata"]
         return (f"{metadata['namespace']}//{metadata['name']}",) if has_tracking_finalizer(obj) else ()
 
-    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         return owned_pods_query(JOBS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:

@@ -77,7 +77,7 @@ class AdoptingController(Controller):
         owners = lister.list(self.resource, namespace)
         return [f"{namespace}/{item['metadata']['name']}" for item in owners if self._selector(item).matches(labels)]
 
-    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         return owned_pods_query(self.resource, key, lister) if self.dependents == PODS else None
 
     def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:

@@ -105,7 +105,7 @@ def _key(lister: Lister, resource: Resource, namespace: str, name: str, uid: str
 def owned_pods_query(resource: Resource, key: str, lister: Lister) -> tuple[Resource, str] | None:
     """Return (PODS, owner UID), which selects the pods of the owner that a reconcile key identifies.
 
-    Return None if the key contains no UID and the owner does not exist. Used to implement `Controller.owned_by`.
+    Return None if the key contains no UID and the owner does not exist. Used to implement `Controller.prefetch_target`.
     """
     namespace, name, *deleted_uid = key.split("/")
     if deleted_uid:

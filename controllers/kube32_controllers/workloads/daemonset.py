@@ -152,7 +152,7 @@ class Kube32DaemonSetController(Controller):
         key = owner_key(obj, DAEMONSETS, "apps", "DaemonSet", lister)
         return (key,) if key is not None else ()
 
-    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         return owned_pods_query(DAEMONSETS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:

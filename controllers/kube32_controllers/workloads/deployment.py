@@ -150,7 +150,7 @@ class Kube32DeploymentController(Controller):
         key = owner_key(obj, DEPLOYMENTS, "apps", "Deployment", lister)
         return (key,) if key is not None else ()
 
-    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         return owned_pods_query(DEPLOYMENTS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:

@@ -24,26 +24,26 @@ from kube32_sim.cli.arguments import (
     top,
     why,
 )
-from kube32_sim.cli.arguments.parser import PROGRAM_ENV_VAR, Commands, Parser, parser_settings
+from kube32_sim.cli.arguments.parser import PROGRAM_ENV_VAR, Commands, Parser, build_parser_settings
 from kube32_sim.version import VERSION
 
 __all__ = ["COMMANDS", "PROGRAM_ENV_VAR", "Parser", "build_parser"]
 
 COMMANDS: Mapping[str, Callable[[Commands], None]] = {
-    "serve": serve.add,
-    "kubelet": kubelet.add,
-    "top": top.add,
-    "preview": preview.add,
-    "why": why.add,
-    "clock": clock.add,
-    "faults": faults.add,
-    "fork": fork.add,
-    "diff": diff.add,
-    "snapshot": snapshot.add,
-    "record": record.add,
-    "replay": replay.add,
-    "scenario": scenario.add,
-    "completion": completion.add,
+    "serve": serve.add_parser,
+    "kubelet": kubelet.add_parser,
+    "top": top.add_parser,
+    "preview": preview.add_parser,
+    "why": why.add_parser,
+    "clock": clock.add_parser,
+    "faults": faults.add_parser,
+    "fork": fork.add_parser,
+    "diff": diff.add_parser,
+    "snapshot": snapshot.add_parser,
+    "record": record.add_parser,
+    "replay": replay.add_parser,
+    "scenario": scenario.add_parser,
+    "completion": completion.add_parser,
 }
 """Functions that register the commands, in the order shown by `--help`."""
 
@@ -52,7 +52,7 @@ def build_parser() -> Parser:
     """Build the parser for all commands."""
     parser = Parser(
         prog=os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim",
-        **parser_settings(
+        **build_parser_settings(
             "Simulate a Kubernetes control plane and its nodes, without running containers",
             details=[],
             examples={

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from kube32_sim.cli.arguments.parser import duration, duration_or_milliseconds
+from kube32_sim.cli.arguments.parser import parse_duration_argument, parse_duration_or_milliseconds
 from kube32_sim.options import BOARDS, DEFAULT_BOARD, LINUX
 
 
@@ -27,7 +27,7 @@ def add_board_file_option(group: argparse._ActionsContainer) -> None:
 def add_heartbeat_options(group: argparse._ActionsContainer) -> None:
     group.add_argument(
         "--lease-interval",
-        type=duration_or_milliseconds,
+        type=parse_duration_or_milliseconds,
         metavar="DURATION",
         help="Interval between a node's Lease renewals. If only the Lease duration is set, the interval is "
         "a third of it, or a quarter with --profile kubernetes. (default: 5s, or 10s with --profile kubernetes)",
@@ -41,7 +41,7 @@ def add_heartbeat_options(group: argparse._ActionsContainer) -> None:
     )
     group.add_argument(
         "--node-status-update-frequency",
-        type=duration,
+        type=parse_duration_argument,
         default="10s",
         metavar="DURATION",
         help="Interval at which a node reports its status if nothing has changed. (default: %(default)s)",

@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import Commands, add_action, add_actions, add_command, add_output, duration
+from kube32_sim.cli.arguments.parser import (
+    Commands,
+    add_action,
+    add_action_subparsers,
+    add_command,
+    add_output_option,
+    parse_duration_argument,
+)
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "clock",
@@ -14,8 +21,8 @@ def add(commands: Commands) -> None:
         details=["Only a virtual clock (`serve --clock virtual`) can be advanced."],
         examples={"Show the current time": "show", "Skip five minutes": "advance 5m"},
     )
-    actions = add_actions(parser)
-    add_output(
+    actions = add_action_subparsers(parser)
+    add_output_option(
         add_action(
             actions,
             "show",
@@ -31,10 +38,10 @@ def add(commands: Commands) -> None:
         usage="DURATION [OPTION]...",
         examples={"Skip five minutes": "5m", "Skip 330 seconds and print the result as JSON": "330 -o json"},
     )
-    add_output(advance)
+    add_output_option(advance)
     advance.add_argument(
         "duration",
-        type=duration,
+        type=parse_duration_argument,
         metavar="DURATION",
         help="Time to skip: a duration such as 500ms, 15s or 1h30m, or a number of seconds.",
     )

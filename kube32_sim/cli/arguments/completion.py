@@ -7,7 +7,7 @@ from kube32_sim.cli.arguments.parser import Commands, add_command
 SHELLS = ("bash", "zsh", "fish", "powershell")
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "completion",

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server_options
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "diff",
@@ -24,7 +24,7 @@ def add(commands: Commands) -> None:
     )
     parser.add_argument("first", metavar="A", help="Baseline state.")
     parser.add_argument("second", metavar="B", help="State to compare with the baseline.")
-    add_server(parser)
+    add_server_options(parser)
     parser.add_argument(
         "-o",
         "--output",

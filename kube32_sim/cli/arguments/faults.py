@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import Commands, add_action, add_actions, add_command, add_output
+from kube32_sim.cli.arguments.parser import Commands, add_action, add_action_subparsers, add_command, add_output_option
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "faults",
@@ -17,12 +17,12 @@ def add(commands: Commands) -> None:
             "Stop injecting API errors": "clear",
         },
     )
-    actions = add_actions(parser)
-    _add_node_faults(actions)
-    _add_api_faults(actions)
+    actions = add_action_subparsers(parser)
+    _add_node_fault_action(actions)
+    _add_api_fault_actions(actions)
 
 
-def _add_node_faults(actions: Commands) -> None:
+def _add_node_fault_action(actions: Commands) -> None:
     node = add_action(
         actions,
         "node",
@@ -43,7 +43,7 @@ def _add_node_faults(actions: Commands) -> None:
     )
 
 
-def _add_api_faults(actions: Commands) -> None:
+def _add_api_fault_actions(actions: Commands) -> None:
     set_action = add_action(
         actions,
         "set",
@@ -52,8 +52,8 @@ def _add_api_faults(actions: Commands) -> None:
         examples={"Activate the FaultScenario in a file": "flaky.yaml"},
     )
     set_action.add_argument("file", metavar="FILE", help="FaultScenario in YAML or JSON, or - for standard input.")
-    add_output(set_action)
-    add_output(
+    add_output_option(set_action)
+    add_output_option(
         add_action(
             actions,
             "show",

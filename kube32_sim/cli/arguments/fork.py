@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from kube32_sim.cli.arguments.parser import Commands, add_command, add_context, add_output
+from kube32_sim.cli.arguments.parser import Commands, add_command, add_context_option, add_output_option
 
 
 def parse_port(text: str) -> int:
@@ -13,7 +13,7 @@ def parse_port(text: str) -> int:
     return int(text)
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "fork",
@@ -50,5 +50,5 @@ def add(commands: Commands) -> None:
         help="Path to write the fork's kubeconfig to. With --list or --delete, the kubeconfig of the original "
         "simulator instead. (default: ~/.kube/kube32-sim-NAME)",
     )
-    add_context(parser)
-    add_output(parser)
+    add_context_option(parser)
+    add_output_option(parser)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from kube32_sim.cli.arguments.boards import add_board_option, add_heartbeat_options
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_servers
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_replica_options
 from kube32_sim.options import DEFAULT_PROFILE, PROFILES
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "kubelet",
@@ -21,7 +21,7 @@ def add(commands: Commands) -> None:
             "Fail over between two replicas": "--server http://one:6443,http://two:6443 --name board",
         },
     )
-    add_servers(parser)
+    add_replica_options(parser)
     parser.add_argument("--name", required=True, help="Node name, or the name prefix if --count is greater than 1.")
     parser.add_argument(
         "--count",

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
-from kube32_sim.options import invalid_value, one_of
+from kube32_sim.options import format_choices, format_invalid_value
 
 PROGRAM_ENV_VAR = "KUBE32_SIM_PROGRAM"
 """Environment variable that overrides the program name in help and usage messages. `run.py` sets it."""
@@ -57,7 +57,7 @@ class Parser(argparse.ArgumentParser):
             return super()._get_value(action, arg_string)
         except argparse.ArgumentError as error:
             reason = "must be an integer" if action.type is int else error.message
-            self.error(invalid_value(_argument_name(action), arg_string, reason))
+            self.error(format_invalid_value(_argument_name(action), arg_string, reason))
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         if action.choices is None or value in action.choices:
@@ -67,7 +67,7 @@ class Parser(argparse.ArgumentParser):
             choices += RUN_PY_COMMANDS
         (closest,) = difflib.get_close_matches(value, choices, 1) or [_SYNONYMS.get(value)]
         suggestion = f'; did you mean "{closest}"?' if closest in choices else ""
-        self.error(invalid_value(_argument_name(action), value, one_of(choices) + suggestion))
+        self.error(format_invalid_value(_argument_name(action), value, format_choices(choices) + suggestion))
 
     def _subcommands(self) -> Iterator[str]:
         for action in self._actions:
@@ -91,7 +91,7 @@ SERVER_LOOKUP_HELP = (
 """Help paragraph for commands that connect to a server."""
 
 
-def duration(text: str) -> float:
+def parse_duration_argument(text: str) -> float:
     """Parse a duration argument such as `1m30s` and return it in seconds. A bare number means seconds."""
     try:
         return parse_duration(text)
@@ -101,7 +101,7 @@ def duration(text: str) -> float:
         ) from None
 
 
-def duration_or_milliseconds(text: str) -> float:
+def parse_duration_or_milliseconds(text: str) -> float:
     """Parse a duration argument such as `1m30s` and return it in seconds.
 
     A bare number means milliseconds, as in kube32's flags. Nonzero bare numbers below 100 are rejected because they
@@ -120,7 +120,7 @@ def duration_or_milliseconds(text: str) -> float:
     return value / 1000
 
 
-def parser_settings(summary: str, details: Sequence[str], examples: Mapping[str, str]) -> dict[str, Any]:
+def build_parser_settings(summary: str, details: Sequence[str], examples: Mapping[str, str]) -> dict[str, Any]:
     """Return the `Parser` arguments that give every command the same help layout.
 
     Args:
@@ -141,14 +141,14 @@ def parser_settings(summary: str, details: Sequence[str], examples: Mapping[str,
 def add_command(
     commands: Commands, name: str, summary: str, *, usage: str, details: Sequence[str] = (), examples: Mapping[str, str]
 ) -> Parser:
-    """Add a command, whose name is stored in `parsed.command`. See `parser_settings` for the help arguments."""
-    settings = parser_settings(summary, details, examples)
+    """Add a command, whose name is stored in `parsed.command`. See `build_parser_settings` for the help arguments."""
+    settings = build_parser_settings(summary, details, examples)
     parser = commands.add_parser(name, help=summary, usage=f"%(prog)s {usage}", **settings)
     parser.set_defaults(command=name, error=parser.error)
     return parser
 
 
-def add_actions(parser: Parser) -> Commands:
+def add_action_subparsers(parser: Parser) -> Commands:
     """Make a command require a subcommand, whose name is stored in `parsed.action`."""
     hint = "Run `%(prog)s ACTION --help` for the options of an action."
     return parser.add_subparsers(title="actions", description=hint, prog=parser.prog, metavar="ACTION", required=True)
@@ -158,42 +158,42 @@ def add_action(
     actions: Commands, name: str, summary: str, *, usage: str, examples: Mapping[str, str], aliases: Sequence[str] = ()
 ) -> Parser:
     """Add a subcommand that connects to a server."""
-    settings = parser_settings(summary, [SERVER_LOOKUP_HELP], examples)
+    settings = build_parser_settings(summary, [SERVER_LOOKUP_HELP], examples)
     parser = actions.add_parser(name, aliases=aliases, help=summary, usage=f"%(prog)s {usage}", **settings)
     parser.set_defaults(action=name, error=parser.error)
-    add_server(parser)
+    add_server_options(parser)
     return parser
 
 
-def add_output(parser: argparse.ArgumentParser) -> None:
+def add_output_option(parser: argparse.ArgumentParser) -> None:
     """Add `-o json|yaml`, which defaults to the empty string."""
     parser.add_argument(
         "-o", "--output", choices=("json", "yaml"), default="", metavar="FORMAT", help="Output format: json or yaml."
     )
 
 
-def add_context(parser: argparse.ArgumentParser) -> None:
+def add_context_option(parser: argparse.ArgumentParser) -> None:
     """Add `--context` to a command that reads a kubeconfig."""
     parser.add_argument(
         "--context", default="", metavar="NAME", help="Kubeconfig context to use instead of the current context."
     )
 
 
-def add_server(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
+def add_server_options(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
     """Add `--context`, `--server` and `--kubeconfig` to a parser.
 
     Return the mutually exclusive group that contains `--server` and `--kubeconfig`.
     """
-    add_context(parser)
+    add_context_option(parser)
     group = parser.add_mutually_exclusive_group()
     group.add_argument("--server", default="", metavar="URL", help="URL of the API server.")
     group.add_argument("--kubeconfig", default="", metavar="FILE", help="Path to the kubeconfig file.")
     return group
 
 
-def add_servers(parser: argparse.ArgumentParser) -> None:
+def add_replica_options(parser: argparse.ArgumentParser) -> None:
     """Add `--context`, and `--server` and `--kubeconfig` options that can be repeated for each replica."""
-    add_context(parser)
+    add_context_option(parser)
     group = parser.add_mutually_exclusive_group()
     group.add_argument(
         "--server",

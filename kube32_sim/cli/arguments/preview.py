@@ -5,10 +5,10 @@ from __future__ import annotations
 import argparse
 
 from kube32_sim.cli.arguments.boards import add_board_file_option
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server_options
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "preview",
@@ -48,7 +48,7 @@ def add(commands: Commands) -> None:
         metavar="NAME",
         help="Namespace for objects that do not specify one. (default: from the kubeconfig, or default)",
     )
-    source = add_server(parser)
+    source = add_server_options(parser)
     source.add_argument(
         "--nodes", default="", metavar="FILE", help="Read the nodes and existing pods from a file instead of a server."
     )

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server, duration
+from kube32_sim.cli.arguments.parser import (
+    SERVER_LOOKUP_HELP,
+    Commands,
+    add_command,
+    add_server_options,
+    parse_duration_argument,
+)
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "record",
@@ -17,12 +23,16 @@ def add(commands: Commands) -> None:
             "Record for 30 minutes": "incident.jsonl --for 30m",
         },
     )
-    add_server(parser)
+    add_server_options(parser)
     parser.add_argument(
         "file",
         metavar="FILE",
         help="Output file in JSON Lines format, compressed if the name ends in .gz. Use - for standard output.",
     )
     parser.add_argument(
-        "--for", dest="duration", type=duration, metavar="DURATION", help="Stop after this amount of real time."
+        "--for",
+        dest="duration",
+        type=parse_duration_argument,
+        metavar="DURATION",
+        help="Stop after this amount of real time.",
     )

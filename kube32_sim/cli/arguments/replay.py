@@ -5,10 +5,16 @@ from __future__ import annotations
 import argparse
 
 from kube32_sim.cli.arguments.boards import add_board_file_option
-from kube32_sim.cli.arguments.parser import Commands, add_command, add_output, duration, duration_or_milliseconds
+from kube32_sim.cli.arguments.parser import (
+    Commands,
+    add_command,
+    add_output_option,
+    parse_duration_argument,
+    parse_duration_or_milliseconds,
+)
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "replay",
@@ -58,16 +64,16 @@ def add(commands: Commands) -> None:
     )
     parser.add_argument(
         "--settle",
-        type=duration,
+        type=parse_duration_argument,
         default=0.0,
         metavar="DURATION",
         help="Additional simulated time to run after the end of the recording.",
     )
-    add_output(parser)
-    _add_overrides(parser.add_argument_group("cluster overrides"))
+    add_output_option(parser)
+    _add_override_options(parser.add_argument_group("cluster overrides"))
 
 
-def _add_overrides(group: argparse._ArgumentGroup) -> None:
+def _add_override_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--profile", metavar="NAME", help="System to simulate when replaying an audit log: kube32 or kubernetes."
     )
@@ -83,7 +89,7 @@ def _add_overrides(group: argparse._ArgumentGroup) -> None:
     group.add_argument("--scheduler-profile", metavar="NAME", help="Scheduler profile: kube32, kestrel or kubernetes.")
     group.add_argument(
         "--eviction-timeout",
-        type=duration_or_milliseconds,
+        type=parse_duration_or_milliseconds,
         metavar="DURATION",
         help="Time until a failed node gets the NoExecute taint, including the not-ready timeout.",
     )

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import Commands, add_command, add_output
+from kube32_sim.cli.arguments.parser import Commands, add_command, add_output_option
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "scenario",
@@ -25,5 +25,5 @@ def add(commands: Commands) -> None:
     )
     parser.add_argument("--check", action="store_true", help="Validate the files without running them.")
     parser.add_argument("--junit", default="", metavar="FILE", help="Also write a JUnit XML report to this file.")
-    add_output(parser)
+    add_output_option(parser)
     parser.add_argument("-q", "--quiet", action="store_true", help="Report only the scenarios that fail.")

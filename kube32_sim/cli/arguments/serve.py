@@ -7,7 +7,12 @@ import dataclasses
 from pathlib import Path
 
 from kube32_sim.cli.arguments.boards import add_board_option, add_heartbeat_options
-from kube32_sim.cli.arguments.parser import Commands, add_command, duration, duration_or_milliseconds
+from kube32_sim.cli.arguments.parser import (
+    Commands,
+    add_command,
+    parse_duration_argument,
+    parse_duration_or_milliseconds,
+)
 from kube32_sim.options import (
     CONTROLLER_NAMES,
     KUBECONFIG,
@@ -20,7 +25,7 @@ from kube32_sim.options import (
 )
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "serve",
@@ -36,19 +41,19 @@ def add(commands: Commands) -> None:
             "Simulate only a Kubernetes API server": "--profile kubernetes --controllers none --nodes 0",
         },
     )
-    _add_listening(parser.add_argument_group("serving"))
-    _add_nodes(parser.add_argument_group("nodes"))
-    _add_simulation(parser.add_argument_group("simulation"))
-    _add_controllers(parser.add_argument_group("controllers and scheduling"))
-    _add_node_failure(parser.add_argument_group("node failure and eviction"))
-    _add_services(parser.add_argument_group("service networking"))
-    _add_access(parser.add_argument_group("TLS, authentication and authorization"))
-    _add_storage(parser.add_argument_group("storage"))
-    add_election_flags(parser.add_argument_group("leader election"), duration)
-    _add_limits(parser.add_argument_group("request and watch limits"))
+    _add_listen_options(parser.add_argument_group("serving"))
+    _add_node_options(parser.add_argument_group("nodes"))
+    _add_simulation_options(parser.add_argument_group("simulation"))
+    _add_controller_options(parser.add_argument_group("controllers and scheduling"))
+    _add_node_failure_options(parser.add_argument_group("node failure and eviction"))
+    _add_service_options(parser.add_argument_group("service networking"))
+    _add_access_options(parser.add_argument_group("TLS, authentication and authorization"))
+    _add_storage_options(parser.add_argument_group("storage"))
+    add_election_flags(parser.add_argument_group("leader election"), parse_duration_argument)
+    _add_limit_options(parser.add_argument_group("request and watch limits"))
 
 
-def _add_listening(group: argparse._ArgumentGroup) -> None:
+def _add_listen_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--host", default="127.0.0.1", metavar="ADDRESS", help="Address to listen on. (default: %(default)s)"
     )
@@ -86,7 +91,7 @@ def _add_listening(group: argparse._ArgumentGroup) -> None:
     )
 
 
-def _add_access(group: argparse._ArgumentGroup) -> None:
+def _add_access_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--token-file",
         type=Path,
@@ -123,7 +128,7 @@ def _add_access(group: argparse._ArgumentGroup) -> None:
     )
 
 
-def _add_nodes(group: argparse._ArgumentGroup) -> None:
+def _add_node_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--nodes",
         default="2",
@@ -139,7 +144,7 @@ def _add_nodes(group: argparse._ArgumentGroup) -> None:
     add_heartbeat_options(group)
 
 
-def _add_controllers(group: argparse._ArgumentGroup) -> None:
+def _add_controller_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--controllers",
         default="*",
@@ -156,31 +161,31 @@ def _add_controllers(group: argparse._ArgumentGroup) -> None:
     )
     group.add_argument(
         "--reconcile-interval",
-        type=duration_or_milliseconds,
+        type=parse_duration_or_milliseconds,
         default="1s",
         metavar="DURATION",
         help="Interval between scheduling retries and between runs of the workload controllers. (default: %(default)s)",
     )
 
 
-def _add_node_failure(group: argparse._ArgumentGroup) -> None:
+def _add_node_failure_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--lease-check-interval",
-        type=duration,
+        type=parse_duration_argument,
         default="500ms",
         metavar="DURATION",
         help="Interval between checks of the node Leases. (default: %(default)s)",
     )
     group.add_argument(
         "--not-ready-timeout",
-        type=duration_or_milliseconds,
+        type=parse_duration_or_milliseconds,
         metavar="DURATION",
         help="Time without a heartbeat before a node is marked Unknown. With --profile kube32, the node's Lease "
         "duration takes precedence. (default: 15s, or 50s with --profile kubernetes)",
     )
     group.add_argument(
         "--eviction-timeout",
-        type=duration_or_milliseconds,
+        type=parse_duration_or_milliseconds,
         metavar="DURATION",
         help="Time until a failed node is tainted NoExecute, including the not-ready timeout. "
         "(default: 30s, or the not-ready timeout with --profile kubernetes)",
@@ -195,7 +200,7 @@ def _add_node_failure(group: argparse._ArgumentGroup) -> None:
     )
 
 
-def _add_services(group: argparse._ArgumentGroup) -> None:
+def _add_service_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--service-cluster-ip-range",
         default="10.96.0.0/16",
@@ -210,7 +215,7 @@ def _add_services(group: argparse._ArgumentGroup) -> None:
     )
 
 
-def _add_storage(group: argparse._ArgumentGroup) -> None:
+def _add_storage_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--store",
         default="memory",
@@ -220,7 +225,7 @@ def _add_storage(group: argparse._ArgumentGroup) -> None:
     add_etcd_flags(group)
 
 
-def _add_simulation(group: argparse._ArgumentGroup) -> None:
+def _add_simulation_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--profile",
         choices=PROFILES,
@@ -248,12 +253,12 @@ def _add_simulation(group: argparse._ArgumentGroup) -> None:
     )
 
 
-def _add_limits(group: argparse._ArgumentGroup) -> None:
+def _add_limit_options(group: argparse._ArgumentGroup) -> None:
     for limit in dataclasses.fields(Limits):
         is_duration = isinstance(limit.default, float)
         group.add_argument(
             flag_name(limit.name),
-            type=duration if is_duration else int,
+            type=parse_duration_argument if is_duration else int,
             default=f"{limit.default:g}s" if is_duration else limit.default,
             metavar="DURATION" if is_duration else "N",
             help=f"{limit.metadata['text']} (default: %(default)s)",

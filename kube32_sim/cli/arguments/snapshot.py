@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import Commands, add_action, add_actions, add_command
+from kube32_sim.cli.arguments.parser import Commands, add_action, add_action_subparsers, add_command
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "snapshot",
@@ -16,12 +16,12 @@ def add(commands: Commands) -> None:
             "Load a saved state": "load state.jsonl",
         },
     )
-    actions = add_actions(parser)
-    _add_save(actions)
-    _add_load(actions)
+    actions = add_action_subparsers(parser)
+    _add_save_action(actions)
+    _add_load_action(actions)
 
 
-def _add_save(actions: Commands) -> None:
+def _add_save_action(actions: Commands) -> None:
     save = add_action(
         actions,
         "save",
@@ -41,7 +41,7 @@ def _add_save(actions: Commands) -> None:
     save.add_argument("--without-secrets", action="store_true", help="Omit Secrets.")
 
 
-def _add_load(actions: Commands) -> None:
+def _add_load_action(actions: Commands) -> None:
     load = add_action(
         actions,
         "load",

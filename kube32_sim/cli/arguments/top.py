@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_output, add_server
+from kube32_sim.cli.arguments.parser import (
+    SERVER_LOOKUP_HELP,
+    Commands,
+    add_command,
+    add_output_option,
+    add_server_options,
+)
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "top",
@@ -21,7 +27,7 @@ def add(commands: Commands) -> None:
             "Print the table once": "--once",
         },
     )
-    add_server(parser)
+    add_server_options(parser)
     parser.add_argument(
         "-n",
         "--namespace",
@@ -42,4 +48,4 @@ def add(commands: Commands) -> None:
         action="store_true",
         help="Print the table once and exit. This is the default if the output is not a terminal.",
     )
-    add_output(parser)
+    add_output_option(parser)

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_output, add_server
+from kube32_sim.cli.arguments.parser import (
+    SERVER_LOOKUP_HELP,
+    Commands,
+    add_command,
+    add_output_option,
+    add_server_options,
+)
 
 
-def add(commands: Commands) -> None:
+def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "why",
@@ -28,5 +34,5 @@ def add(commands: Commands) -> None:
     parser.add_argument(
         "--uid", default="", metavar="UID", help="UID of the pod, if several pods have had the same name."
     )
-    add_output(parser)
-    add_server(parser)
+    add_output_option(parser)
+    add_server_options(parser)

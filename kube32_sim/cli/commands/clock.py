@@ -27,7 +27,7 @@ ClientCall = Callable[[Client], Coroutine[Any, Any, JsonObject]]
 def run(parsed: argparse.Namespace) -> int:
     """Show or advance the clock, and return the exit code."""
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
-    call = _get_clock if parsed.action == "show" else _advance(parsed.duration)
+    call = _get_clock if parsed.action == "show" else _build_advance_call(parsed.duration)
     obj = call_server(access, call, lambda error: _explain_error(access.server, error), timeout=None)
     write_stdout(_render(obj, parsed.output))
     return 0
@@ -45,7 +45,7 @@ async def _get_clock(client: Client) -> JsonObject:
     return await client.get(CLOCKS, "", NAME)
 
 
-def _advance(seconds: float) -> ClientCall:
+def _build_advance_call(seconds: float) -> ClientCall:
     async def call(client: Client) -> JsonObject:
         spec = {"duration": format_duration(seconds)}
         body = {"apiVersion": API_VERSION, "kind": "ClockAdvance", "spec": spec}

@@ -9,7 +9,7 @@ from pathlib import Path
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.terminal import print_stderr
-from kube32_sim.cli.commands.fork import fork_access
+from kube32_sim.cli.commands.fork import build_fork_access
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.progress import percent_bar
 from kube32_sim.client import FORKS, UnreachableError
@@ -42,21 +42,23 @@ def run(parsed: argparse.Namespace) -> int:
 
 def _load_state(name: str, parsed: argparse.Namespace) -> ClusterSnapshot:
     if "://" in name:
-        return asyncio.run(_load_server(name, find_access(name)))
+        return asyncio.run(_load_server_state(name, find_access(name)))
     if name not in MAIN_CLUSTER_NAMES and (name == STDIO or Path(name).expanduser().is_file()):
         if name != STDIO and is_kubeconfig(name):
-            return asyncio.run(_load_server(name, read_access([Path(name).expanduser()], parsed.context)))
+            return asyncio.run(_load_server_state(name, read_access([Path(name).expanduser()], parsed.context)))
         return load_from_file(name)
     if name in MAIN_CLUSTER_NAMES:
-        return asyncio.run(_load_server(name, find_access(parsed.server, parsed.kubeconfig, context=parsed.context)))
+        return asyncio.run(
+            _load_server_state(name, find_access(parsed.server, parsed.kubeconfig, context=parsed.context))
+        )
     try:
         access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     except CommandError as error:
         raise CommandError(f"{name}: no such file, and cannot look up a fork with this name: {error}") from error
-    return asyncio.run(_load_fork(name, access))
+    return asyncio.run(_load_fork_state(name, access))
 
 
-async def _load_fork(name: str, access: Access) -> ClusterSnapshot:
+async def _load_fork_state(name: str, access: Access) -> ClusterSnapshot:
     async with HttpClient(access, timeout=None) as client:
         try:
             fork = await client.get(FORKS, "", name)
@@ -66,12 +68,12 @@ async def _load_fork(name: str, access: Access) -> ClusterSnapshot:
             if error.code != 404:
                 raise CommandError(f"{name}: {access.server}: {error.message}") from error
             raise CommandError(f"{name}: no such file, and no such fork of {access.server}") from error
-    state = await _load_server(name, fork_access(access, fork))
+    state = await _load_server_state(name, build_fork_access(access, fork))
     state.forked_at = parse_time(fork["status"]["forkedAt"])
     return state
 
 
-async def _load_server(name: str, access: Access) -> ClusterSnapshot:
+async def _load_server_state(name: str, access: Access) -> ClusterSnapshot:
     with percent_bar(f"percent of {name}") as report_progress:
         async with HttpClient(access, timeout=None) as client:
             try:

@@ -41,7 +41,7 @@ def _explain_error(server: str, error: ApiError) -> str:
     return ""
 
 
-def _set_node_fault(parsed: argparse.Namespace) -> ClientCall:
+def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
     fault, names = parsed.fault, list(dict.fromkeys(parsed.nodes))
     if fault != NONE and parse_fault(fault) is None:
         raise OptionError(f'invalid value "{fault}" for FAULT: must be one of {NONE}, {FAULT_SYNTAX}')
@@ -60,7 +60,7 @@ def _set_node_fault(parsed: argparse.Namespace) -> ClientCall:
     return call
 
 
-def _set_scenario(parsed: argparse.Namespace) -> ClientCall:
+def _build_set_scenario_call(parsed: argparse.Namespace) -> ClientCall:
     body = _load_scenario(parsed.file)
 
     async def call(client: Client) -> str:
@@ -93,7 +93,7 @@ def _read_stdin() -> bytes:
     return sys.stdin.buffer.read()
 
 
-def _show(parsed: argparse.Namespace) -> ClientCall:
+def _build_show_scenario_call(parsed: argparse.Namespace) -> ClientCall:
     async def call(client: Client) -> str:
         scenarios = (await client.list(SCENARIOS)).items
         if scenarios:
@@ -106,7 +106,7 @@ def _show(parsed: argparse.Namespace) -> ClientCall:
 _EMPTY_LIST: JsonObject = {"apiVersion": API_VERSION, "kind": "FaultScenarioList", "metadata": {}, "items": []}
 
 
-def _clear(parsed: argparse.Namespace) -> ClientCall:
+def _build_clear_scenario_call(parsed: argparse.Namespace) -> ClientCall:
     async def call(client: Client) -> str:
         try:
             await client.delete(SCENARIOS, "", NAME)
@@ -118,7 +118,12 @@ def _clear(parsed: argparse.Namespace) -> ClientCall:
     return call
 
 
-_ACTIONS = {"node": _set_node_fault, "set": _set_scenario, "show": _show, "clear": _clear}
+_ACTIONS = {
+    "node": _build_node_fault_call,
+    "set": _build_set_scenario_call,
+    "show": _build_show_scenario_call,
+    "clear": _build_clear_scenario_call,
+}
 
 
 def _render(obj: JsonObject, output: str) -> str:

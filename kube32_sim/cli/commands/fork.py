@@ -37,10 +37,10 @@ def run(parsed: argparse.Namespace) -> int:
         parsed.error(f"NAME {parsed.name!r} cannot be used with {'--list' if parsed.list else '--delete'}")
     access = find_access(parsed.server, "" if creating or parsed.server else parsed.kubeconfig, context=parsed.context)
     if parsed.list:
-        forks = _request(access, _list)
+        forks = _request(access, _list_forks)
         _print_result(forks, parsed.output, _format_forks(forks))
     elif parsed.delete:
-        fork = _request(access, _delete_call(parsed.delete))
+        fork = _request(access, _build_delete_call(parsed.delete))
         _remove_kubeconfig(parsed.delete, access, fork)
         _print_result(fork, parsed.output, f"fork {fork['metadata']['name']} deleted")
     else:
@@ -51,22 +51,22 @@ def run(parsed: argparse.Namespace) -> int:
 def _create_fork(parsed: argparse.Namespace, access: Access) -> None:
     if parsed.kubeconfig:
         _check_kubeconfig_path(Path(parsed.kubeconfig), access)
-    fork = _request(access, _create_call(parsed.name, parsed.port))
-    child_access = fork_access(access, fork)
-    path = Path(parsed.kubeconfig) if parsed.kubeconfig else default_kubeconfig(fork["metadata"]["name"])
+    fork = _request(access, _build_create_call(parsed.name, parsed.port))
+    child_access = build_fork_access(access, fork)
+    path = Path(parsed.kubeconfig) if parsed.kubeconfig else default_kubeconfig_path(fork["metadata"]["name"])
     try:
         path = write_kubeconfig(path, child_access)
     except KubeconfigError:
-        _request(access, _delete_call(fork["metadata"]["name"]))  # roll back
+        _request(access, _build_delete_call(fork["metadata"]["name"]))  # roll back
         raise
     _print_result(fork, parsed.output, _format_banner(fork, access, child_access, path))
 
 
-def default_kubeconfig(name: str) -> Path:
+def default_kubeconfig_path(name: str) -> Path:
     return KUBECONFIG.with_name(f"{KUBECONFIG.name}-{name}").expanduser()
 
 
-def fork_access(access: Access, fork: JsonObject) -> Access:
+def build_fork_access(access: Access, fork: JsonObject) -> Access:
     """Return the connection settings for a fork: its parent's host and credentials with the fork's port."""
     parent_url, fork_url = urlsplit(access.server), urlsplit(fork["status"]["server"])
     host = f"[{parent_url.hostname}]" if ":" in (parent_url.hostname or "") else parent_url.hostname
@@ -83,9 +83,9 @@ def _check_kubeconfig_path(path: Path, access: Access) -> None:
 
 def _remove_kubeconfig(name: str, access: Access, fork: JsonObject) -> None:
     """Delete a fork's default kubeconfig, unless it now points to another server."""
-    path = default_kubeconfig(name)
+    path = default_kubeconfig_path(name)
     try:
-        if read_server_url(path) == fork_access(access, fork).server:
+        if read_server_url(path) == build_fork_access(access, fork).server:
             path.unlink()
     except (KubeconfigError, OSError):
         pass  # not a file that this command wrote
@@ -101,7 +101,7 @@ def _explain_error(server: str, error: ApiError) -> str:
     return ""
 
 
-def _create_call(name: str, port: int) -> ClientCall:
+def _build_create_call(name: str, port: int) -> ClientCall:
     async def call(client: Client) -> JsonObject:
         metadata = {"name": name} if name else {"generateName": "fork-"}
         body = {"apiVersion": API_VERSION, "kind": "Fork", "metadata": metadata, "spec": {"port": port}}
@@ -110,7 +110,7 @@ def _create_call(name: str, port: int) -> ClientCall:
     return call
 
 
-def _delete_call(name: str) -> ClientCall:
+def _build_delete_call(name: str) -> ClientCall:
     async def call(client: Client) -> JsonObject:
         fork = await client.get(FORKS, "", name)
         await client.delete(FORKS, "", name)
@@ -119,7 +119,7 @@ def _delete_call(name: str) -> ClientCall:
     return call
 
 
-async def _list(client: Client) -> JsonObject:
+async def _list_forks(client: Client) -> JsonObject:
     forks = await client.list(FORKS)
     metadata = {"resourceVersion": forks.resource_version}
     return {"apiVersion": API_VERSION, "kind": "ForkList", "metadata": metadata, "items": forks.items}

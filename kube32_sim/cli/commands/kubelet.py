@@ -10,33 +10,35 @@ from kube32_sim.options import (
     OptionError,
     ServeOptions,
     default_node_type,
-    invalid_value,
-    one_of,
+    format_choices,
+    format_invalid_value,
 )
 
 
 def run(parsed: argparse.Namespace) -> int:
     """Run the kubelets until the process is stopped, and return the exit code."""
-    work = _prepare(parsed)
+    run_all_kubelets = _build_kubelet_runner(parsed)
     from kube32_sim.cli.process import run_until_stopped
 
-    run_until_stopped(work)
+    run_until_stopped(run_all_kubelets)
     return 0
 
 
-def _prepare(parsed: argparse.Namespace) -> Work:
+def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
     from kube32_sim.kubelet.node_types import load_node_types
 
     node_types = load_node_types(parsed.board_file)
     board = default_node_type(parsed.profile) if parsed.board is None else parsed.board
     if board not in node_types:
-        raise OptionError(invalid_value("--board", board, one_of(node_types)))
+        raise OptionError(format_invalid_value("--board", board, format_choices(node_types)))
     if parsed.count < 1:
-        raise OptionError(invalid_value("--count", parsed.count, "must be at least 1"))
+        raise OptionError(format_invalid_value("--count", parsed.count, "must be at least 1"))
     count: int = parsed.count
     names = [parsed.name] if count == 1 else [f"{parsed.name}-{number}" for number in range(count)]
     if not all(_is_node_name(name) for name in names):
-        raise OptionError(invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1"))
+        raise OptionError(
+            format_invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1")
+        )
     heartbeat = ServeOptions(
         profile=parsed.profile,
         node_lease_duration_seconds=parsed.node_lease_duration_seconds,
@@ -47,12 +49,12 @@ def _prepare(parsed: argparse.Namespace) -> Work:
 
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
-    async def work() -> None:
+    async def run_all_kubelets() -> None:
         from kube32_sim.kubelet.process import run_kubelets
 
         await run_kubelets(servers, names, board, heartbeat, node_types, KUBELET_RULES_BY_PROFILE[parsed.profile])
 
-    return work
+    return run_all_kubelets
 
 
 def _is_node_name(name: str) -> bool:

@@ -28,7 +28,7 @@ def run(parsed: argparse.Namespace) -> int:
 
     Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
-    if is_analysis(parsed):
+    if is_analysis_requested(parsed):
         check_analysis_options(parsed)
         return run_analysis(parsed)
     check_options(parsed)
@@ -84,7 +84,7 @@ def run_operations(parsed: argparse.Namespace) -> int:
     from kube32_sim.kestrel.operations import count_steps, run
 
     operations = read_operations(parsed.operations)
-    with _progress(count_steps(operations), "operations") as progress:
+    with _open_progress_bar(count_steps(operations), "operations") as progress:
         results = run(operations, progress)
     if parsed.output == "yaml":
         import yaml
@@ -99,7 +99,7 @@ def read_operations(path: str) -> list[Any]:
     """Read a JSON list from a file, or from standard input if `path` is `-`."""
     sys.set_int_max_str_digits(MAX_INT_DIGITS)
     try:
-        operations = json.loads(_read(path))
+        operations = json.loads(_read_file_or_stdin(path))
     except OSError as error:
         raise PreviewError(f"cannot read {path}: {error.strerror}") from None
     except UnicodeDecodeError:
@@ -116,7 +116,7 @@ def read_operations(path: str) -> list[Any]:
     return operations
 
 
-def _read(path: str) -> str:
+def _read_file_or_stdin(path: str) -> str:
     if path != "-":
         return Path(path).read_text(encoding="utf-8")
     if sys.stdin is None:
@@ -166,12 +166,12 @@ def run_preview(parsed: argparse.Namespace) -> int:
         size = f"{len(pods)} pods on {node_count} nodes would produce {len(pods) * node_count}"
         hint = "use -o table or --limit"
         raise PreviewError(f"-o {output} is limited to {MAX_NODE_RESULTS} per-node results: {size}; {hint}")
-    with _progress(len(pods), "pods") as progress:
+    with _open_progress_bar(len(pods), "pods") as progress:
         placements = place_all(placer, pods, details=output != "table", limit=parsed.limit, progress=progress)
     for warning in dict.fromkeys((*state.warnings, *missing_controller_warnings(pods, profile), *placer.warnings)):
         print_stderr(f"Warning: {warning}")
     write_output(render(placements, placer.profile, output, state.outcomes))
-    code = verify(placements, state, profile) if parsed.verify else 0
+    code = verify_placements(placements, state, profile) if parsed.verify else 0
     counts = {
         "be placed": sum(not placement.node for placement in placements),
         "pass kubelet admission": placer.rejected,
@@ -220,7 +220,7 @@ def _read_objects(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
     return _run_async(read_cluster(access)), access.namespace or DEFAULT_NAMESPACE
 
 
-def verify(placements: Sequence[Placement], state: ClusterState, profile: str) -> int:
+def verify_placements(placements: Sequence[Placement], state: ClusterState, profile: str) -> int:
     from kube32_sim.cli.commands.verify import find_mismatches
 
     mismatches = _run_async(find_mismatches(placements, state, profile))
@@ -244,13 +244,13 @@ def _run_async(coroutine: Coroutine[Any, Any, Any]) -> Any:
     return asyncio.run(coroutine)
 
 
-def _progress(total: int, unit: str) -> AbstractContextManager[Callable[[int], None]]:
+def _open_progress_bar(total: int, unit: str) -> AbstractContextManager[Callable[[int], None]]:
     from kube32_sim.cli.progress import progress_bar
 
     return progress_bar(total, unit)
 
 
-def is_analysis(parsed: argparse.Namespace) -> bool:
+def is_analysis_requested(parsed: argparse.Namespace) -> bool:
     return parsed.explain is not None or parsed.how_many or bool(parsed.count) or bool(parsed.survive)
 
 
@@ -405,7 +405,7 @@ def _analyze_capacity(parsed: argparse.Namespace) -> int:
     templates = group_templates(pods, dict(parsed.count))
     with progress_bar(MAX_PODS, "pods") as progress:
         planner = CapacityPlanner(state, templates, profile, progress)
-        result = planner.result(mix=len(templates) > 1 or bool(parsed.count))
+        result = planner.estimate(mix=len(templates) > 1 or bool(parsed.count))
     survival = None
     if parsed.survive:
         with progress_bar(len(planner.rounds) + 1, "candidates") as progress:

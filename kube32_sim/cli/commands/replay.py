@@ -17,7 +17,7 @@ from kube32_sim.cli.progress import progress_bar
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay.files import Recording, encode_step, read_recording, read_steps
 from kube32_sim.features.replay.history import BOUND, Difference, PlacementStep, compare
-from kube32_sim.features.replay.player import ReplayResult, replay_options, replay_recording
+from kube32_sim.features.replay.player import ReplayResult, build_replay_options, replay_recording
 from kube32_sim.features.snapshot import files
 from kube32_sim.features.snapshot import reader as snapshots
 from kube32_sim.options import CommandError, OptionError
@@ -50,7 +50,7 @@ def run(parsed: argparse.Namespace) -> int:
     """Replay a recording. Return 1 if the placements differ or a request was rejected, otherwise 0."""
     recording = _load_recording(parsed)
     expected = read_steps(parsed.golden) if parsed.golden else recording.steps
-    options = replay_options(recording, **{name: getattr(parsed, name, None) for name in _OVERRIDE_OPTIONS})
+    options = build_replay_options(recording, **{name: getattr(parsed, name, None) for name in _OVERRIDE_OPTIONS})
     clock = RealClock()
     started = clock.monotonic()
     with progress_bar(len(recording.entries), "requests") as progress:

@@ -24,14 +24,14 @@ PORT_HINT = "; choose another port with --port N, or a free one with --port 0"
 
 def run(parsed: argparse.Namespace) -> int:
     """Serve until stopped and return the exit code. Raises CommandError or OSError if startup fails."""
-    work = _prepare(parsed)
+    run_server = _build_server_runner(parsed)
     from kube32_sim.cli.process import run_until_stopped
 
-    run_until_stopped(work)
+    run_until_stopped(run_server)
     return 0
 
 
-def _prepare(parsed: argparse.Namespace) -> Work:
+def _build_server_runner(parsed: argparse.Namespace) -> Work:
     _check_host_resolves(parsed.host)
     values = {key: value for key, value in vars(parsed).items() if key not in ("command", "error")}
     try:
@@ -44,7 +44,7 @@ def _prepare(parsed: argparse.Namespace) -> Work:
         raise OptionError(str(error)) from None
     options = ServeOptions(**values, limits=limits, election=election, etcd=etcd)
 
-    async def work() -> None:
+    async def run_server() -> None:
         from kube32_sim.cli.server import serve
         from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 
@@ -59,7 +59,7 @@ def _prepare(parsed: argparse.Namespace) -> Work:
             hint = PORT_HINT if error.errno == errno.EADDRINUSE else ""
             raise OSError(f"cannot listen on {options.host}:{options.port}: {reason}{hint}") from error
 
-    return work
+    return run_server
 
 
 def _check_host_resolves(host: str) -> None:

@@ -79,5 +79,5 @@ def _to_json(cache: ClusterCache, watcher: ClusterWatcher, sort: str) -> dict[st
         }
         for node in cache.node_rows(sort)
     ]
-    pending = [{"pod": entry.pod, "message": entry.message} for entry in cache.pending()]
+    pending = [{"pod": entry.pod, "message": entry.message} for entry in cache.pending_pods()]
     return {"now": watcher.now(), "boards": nodes, "pending": pending}

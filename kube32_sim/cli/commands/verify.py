@@ -61,8 +61,10 @@ async def find_mismatches(
     plugins = load_plugin_set(profile)
     async with Cluster(options) as cluster:
         for kind in (*plugins.model.related_kinds.values(), "RuntimeClass"):
-            await _load(cluster, ((OTHER_KINDS[kind], obj) for obj in state.objects.get(kind, ())))
-        await _load(cluster, _order_by_revision(state) if PROFILES[profile].models_boards else _order_by_age(state))
+            await _store_objects(cluster, ((OTHER_KINDS[kind], obj) for obj in state.objects.get(kind, ())))
+        await _store_objects(
+            cluster, _order_by_revision(state) if PROFILES[profile].models_boards else _order_by_age(state)
+        )
         namespaces = {placement.pod.namespace for placement in placements}
         await _create_namespaces(cluster, namespaces if state.namespaces is None else namespaces & {*state.namespaces})
         if PROFILES[profile].models_boards:
@@ -93,7 +95,9 @@ def _order_by_age(state: ClusterState) -> list[StoreItem]:
     from kube32_sim.scheduler.cache import needs_scheduling
     from kube32_sim.scheduler.kestrel import binding_order
 
-    pods = sorted((_clear_deletion(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_order)
+    pods = sorted(
+        (_without_deletion_metadata(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_order
+    )
     others = [
         (GROUP_RESOURCES[name], obj)
         for name in ("priority_classes", "limit_ranges", "nodes")
@@ -102,11 +106,11 @@ def _order_by_age(state: ClusterState) -> list[StoreItem]:
     return [*((GROUP_RESOURCES["pods"], pod) for pod in pods), *others]
 
 
-def _clear_deletion(pod: JsonObject) -> JsonObject:
+def _without_deletion_metadata(pod: JsonObject) -> JsonObject:
     return {**pod, "metadata": {key: value for key, value in pod["metadata"].items() if not key.startswith("deletion")}}
 
 
-async def _load(cluster: Cluster, items: Iterable[StoreItem]) -> None:
+async def _store_objects(cluster: Cluster, items: Iterable[StoreItem]) -> None:
     """Write objects directly to the store, in order."""
     for group_resource, obj in items:
         metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
@@ -133,7 +137,9 @@ async def _verify_placement(cluster: Cluster, placement: Placement) -> str:
     except ApiError as error:
         return f"{pod.namespace}/{pod.name}: rejected: {error.message}"
     actual_node = created["spec"].get("nodeName", "")
-    return node_mismatch(placement, actual_node) or ("" if actual_node else message_mismatch(placement, created))
+    return describe_node_mismatch(placement, actual_node) or (
+        "" if actual_node else describe_message_mismatch(placement, created)
+    )
 
 
 async def _delete_pods(cluster: Cluster, pods: Iterable[JsonObject]) -> None:
@@ -143,10 +149,10 @@ async def _delete_pods(cluster: Cluster, pods: Iterable[JsonObject]) -> None:
         if store.get(POD_RESOURCE, namespaced_name(pod)) is not None:
             await store.delete(POD_RESOURCE, namespaced_name(pod), lambda _: None)
         if (node := store.get(nodes, pod["spec"].get("nodeName", ""))) is not None:
-            await store.update(nodes, node.key, partial(_release_pod, pod))
+            await store.update(nodes, node.key, partial(_node_without_pod, pod))
 
 
-def _release_pod(pod: JsonObject, node: StoredObject) -> JsonObject:
+def _node_without_pod(pod: JsonObject, node: StoredObject) -> JsonObject:
     return nodes_without_pods([node.copy()], [pod], node.revision)[0]
 
 
@@ -163,7 +169,7 @@ async def create_pod(cluster: Cluster, pod: CandidatePod) -> JsonObject:
     return await cluster.client.create(PODS, pod.namespace, obj)
 
 
-def node_mismatch(placement: Placement, actual_node: str) -> str:
+def describe_node_mismatch(placement: Placement, actual_node: str) -> str:
     """Return a message if the pod's actual node differs from the preview, otherwise ""."""
     if actual_node == placement.node:
         return ""
@@ -173,7 +179,7 @@ def node_mismatch(placement: Placement, actual_node: str) -> str:
     )
 
 
-def message_mismatch(placement: Placement, pending_pod: JsonObject) -> str:
+def describe_message_mismatch(placement: Placement, pending_pod: JsonObject) -> str:
     """Return a message if an unschedulable pod's reason differs from the preview, otherwise ""."""
     conditions = pending_pod.get("status", {}).get("conditions", ())
     message = next(
@@ -208,7 +214,9 @@ class PreemptionVerifier:
         for index, (name, placement) in enumerate(zip(names, placements, strict=True)):
             if not lines[index]:
                 pod = self._get_pod(name) if name else None
-                lines[index] = node_mismatch(placement, pod["spec"].get("nodeName", "") if pod is not None else "")
+                lines[index] = describe_node_mismatch(
+                    placement, pod["spec"].get("nodeName", "") if pod is not None else ""
+                )
         return lines
 
     async def _create(self, placement: Placement) -> tuple[str, str]:
@@ -226,7 +234,7 @@ class PreemptionVerifier:
             await self._cluster.advance(0)
             created = self._get_pod(name) or created
         if not created["spec"].get("nodeName") and not created["status"].get("nominatedNodeName"):
-            line = message_mismatch(placement, created) if not placement.node and not placement.note else ""
+            line = describe_message_mismatch(placement, created) if not placement.node and not placement.note else ""
             await self._cluster.client.delete(PODS, pod.namespace, created["metadata"]["name"])
             return "", line
         self._bind_order[name] = len(self._bind_order)

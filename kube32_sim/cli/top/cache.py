@@ -62,7 +62,7 @@ class NodeRow:
     def ready(self) -> bool:
         return self.status == "Ready"
 
-    def used(self, resource: str) -> float:
+    def used_fraction(self, resource: str) -> float:
         """Return the used fraction of a resource from 0 to 1, or 0 if the node lacks the resource."""
         capacity = self.capacity.get(resource, 0)
         return min(1.0, max(0.0, 1 - self.free[resource] / capacity)) if capacity else 0.0
@@ -204,15 +204,15 @@ class ClusterCache:
         if sort == "pods":
             rows.sort(key=lambda row: -row.pods)
         elif sort in _RESOURCE_BY_SORT_KEY:
-            rows.sort(key=lambda row: -row.used(_RESOURCE_BY_SORT_KEY[sort]))
+            rows.sort(key=lambda row: -row.used_fraction(_RESOURCE_BY_SORT_KEY[sort]))
         return rows
 
-    def pending(self) -> list[PendingPod]:
+    def pending_pods(self) -> list[PendingPod]:
         """Return the pending pods, sorted by name."""
         pending = [pod.pending for pod in self._visible_pods() if pod.pending is not None]
         return sorted(pending, key=lambda entry: _natural_sort_key(entry.pod))
 
-    def pods(self) -> tuple[int, int]:
+    def count_pods(self) -> tuple[int, int]:
         """Return the number of ready pods and the total number of unfinished pods."""
         pods = [pod for pod in self._visible_pods() if not pod.finished]
         return sum(pod.running for pod in pods), len(pods)

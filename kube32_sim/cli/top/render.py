@@ -62,7 +62,7 @@ def render_plain(cache: ClusterCache, sort: str) -> str:
     titles = [title + suffix for title in layout.titles.values() for suffix in ("-FREE", "%")]
     header = [layout.noun.upper(), "STATUS", *titles, "PODS"]
     lines = format_table([header, *(_format_plain_row(node, layout) for node in nodes)]) if nodes else ["No nodes."]
-    pending = cache.pending()
+    pending = cache.pending_pods()
     if pending:
         rows = [["PENDING", "MESSAGE"], *([entry.pod, entry.message] for entry in pending)]
         lines += ["", *format_table(rows)]
@@ -73,13 +73,13 @@ def _format_plain_row(node: NodeRow, layout: Layout) -> list[str]:
     cells = [node.name, node.status]
     for resource in layout.titles:
         if resource in node.capacity:
-            cells += [format_amount(resource, node.free[resource]), f"{node.used(resource):.0%}"]
+            cells += [format_amount(resource, node.free[resource]), f"{node.used_fraction(resource):.0%}"]
         else:
             cells += ["-", "-"]
     return [*cells, f"{node.running}/{node.pods}"]
 
 
-def visible_rows(view: Viewport, pending: int) -> int:
+def count_visible_rows(view: Viewport, pending: int) -> int:
     """Return how many node rows fit besides the header, the pending pods and the footer."""
     return max(1, view.height - 4 - _pending_height(view, pending))
 
@@ -96,8 +96,8 @@ def _pending_height(view: Viewport, pending: int) -> int:
 
 def render_screen(cache: ClusterCache, view: Viewport) -> RenderableType:
     """Render a view that exactly fills the terminal."""
-    nodes, pending = cache.node_rows(view.sort), cache.pending()
-    lines = visible_rows(view, len(pending))
+    nodes, pending = cache.node_rows(view.sort), cache.pending_pods()
+    lines = count_visible_rows(view, len(pending))
     visible = nodes[view.offset : view.offset + lines]
     parts: list[RenderableType] = [_render_summary(nodes, cache, view), _render_table(visible, cache.layout(), view)]
     parts += [Text("")] * (lines - len(visible))
@@ -113,8 +113,8 @@ def _render_line(text: str, style: str = "") -> Text:
 
 def _render_summary(nodes: Sequence[NodeRow], cache: ClusterCache, view: Viewport) -> Group:
     ready = sum(node.status.startswith("Ready") for node in nodes)
-    running, pods = cache.pods()
-    pending = len(cache.pending())
+    running, pods = cache.count_pods()
+    pending = len(cache.pending_pods())
     line = Text(no_wrap=True, overflow="ellipsis")
     line.append("kube32-sim", style="bold").append(f"   {cache.layout().noun}s ").append(
         f"{ready}/{len(nodes)}", _alert_style(ready < len(nodes))
@@ -146,7 +146,7 @@ def _render_table(nodes: Sequence[NodeRow], layout: Layout, view: Viewport) -> T
     for title, _ in columns:
         table.add_column(title, no_wrap=True, overflow="ellipsis", ratio=None)
     for node in nodes:
-        table.add_row(*(cell(node) for _, cell in columns))
+        table.add_row(*(render_cell(node) for _, render_cell in columns))
     return table
 
 
@@ -165,16 +165,16 @@ def _build_gauge_renderer(resource: str, length: int, ascii_only: bool) -> Calla
     """Return a function that renders a node's usage bar and free amount for a resource."""
     full, empty = ("#", ".") if ascii_only else ("■", "·")
 
-    def cell(node: NodeRow) -> Text:
+    def render_cell(node: NodeRow) -> Text:
         if resource not in node.capacity:
             return Text("-", style="dim")
-        used = node.used(resource)
+        used = node.used_fraction(resource)
         style = "red" if used >= CRITICAL_USAGE else "yellow" if used >= WARNING_USAGE else "green"
         marks = min(length, round(used * length) or (used > 0))
         text = Text(full * marks, style=style).append(empty * (length - marks), style="dim")
         return text.append((" " if length else "") + format_amount(resource, node.free[resource]), style="")
 
-    return cell
+    return render_cell
 
 
 def _render_pending(pending: Sequence[PendingPod], lines: int) -> list[RenderableType]:

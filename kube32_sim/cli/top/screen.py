@@ -16,7 +16,7 @@ from rich.live import Live
 
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.cli.top.cache import ClusterCache
-from kube32_sim.cli.top.render import Viewport, render_screen, visible_rows
+from kube32_sim.cli.top.render import Viewport, count_visible_rows, render_screen
 from kube32_sim.cli.top.watch import ClusterWatcher
 
 MIN_REDRAW_INTERVAL, MAX_REDRAW_INTERVAL = 0.1, 1.0  # seconds, for a busy and an idle cluster
@@ -42,14 +42,14 @@ class Screen:
         width, height = self._console.size
         error = next((text for text in self._watcher.errors.values() if text), "")
         view = Viewport(
-            width, height, self._sort, 0, self._watcher.clock(), error, not _supports_unicode(self._console)
+            width, height, self._sort, 0, self._watcher.format_time(), error, not _supports_unicode(self._console)
         )
         maximum = len(self._cache.node_rows()) - self._count_visible_rows(view)
         self._offset = max(0, min(self._offset, maximum))
         return replace(view, offset=self._offset)
 
     def _count_visible_rows(self, view: Viewport) -> int:
-        return visible_rows(view, len(self._cache.pending()))
+        return count_visible_rows(view, len(self._cache.pending_pods()))
 
     def handle_keys(self, pressed: bytes) -> None:
         """Handle terminal input, which may contain several keystrokes."""

@@ -64,7 +64,7 @@ class ClusterWatcher:
             return rfc3339(self._virtual_time)
         return "" if self._clock_offset is None else rfc3339(self._real_clock.now() + self._clock_offset)
 
-    def clock(self) -> str:
+    def format_time(self) -> str:
         """Return the cluster's time for display, marked if the clock is virtual."""
         return self.now() + (" (virtual)" if self._virtual_time is not None else "")
 

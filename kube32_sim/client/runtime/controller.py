@@ -175,7 +175,7 @@ class Controller(Protocol):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         """Return the actions that reconcile one key, without applying them."""
 
-    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         """Return the resource and owner UID of the objects that the runner should prefetch for `key`.
 
         These are the arguments that `reconcile` will pass to `Lister.owned`. The default, None, disables prefetching.

@@ -198,7 +198,7 @@ class LeaderElector:
         finally:
             cancel()
 
-    async def borrow(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def run_with_lease(self, work: Callable[[], Awaitable[T]]) -> T:
         """Acquire the Lease temporarily, run `work`, release the Lease and return the result of `work`.
 
         The store rejects the previous leader's writes while `work` runs.
@@ -211,10 +211,10 @@ class LeaderElector:
         async def run() -> None:
             results.append(await work())
 
-        await self._clock.spawn(self._run_borrowed(run), f"borrowing the lease {self._config.name}")
+        await self._clock.spawn(self._acquire_and_run(run), f"borrowing the lease {self._config.name}")
         return results[0]
 
-    async def _run_borrowed(self, operation: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async def _acquire_and_run(self, operation: Callable[[], Coroutine[Any, Any, None]]) -> None:
         for _ in range(_MAX_BORROW_ATTEMPTS):
             if await self._try_acquire_or_renew(self._config.renew_deadline):
                 break
@@ -227,7 +227,7 @@ class LeaderElector:
             task = self._clock.spawn(operation(), f"work under the borrowed lease {self._config.name}")
         task.add_done_callback(lambda _: self._signal.set())
         try:
-            await self._renew(task)
+            await self._renew_until_lost(task)
         finally:
             self.is_leader = False
             task.cancel()
@@ -244,7 +244,7 @@ class LeaderElector:
         with fence_writes(self._term):  # the task and its descendants inherit the term
             term = self._clock.spawn(self._run_callbacks(), f"term of {self._config.name}")
         try:
-            await self._renew(term)
+            await self._renew_until_lost(term)
         finally:
             self.is_leader = False
             term.cancel()
@@ -275,7 +275,7 @@ class LeaderElector:
         except Exception:
             log.exception("failed to stop the leader callbacks for the lease %s", self._config.name)
 
-    async def _renew(self, term: asyncio.Task[None]) -> None:
+    async def _renew_until_lost(self, term: asyncio.Task[None]) -> None:
         """Renew the Lease until the renew deadline passes, the Lease is lost, or `term` finishes."""
         config, renewed = self._config, self._clock.monotonic()
         while not term.done():
@@ -349,7 +349,7 @@ class LeaderElector:
     def _is_held(self, record: LeaderElectionRecord) -> bool:
         """Return whether an unexpired Lease prevents this candidate from acquiring it.
 
-        A temporary holder (see `borrow`) is not blocked by a regular leader's Lease.
+        A temporary holder (see `run_with_lease`) is not blocked by a regular leader's Lease.
         """
         if not record.holder or (self._borrower and not self.is_leader and not record.holder.endswith(BORROWER_SUFFIX)):
             return False

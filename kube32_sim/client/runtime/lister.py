@@ -78,7 +78,7 @@ class StoreLister:
         candidates = self._store.list(to_group_resource(resource), namespace)
         return [stored.object() for stored in candidates if selector.matches(stored.labels)]
 
-    async def read(self, resource: Resource, uid: str) -> StoreLister:
+    async def prefetch_owned(self, resource: Resource, uid: str) -> StoreLister:
         """Return a lister in which the objects owned by `uid` are already decoded.
 
         Decoding yields to the event loop between batches. If the objects fit into one batch, this lister is returned
@@ -113,7 +113,7 @@ class StoreLister:
 
 
 class _PrefetchedLister(StoreLister):
-    """A lister that caches the decoded object revisions from `StoreLister.read`."""
+    """A lister that caches the decoded object revisions from `StoreLister.prefetch_owned`."""
 
     def __init__(self, store: Store, decoded: dict[Any, JsonObject]) -> None:
         super().__init__(store)

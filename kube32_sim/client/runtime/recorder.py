@@ -33,7 +33,7 @@ EventKey = tuple[str, ...]
 
 
 @dataclass(slots=True, eq=False)
-class _Entry:
+class _CachedEvent:
     """Cached state of one Event object. Times are Unix timestamps."""
 
     key: EventKey
@@ -95,8 +95,8 @@ class EventRecorder:
         self._component_clients = component_clients
         self._clock = clock
         self._host = host
-        self._entries: OrderedDict[EventKey, _Entry] = OrderedDict()
-        self._queue: OrderedDict[_Entry, Emit] = OrderedDict()
+        self._entries: OrderedDict[EventKey, _CachedEvent] = OrderedDict()
+        self._queue: OrderedDict[_CachedEvent, Emit] = OrderedDict()
         self._signal = clock.signal()
         self._last_suffix = 0
         self._dropped = 0
@@ -122,7 +122,7 @@ class EventRecorder:
             entry.count += 1
             entry.last_seen = now
         else:
-            entry = self._entries[key] = _Entry(key, now, now)
+            entry = self._entries[key] = _CachedEvent(key, now, now)
         self._entries.move_to_end(key)
         self._evict_old(now)
         self._enqueue(entry, emit)
@@ -139,7 +139,7 @@ class EventRecorder:
         suffix = f".{self._last_suffix:x}"
         return str(emit.about.get("name", ""))[: MAX_NAME_LENGTH - len(suffix)].rstrip(".-") + suffix
 
-    def _enqueue(self, entry: _Entry, emit: Emit) -> None:
+    def _enqueue(self, entry: _CachedEvent, emit: Emit) -> None:
         if entry in self._queue:
             return
         if len(self._queue) >= MAX_QUEUED_EVENTS:
@@ -151,7 +151,7 @@ class EventRecorder:
         if len(self._queue) == 1:
             self._signal.set()
 
-    def _forget(self, entry: _Entry) -> None:
+    def _forget(self, entry: _CachedEvent) -> None:
         if self._entries.get(entry.key) is entry:
             del self._entries[entry.key]
 
@@ -168,13 +168,13 @@ class EventRecorder:
                 self._dropped = 0
             await self._signal.wait()
 
-    async def _write(self, entry: _Entry, emit: Emit) -> None:
+    async def _write(self, entry: _CachedEvent, emit: Emit) -> None:
         try:
             if entry.stored and await self._increment_count(entry, emit):
                 return
             await self._create(entry, emit)
             entry.stored = True
-            self._log_lost()
+            self._log_lost_events()
         except StoreUnavailableError as error:  # the store logs its own outages
             log.debug("failed to write event %s (%s): %s", emit.reason, entry.name, error.message)
             self._lost += 1
@@ -191,7 +191,7 @@ class EventRecorder:
             log.exception("failed to write event %s (%s)", emit.reason, entry.name)
             self._forget(entry)
 
-    def _log_lost(self) -> None:
+    def _log_lost_events(self) -> None:
         if self._lost:
             log.warning("%d events were lost while the store was unavailable", self._lost)
             self._lost = 0
@@ -199,7 +199,7 @@ class EventRecorder:
     def _client_for(self, emit: Emit) -> Client:
         return self._component_clients.get(emit.component, self._client)
 
-    async def _create(self, entry: _Entry, emit: Emit) -> None:
+    async def _create(self, entry: _CachedEvent, emit: Emit) -> None:
         """Create the Event, retrying with a new name on a collision, which is common on a virtual clock."""
         while True:
             # Name it only now, so that a retry does not make it sort after events that were recorded later.
@@ -212,7 +212,7 @@ class EventRecorder:
                 if error.reason != "AlreadyExists":
                     raise
 
-    async def _increment_count(self, entry: _Entry, emit: Emit) -> bool:
+    async def _increment_count(self, entry: _CachedEvent, emit: Emit) -> bool:
         """Patch the count of the stored Event. Return False if the Event no longer exists."""
         patch = {"count": entry.count, "lastTimestamp": rfc3339(entry.last_seen)}
         try:

@@ -40,7 +40,7 @@ class Informer(Lister, Protocol):
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]: ...
-    async def read(self, resource: Resource, uid: str) -> Lister: ...
+    async def prefetch_owned(self, resource: Resource, uid: str) -> Lister: ...
 
 
 class DelayingQueue:
@@ -137,7 +137,7 @@ class ControllerRunner:
     def start(self) -> None:
         """Start watching, and schedule the first reconciliation pass over all existing objects."""
         self._unsubscribe = self._informer.subscribe(
-            self._controller.watches, self._observe, self._controller.heartbeats
+            self._controller.watches, self._mark_keys_dirty, self._controller.heartbeats
         )
         if self._sweep is None:
             for resource in self._controller.watches:
@@ -153,7 +153,7 @@ class ControllerRunner:
             await asyncio.gather(self._task, return_exceptions=True)
             self._task = None
 
-    def _observe(self, event: Event) -> None:
+    def _mark_keys_dirty(self, event: Event) -> None:
         """Mark the keys that an event affects as dirty.
 
         Runs during the write, while both versions of the object are available. They may map to different keys.
@@ -219,7 +219,7 @@ class ControllerRunner:
 
     def _next_pass_time(self) -> float | None:
         """Return the time of the next pass, or None if no key is dirty or queued."""
-        now = self._check_clock()
+        now = self._handle_clock_jump()
         changed, due = self._dirty_since, self._queue.next_due_time()
         times = [when for when in (changed, due) if when is not None]
         if not times or self._interval is None:
@@ -235,7 +235,7 @@ class ControllerRunner:
             pass_numbers.append(ceil(self._intervals_since_start(due) - INTERVAL_EPSILON))
         return self._start + max(min(pass_numbers), self._last_pass + 1) * self._interval
 
-    def _check_clock(self) -> float:
+    def _handle_clock_jump(self) -> float:
         now = self._clock.now()
         if now < self._last_time - CLOCK_JUMP_THRESHOLD:
             self._queue.expedite_all(now)
@@ -289,13 +289,13 @@ class ControllerRunner:
             stale = await apply(result.actions, self._client, self._recorder)
             done = True
         except ApiError as error:
-            silent = _is_expected_error(error) or not self._is_new_error(key, error.message)
+            silent = _is_expected_error(error) or not self._record_error(key, error.message)
             log.log(
                 logging.DEBUG if silent else logging.WARNING, "%s: %s: %s", self._controller.name, key, error.message
             )
             self._requeue_with_backoff(key, now, result.requeue_at)
         except Exception as error:
-            level = logging.ERROR if self._is_new_error(key, repr(error)) else logging.DEBUG
+            level = logging.ERROR if self._record_error(key, repr(error)) else logging.DEBUG
             log.log(level, "%s: failed to reconcile %s", self._controller.name, key, exc_info=True)
             self._requeue_with_backoff(key, now)
         else:
@@ -311,10 +311,10 @@ class ControllerRunner:
             self._metrics.record(result.actions, stopwatch() - started, done=done)
 
     async def _prefetch(self, key: str) -> Lister:
-        owned = self._controller.owned_by(key, self._informer)
-        return self._informer if owned is None else await self._informer.read(*owned)
+        owned = self._controller.prefetch_target(key, self._informer)
+        return self._informer if owned is None else await self._informer.prefetch_owned(*owned)
 
-    def _is_new_error(self, key: str, message: str) -> bool:
+    def _record_error(self, key: str, message: str) -> bool:
         """Record a key's latest error, and return whether it differs from the key's previous error.
 
         The first quoted name in each message is ignored, because generated names change with every attempt.

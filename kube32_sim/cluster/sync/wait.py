@@ -372,12 +372,12 @@ class ConditionWaiter:
         related = [
             event
             for event in events.items
-            if event.get("involvedObject", {}).get("uid") in uids or self._involves(event, obj)
+            if event.get("involvedObject", {}).get("uid") in uids or self._is_event_for(event, obj)
         ]
         lines += format_section("events", sorted(format_event(event) for event in related), last=True)
         return lines
 
-    def _involves(self, event: JsonObject, obj: JsonObject) -> bool:
+    def _is_event_for(self, event: JsonObject, obj: JsonObject) -> bool:
         """Match an event to an object by kind and name, because node events do not carry the node's UID."""
         involved = event.get("involvedObject") or {}
         return (involved.get("kind"), involved.get("name")) == (

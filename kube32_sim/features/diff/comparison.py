@@ -124,7 +124,7 @@ def _diff_pod(
         phases=(_get_phase(before), _get_phase(after)),
         what=_classify_change(before, after, restarts),
         restarts=restarts,
-        at=_change_time(before, after),
+        at=_get_change_time(before, after),
     )
 
 
@@ -145,7 +145,7 @@ def _classify_change(before: JsonObject | None, after: JsonObject | None, restar
     return CHANGED if _get_phase(before) != _get_phase(after) else ""
 
 
-def _change_time(before: JsonObject | None, after: JsonObject | None) -> str:
+def _get_change_time(before: JsonObject | None, after: JsonObject | None) -> str:
     """Return the RFC 3339 time of a pod's change, or "" if the pod was deleted or the time is unknown.
 
     For a new or moved pod, this is the scheduling time. Otherwise, it is the latest start of a running container, or
@@ -299,21 +299,21 @@ def diff_fields(first: Any, second: Any) -> list[str]:
     Volatile fields such as heartbeat times are ignored. Values are omitted because they may be secret.
     """
     paths: list[str] = []
-    for field_path in _walk(first, second, ""):
+    for field_path in _iter_differing_paths(first, second, ""):
         paths.append(field_path)
         if len(paths) > MAX_FIELDS:
             return [*paths[:MAX_FIELDS], "…"]
     return paths
 
 
-def _walk(first: Any, second: Any, path: str) -> Iterator[str]:
+def _iter_differing_paths(first: Any, second: Any, path: str) -> Iterator[str]:
     if isinstance(first, dict) and isinstance(second, dict):
         for name in sorted(first.keys() | second.keys()):
             if name not in _VOLATILE_FIELDS:
-                yield from _walk(first.get(name), second.get(name), f"{path}.{name}" if path else name)
+                yield from _iter_differing_paths(first.get(name), second.get(name), f"{path}.{name}" if path else name)
     elif isinstance(first, list) and isinstance(second, list) and len(first) == len(second):
         for index, pair in enumerate(zip(first, second, strict=True)):
-            yield from _walk(*pair, f"{path}[{index}]")
+            yield from _iter_differing_paths(*pair, f"{path}[{index}]")
     elif first != second:
         yield path
 

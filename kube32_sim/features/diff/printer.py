@@ -34,7 +34,7 @@ def format_comparison(comparison: Comparison, *, wide: bool) -> Iterator[str]:
         events = [(reason, str(first[reason]), str(second[reason])) for reason in sorted({*first, *second})]
         yield from _format_table_lines(("EVENTS", "FIRST", "SECOND"), events)
     if comparison.kinds:
-        rows = [_count_row(title, kind) for title, kind in comparison.kinds.items()]
+        rows = [_build_count_row(title, kind) for title, kind in comparison.kinds.items()]
         yield from _format_table_lines(("OBJECTS", "ADDED", "CHANGED", "REMOVED"), rows)
     if wide and comparison.kinds:
         yield ""
@@ -75,7 +75,7 @@ def _build_pod_rows(comparison: Comparison) -> Iterator[Row]:
         )
 
 
-def _count_row(title: str, kind: KindDiff) -> Row:
+def _build_count_row(title: str, kind: KindDiff) -> Row:
     return title, str(len(kind.added)), str(len(kind.changed)), str(len(kind.removed))
 
 

@@ -168,7 +168,7 @@ async def _apply_fault(
         await real_clock.sleep(fault.delay_before)
     effect = fault.failure
     if effect is not None and not effect.after:
-        _fail(effect, context)
+        _inject_error(effect, context)
     context.stream_headers.add(*header)
     if fault.watch_fault is not None and context.stream is None:
         context.stream = partial(FaultyStream, fault.watch_fault)
@@ -176,11 +176,11 @@ async def _apply_fault(
     if fault.delay_after:
         await real_clock.sleep(fault.delay_after)
     if effect is not None and effect.after:
-        _fail(effect, context)
+        _inject_error(effect, context)
     return response
 
 
-def _fail(effect: Effect, context: RequestContext) -> None:
+def _inject_error(effect: Effect, context: RequestContext) -> None:
     """Raise the injected error. For a watch, a 410 is delivered in the stream instead."""
     if effect.reset:
         reset_connection(context.request)

@@ -292,13 +292,13 @@ class _ScenarioParser:
         if watch is not None and (status or reset):
             self.forbid(f"{path}.watch", f"cannot be combined with {'status' if status else 'reset'}")
         if after:
-            self.validate_after(path, status, watch)
+            self.validate_post_write_effect(path, status, watch)
         retry_after = self.check_minimum(f"{path}.retryAfter", effect.get("retryAfter"), 0)
         if retry_after is not None and status not in RETRY_AFTER_STATUSES:
             self.forbid(f"{path}.retryAfter", f"requires status {' or '.join(map(str, RETRY_AFTER_STATUSES))}")
         return Effect(status or 0, retry_after, reset, after, latency, watch_fault)
 
-    def validate_after(self, path: str, status: int | None, watch: JsonObject | None) -> None:
+    def validate_post_write_effect(self, path: str, status: int | None, watch: JsonObject | None) -> None:
         if status in STATUSES and status not in POST_WRITE_STATUSES:
             allowed = ", ".join(map(str, POST_WRITE_STATUSES))
             self.forbid(

@@ -116,7 +116,7 @@ class Fork(Generic[C]):
         self._cluster = self._server = None
 
 
-def fork_options(options: ServeOptions) -> ServeOptions:
+def derive_fork_options(options: ServeOptions) -> ServeOptions:
     """Derive a fork's options: in-memory store, virtual clock, no leader election and no API faults."""
     return replace(
         options,
@@ -173,6 +173,6 @@ async def create_fork(
     fork_state = ForkState(
         table, fork_store, fork_clock, fork_ids, journal.fork(fork_clock), credentials, server, handler, quota
     )
-    fork.attach(cluster_factory(fork_options(options), fork_state), server)
+    fork.attach(cluster_factory(derive_fork_options(options), fork_state), server)
     handler.ensure_started = fork.ensure_started
     return fork

@@ -77,13 +77,13 @@ class QuotaLedger(StateLookup):
                 quota.check(pod, None, context, by_status=True)
             except ApiError as error:
                 return error.message
-            self._adjust(pod, add)
+            self._adjust_usage(pod, add)
         return ""
 
     def release(self, pod: JsonObject) -> None:
-        self._adjust(pod, sub)
+        self._adjust_usage(pod, sub)
 
-    def _adjust(self, pod: JsonObject, combine: Callable[[Quantity, Quantity], Quantity]) -> None:
+    def _adjust_usage(self, pod: JsonObject, combine: Callable[[Quantity, Quantity], Quantity]) -> None:
         for obj in self.list(quota.QUOTAS, _namespace(pod)):
             used = obj["status"]["used"]
             for name, amount in scoped_usage(obj["spec"], used, PODS, pod).items():
@@ -107,7 +107,7 @@ def _namespace(obj: JsonObject) -> str:
     return str(obj["metadata"].get("namespace", ""))
 
 
-def with_system_classes(state: ClusterState) -> ClusterState:
+def with_system_priority_classes(state: ClusterState) -> ClusterState:
     existing = {_name(item) for item in state.priority_classes}
     added = [
         {"metadata": {"name": name}, "value": value} for name, value in SYSTEM_PRIORITY_CLASSES if name not in existing

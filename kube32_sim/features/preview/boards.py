@@ -37,16 +37,16 @@ def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterStat
 
 def nodes_without_pods(nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0) -> list[JsonObject]:
     """Return the nodes as they would be reported at `revision` after `pods` are deleted."""
-    freed = reported_by_node(pods)
+    freed = group_reported_pods_by_node(pods)
     return [
-        report_without_pods(node, freed[name], revision)
+        node_without_pods(node, freed[name], revision)
         if (name := node["metadata"]["name"]) in freed and reports_free_resources(node)
         else node
         for node in nodes
     ]
 
 
-def reported_by_node(pods: Iterable[JsonObject]) -> dict[str, list[JsonObject]]:
+def group_reported_pods_by_node(pods: Iterable[JsonObject]) -> dict[str, list[JsonObject]]:
     """Group pods by node name, keeping only those whose usage a board's status may already reflect.
 
     Unscheduled, finished and not yet started pods are omitted.
@@ -59,7 +59,7 @@ def reported_by_node(pods: Iterable[JsonObject]) -> dict[str, list[JsonObject]]:
     return by_node
 
 
-def report_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
+def node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
     from kube32_sim.kubelet.admission import board_usage
 
@@ -112,7 +112,7 @@ class KubeletAdmission:
                     if is_finished(pod):
                         continue
                     if _is_running(pod) and not (grant := ledger.restore(pod)).units:
-                        self._hold(ledger, pod, name, grant)
+                        self._record_grant(ledger, pod, name, grant)
                     else:
                         deferred.append(pod)
                 for pod in sorted(deferred, key=lambda pod: (0, restore_order(pod)) if _is_running(pod) else (1,)):
@@ -124,11 +124,11 @@ class KubeletAdmission:
         if (ledger := self._get_ledger(node)) is None:
             return
         if _is_running(pod):
-            self._hold(ledger, pod, node, ledger.restore(pod))
+            self._record_grant(ledger, pod, node, ledger.restore(pod))
         else:
             self.admit(pod, node)
 
-    def _hold(self, ledger: ResourceLedger, pod: JsonObject, node: str, grant: Grant) -> None:
+    def _record_grant(self, ledger: ResourceLedger, pod: JsonObject, node: str, grant: Grant) -> None:
         ledger.add(grant)
         self._grants.setdefault((node, namespaced_name(pod)), []).append(grant)
 
@@ -137,7 +137,7 @@ class KubeletAdmission:
         if (ledger := self._get_ledger(node)) and (grants := self._grants.get((node, namespaced_name(pod)))):
             ledger.remove(grants.pop())
 
-    def rejection(self, pod: JsonObject, node: str) -> str:
+    def rejection_reason(self, pod: JsonObject, node: str) -> str:
         """Return the reason why the kubelet would not start the pod, or "". Nodes of unknown type admit all pods."""
         return self.admit(pod, node, dry_run=True)
 
@@ -152,7 +152,7 @@ class KubeletAdmission:
         if not isinstance(result, tuple):
             return f"{node} rejects the pod: {result.summary}"
         if not dry_run:
-            self._hold(ledger, pod, node, result)
+            self._record_grant(ledger, pod, node, result)
         return ""
 
 

@@ -58,7 +58,7 @@ class StopReason:
 
 
 @dataclass(frozen=True, slots=True)
-class Usage:
+class ResourceUsage:
     """The capacity of one resource and its free amount before and after placement."""
 
     resource: str
@@ -68,7 +68,7 @@ class Usage:
 
 
 @dataclass(frozen=True, slots=True)
-class Capacity:
+class CapacityEstimate:
     """A capacity estimate. Tuples of counts have one entry per template.
 
     Attributes:
@@ -89,8 +89,8 @@ class Capacity:
     rounds: int | None
     stop: StopReason | None
     nodes: Mapping[str, tuple[int, ...]]
-    usage: tuple[Usage, ...]
-    by_node: Mapping[str, tuple[Usage, ...]]
+    usage: tuple[ResourceUsage, ...]
+    by_node: Mapping[str, tuple[ResourceUsage, ...]]
     tried: int
     warnings: tuple[str, ...] = ()
 
@@ -158,7 +158,7 @@ class CapacityPlanner:
         self.stop: StopReason | None = None
         self.bounded = True
 
-    def result(self, *, mix: bool) -> Capacity:
+    def estimate(self, *, mix: bool) -> CapacityEstimate:
         """Compute the estimate, leaving all complete rounds placed in the simulation."""
         fits: tuple[int, ...] = ()
         bound_pods: list[BoundPod] = []
@@ -170,7 +170,7 @@ class CapacityPlanner:
         if not mix:
             summary = self._summarize([bound_pod for bound_pods in self.rounds for bound_pod in bound_pods])
         nodes, usage, by_node = summary
-        return Capacity(
+        return CapacityEstimate(
             self.simulation.policy.name,
             self.templates,
             tuple(template.count for template in self.templates) if mix else None,
@@ -225,7 +225,7 @@ class CapacityPlanner:
             for _ in range(count):
                 bound_pod = quotas.charge(template.pod.obj) or self.simulation.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
-                    self.stop = self._stop_reason(template, bound_pod)
+                    self.stop = self._build_stop_reason(template, bound_pod)
                     for placed in reversed(bound_pods):
                         self.simulation.remove(placed)
                     return None
@@ -237,7 +237,7 @@ class CapacityPlanner:
         spec = self.simulation.spec(template.pod.obj)
         return self.simulation.is_upstream or any(spec.request.amounts) or bool(spec.anti_terms)
 
-    def _stop_reason(self, template: Template, rejection: str) -> StopReason:
+    def _build_stop_reason(self, template: Template, rejection: str) -> StopReason:
         obj = template.pod.obj
         if rejection:
             return StopReason(template.name, rejection, {}, {})
@@ -246,21 +246,21 @@ class CapacityPlanner:
 
     def _summarize(
         self, bound_pods: Sequence[BoundPod]
-    ) -> tuple[dict[str, tuple[int, ...]], tuple[Usage, ...], dict[str, tuple[Usage, ...]]]:
+    ) -> tuple[dict[str, tuple[int, ...]], tuple[ResourceUsage, ...], dict[str, tuple[ResourceUsage, ...]]]:
         """Return the pod counts by node and template, the total usage, and the usage by node."""
         indexes = {id(template.pod.obj): index for index, template in enumerate(self.templates)}
         counts = Counter((bound_pod.node, indexes[id(bound_pod.obj)]) for bound_pod in bound_pods)
         names = sorted({bound_pod.node for bound_pod in bound_pods})
         nodes = {name: tuple(counts[name, index] for index in range(len(self.templates))) for name in names}
-        by_node = {name: self._usage([name]) for name in sorted(self.simulation.table.nodes)}
-        return nodes, self._usage(None), by_node
+        by_node = {name: self._compute_usage([name]) for name in sorted(self.simulation.table.nodes)}
+        return nodes, self._compute_usage(None), by_node
 
-    def _usage(self, names: Sequence[str] | None) -> tuple[Usage, ...]:
+    def _compute_usage(self, names: Sequence[str] | None) -> tuple[ResourceUsage, ...]:
         capacity, after = resource_totals(self.simulation, names)
         chosen = self.free_before if names is None else {name: self.free_before[name] for name in names}
         before = [sum(column) for column in zip(*chosen.values(), strict=True)] or [0] * len(capacity)
         rows = zip(self.simulation.resources, capacity, before, after, strict=True)
-        return tuple(Usage(*row) for row in rows)
+        return tuple(ResourceUsage(*row) for row in rows)
 
     def _pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
         """Return a warning if any node would exceed its pod limit, and an empty list otherwise.

@@ -7,14 +7,14 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
-from kube32_sim.features.preview.capacity import MAX_PODS, Capacity, Usage
+from kube32_sim.features.preview.capacity import MAX_PODS, CapacityEstimate, ResourceUsage
 from kube32_sim.features.preview.node_failure import DomainFailure, FailureAnalysis
 from kube32_sim.features.preview.placements import format_names
 from kube32_sim.features.preview.pod_changes import format_quantity
 from kube32_sim.features.preview.printer import NONE, Row, dump_yaml
 
 
-def render(profile: str, capacity: Capacity | None, analysis: FailureAnalysis | None, output: str) -> str:
+def render(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None, output: str) -> str:
     """Render a capacity estimate, a node failure analysis or both as text with a trailing newline.
 
     `output` is `table`, `wide`, `json` or `yaml`.
@@ -24,13 +24,15 @@ def render(profile: str, capacity: Capacity | None, analysis: FailureAnalysis | 
     if output == "yaml":
         return dump_yaml(build_document(profile, capacity, analysis)) + "\n"
     wide = output == "wide"
-    blocks = [*(_capacity_blocks(capacity, analysis, wide=wide) if capacity is not None else [])]
+    blocks = [*(_format_capacity_sections(capacity, analysis, wide=wide) if capacity is not None else [])]
     if analysis is not None:
-        blocks += _failure_blocks(analysis, capacity, wide=wide)
+        blocks += _format_failure_sections(analysis, capacity, wide=wide)
     return "\n\n".join("\n".join(block) for block in blocks if block) + "\n"
 
 
-def _capacity_blocks(capacity: Capacity, analysis: FailureAnalysis | None, *, wide: bool) -> Iterator[list[str]]:
+def _format_capacity_sections(
+    capacity: CapacityEstimate, analysis: FailureAnalysis | None, *, wide: bool
+) -> Iterator[list[str]]:
     yield [
         *format_table([*_template_rows(capacity, analysis)]),
         *map(escape_unprintable, _format_limiting_factor(capacity)),
@@ -43,7 +45,7 @@ def _capacity_blocks(capacity: Capacity, analysis: FailureAnalysis | None, *, wi
         yield format_table([*_node_rows(capacity)])
 
 
-def _template_rows(capacity: Capacity, analysis: FailureAnalysis | None) -> Iterator[Row]:
+def _template_rows(capacity: CapacityEstimate, analysis: FailureAnalysis | None) -> Iterator[Row]:
     mix = capacity.requested is not None
     header = ["TEMPLATE", *(["REQUESTED", "FIT", "RATIO", "MAX AT RATIO"] if mix else ["MORE"])]
     if analysis is not None:
@@ -62,7 +64,7 @@ def _template_rows(capacity: Capacity, analysis: FailureAnalysis | None) -> Iter
         yield row
 
 
-def _format_limiting_factor(capacity: Capacity) -> Iterator[str]:
+def _format_limiting_factor(capacity: CapacityEstimate) -> Iterator[str]:
     if capacity.stop is None:
         consumes_nothing = all(usage.free_before == usage.free_after for usage in capacity.usage)
         reason = (
@@ -90,7 +92,7 @@ def _format_node_count(count: int) -> str:
     return "1 node" if count == 1 else f"{count} nodes"
 
 
-def _usage_rows(capacity: Capacity) -> Iterator[Row]:
+def _usage_rows(capacity: CapacityEstimate) -> Iterator[Row]:
     yield "RESOURCE", "CAPACITY", "FREE NOW", "FREE AFTER", "USED"
     for usage in capacity.usage:
         if usage.resource in _relevant_resources(capacity):
@@ -102,7 +104,7 @@ def _usage_rows(capacity: Capacity) -> Iterator[Row]:
             )
 
 
-def _relevant_resources(capacity: Capacity) -> list[str]:
+def _relevant_resources(capacity: CapacityEstimate) -> list[str]:
     """Return the resources that the new pods consume, or all available resources if they consume none."""
     available = [usage for usage in capacity.usage if usage.capacity]
     return [usage.resource for usage in available if usage.free_before != usage.free_after] or [
@@ -110,11 +112,11 @@ def _relevant_resources(capacity: Capacity) -> list[str]:
     ]
 
 
-def _used_percent(usage: Usage) -> int:
+def _used_percent(usage: ResourceUsage) -> int:
     return 100 * (usage.capacity - usage.free_after) // usage.capacity if usage.capacity else 0
 
 
-def _node_rows(capacity: Capacity) -> Iterator[Row]:
+def _node_rows(capacity: CapacityEstimate) -> Iterator[Row]:
     resources = _relevant_resources(capacity)
     yield (
         "NODE",
@@ -127,7 +129,9 @@ def _node_rows(capacity: Capacity) -> Iterator[Row]:
         yield name, *map(str, capacity.nodes.get(name, zeros)), *used
 
 
-def _failure_blocks(analysis: FailureAnalysis, capacity: Capacity | None, *, wide: bool) -> Iterator[list[str]]:
+def _format_failure_sections(
+    analysis: FailureAnalysis, capacity: CapacityEstimate | None, *, wide: bool
+) -> Iterator[list[str]]:
     yield list(map(escape_unprintable, _format_failure_summary(analysis, capacity)))
     if wide:
         rows: list[Row] = [(analysis.domain_type.upper(), "MOVED", "STRANDED", "PODS WITHOUT A NODE")]
@@ -137,7 +141,7 @@ def _failure_blocks(analysis: FailureAnalysis, capacity: Capacity | None, *, wid
         yield format_table(rows)
 
 
-def _format_failure_summary(analysis: FailureAnalysis, capacity: Capacity | None) -> Iterator[str]:
+def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> Iterator[str]:
     if analysis.unplaced:
         yield f"Pods that do not fit even without a failure: {format_names(analysis.unplaced)}."
     added = ""
@@ -169,18 +173,18 @@ def _format_pod_count(count: int) -> str:
     return "1 pod" if count == 1 else f"{count} pods"
 
 
-def build_document(profile: str, capacity: Capacity | None, analysis: FailureAnalysis | None) -> JsonObject:
+def build_document(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None) -> JsonObject:
     """Build the CapacityPreview object. Amounts are Kubernetes quantities."""
     status: JsonObject = {}
     if capacity is not None:
-        status["capacity"] = _capacity_object(capacity)
+        status["capacity"] = _capacity_to_json(capacity)
     if analysis is not None:
-        status["survival"] = _analysis_object(analysis, capacity)
+        status["survival"] = _analysis_to_json(analysis, capacity)
     spec = {"profile": profile}
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "CapacityPreview", "spec": spec, "status": status}
 
 
-def _capacity_object(capacity: Capacity) -> JsonObject:
+def _capacity_to_json(capacity: CapacityEstimate) -> JsonObject:
     obj: JsonObject = {"bounded": capacity.rounds is not None, "rounds": capacity.rounds, "templates": []}
     for index, template in enumerate(capacity.templates):
         entry: JsonObject = {"name": template.name, "namespace": template.pod.namespace}
@@ -198,27 +202,27 @@ def _capacity_object(capacity: Capacity) -> JsonObject:
             stop["refusal"] = capacity.stop.rejection
         stop |= {"lacking": dict(capacity.stop.shortages), "reasons": dict(capacity.stop.reasons)}
         obj["stop"] = stop
-    obj["usage"] = list(map(_usage_object, capacity.usage))
+    obj["usage"] = list(map(_usage_to_json, capacity.usage))
     names = [template.name for template in capacity.templates]
     zeros = (0,) * len(names)
     obj["nodes"] = [
         {
             "name": name,
             "pods": dict(zip(names, capacity.nodes.get(name, zeros), strict=True)),
-            "usage": [_usage_object(usage) for usage in usages if usage.capacity],
+            "usage": [_usage_to_json(usage) for usage in usages if usage.capacity],
         }
         for name, usages in capacity.by_node.items()
     ]
     return obj
 
 
-def _usage_object(usage: Usage) -> JsonObject:
+def _usage_to_json(usage: ResourceUsage) -> JsonObject:
     amounts = {"capacity": usage.capacity, "freeNow": usage.free_before, "freeThen": usage.free_after}
     texts = {name: format_quantity(usage.resource, amount) for name, amount in amounts.items()}
     return {"resource": usage.resource, **texts, "usedPercent": _used_percent(usage)}
 
 
-def _analysis_object(analysis: FailureAnalysis, capacity: Capacity | None) -> JsonObject:
+def _analysis_to_json(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> JsonObject:
     obj: JsonObject = {"of": analysis.domain_type, "survives": analysis.survives}
     if capacity is not None:
         rounds = None if analysis.unbounded else analysis.rounds
@@ -229,12 +233,12 @@ def _analysis_object(analysis: FailureAnalysis, capacity: Capacity | None) -> Js
         ]
     if analysis.unplaced:
         obj["unplaced"] = list(analysis.unplaced)
-    obj["worst"] = None if analysis.worst is None else _failure_object(analysis.worst)
-    obj["losses"] = list(map(_failure_object, analysis.failures))
+    obj["worst"] = None if analysis.worst is None else _failure_to_json(analysis.worst)
+    obj["losses"] = list(map(_failure_to_json, analysis.failures))
     return obj
 
 
-def _failure_object(failure: DomainFailure) -> JsonObject:
+def _failure_to_json(failure: DomainFailure) -> JsonObject:
     return {
         "name": failure.domain,
         "nodes": list(failure.nodes),

@@ -31,7 +31,7 @@ def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
         evicts = f", evicting {abbreviate_names([victim.pod for victim in explanation.placement.victims])}" * bool(
             explanation.placement.victims
         )
-        return [f"{name} fits on {explanation.placement.node}{evicts}.", *_format_limits(explanation)]
+        return [f"{name} fits on {explanation.placement.node}{evicts}.", *_format_headroom(explanation)]
     lines = [f"{name} does not fit: {escape_unprintable(explanation.placement.note or explanation.placement.message)}"]
     if explanation.changes:
         return [*lines, "", *_format_changes(explanation.changes, wide=wide)]
@@ -45,7 +45,7 @@ def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
     return [*lines, "No single change helps, and no pair of changes was found."]
 
 
-def _format_limits(explanation: Explanation) -> list[str]:
+def _format_headroom(explanation: Explanation) -> list[str]:
     if not explanation.limits:
         return []
     rows: list[Row] = [("RESOURCE", "REQUESTED", "FITS UP TO", "FIELD")]
@@ -87,14 +87,14 @@ def build_document(explanation: Explanation) -> JsonObject:
             for limit in explanation.limits
         ]
     else:
-        status["changes"] = list(map(_change_object, explanation.changes))
-        status["pair"] = list(map(_change_object, explanation.pair))
+        status["changes"] = list(map(_change_to_json, explanation.changes))
+        status["pair"] = list(map(_change_to_json, explanation.pair))
     pod = placement.pod
     spec = {"profile": explanation.profile, "pod": pod.name, "namespace": pod.namespace}
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "PlacementExplanation", "spec": spec, "status": status}
 
 
-def _change_object(change: Change) -> JsonObject:
+def _change_to_json(change: Change) -> JsonObject:
     obj: JsonObject = {"kind": change.kind, "object": change.target}
     if change.field:
         obj["field"] = change.field

@@ -20,12 +20,12 @@ from kube32_sim.features.preview.placements import CandidatePod, ClusterState, P
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.pod_changes import (
     Change,
+    compute_request_headroom,
     container_requests,
-    pod_edit,
     propose_pod_changes,
     propose_reductions,
     propose_relaxations,
-    request_headroom,
+    wrap_pod_edit,
 )
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import SchedulingSimulation
@@ -86,7 +86,7 @@ def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str
     verifier = ChangeVerifier(state, candidate, profile, simulation, translator)
     verified = verifier.select_verified(_propose_changes(state, simulation, candidate.obj))
     changes = tuple(sorted(verified, key=lambda change: change.sort_key))
-    pair = () if changes else verifier.find_pair()
+    pair = () if changes else verifier.find_change_pair()
     return Explanation(placement, profile, changes, pair, warnings=warnings)
 
 
@@ -147,7 +147,7 @@ def _propose_changes(
 
 
 def _compute_headroom(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[RequestHeadroom]:
-    for request, maximum in request_headroom(simulation, pod):
+    for request, maximum in compute_request_headroom(simulation, pod):
         yield RequestHeadroom(
             request.field, request.resource, request.format_amount(request.amount), request.format_amount(maximum)
         )
@@ -195,7 +195,7 @@ class ChangeVerifier:
             nodes = sorted(self._simulation.feasible_nodes(candidate.obj)) or nodes
         return tuple(replace(change, nodes=tuple(nodes), victims=victims) for change in changes)
 
-    def find_pair(self) -> tuple[Change, ...]:
+    def find_change_pair(self) -> tuple[Change, ...]:
         """Return the smallest verified pair of changes, or an empty tuple."""
         pairs = sorted(
             self._candidate_pairs(),
@@ -211,7 +211,7 @@ class ChangeVerifier:
         change.
         """
         simulation, pod = self._simulation, self._candidate.obj
-        resources = {change.field: change for change in self._zero_requests()}
+        resources = {change.field: change for change in self._propose_zeroed_requests()}
         for zeroed in resources.values():
             zeroed_pod = zeroed.edit(self._state, pod)[1]
             for second in propose_reductions(simulation, zeroed_pod):
@@ -225,9 +225,9 @@ class ChangeVerifier:
                 yield (first, second) if first.sort_key[0] <= second.sort_key[0] else (second, first)
         yield from propose_paired_fixes(self._state, simulation, pod)
 
-    def _zero_requests(self) -> Iterator[Change]:
+    def _propose_zeroed_requests(self) -> Iterator[Change]:
         for request in container_requests(self._candidate.obj, defaults=bool(self._simulation.policy.defaults)):
-            edit = pod_edit(partial(request.with_amount, amount=0))
+            edit = wrap_pod_edit(partial(request.with_amount, amount=0))
             yield Change("request", "", request.field, request.text, None, "", edit)
 
 

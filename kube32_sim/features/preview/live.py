@@ -14,9 +14,9 @@ from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.boards import (
     KubeletAdmission,
+    group_reported_pods_by_node,
+    node_without_pods,
     nodes_without_pods,
-    report_without_pods,
-    reported_by_node,
 )
 from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.objects import POD, WORKLOADS, resource_type_for
@@ -154,10 +154,10 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
             cache.put_node(obj, 0)
         for key in replaced:
             cache.drop_pod(key)
-        for name, pods in reported_by_node(state.replaced).items():
+        for name, pods in group_reported_pods_by_node(state.replaced).items():
             if (node := get_node(name)) is not None and reports_free_resources(node):
                 # The board's next report is newer than all of its pods.
-                cache.put_node(report_without_pods(node, pods, 0), sys.maxsize)
+                cache.put_node(node_without_pods(node, pods, 0), sys.maxsize)
         warnings = kube32_warnings(state.nodes, sorted(cache.waiting))
         yield SchedulingSimulation(framework, KubeletAdmission(get_node, pods_on), warnings)
 

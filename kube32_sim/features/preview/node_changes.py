@@ -53,7 +53,7 @@ def _fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
     if spec.get("unschedulable") or any(taint.get("key") == UNSCHEDULABLE.key for taint in taints):
         remaining = [taint for taint in taints if taint.get("key") != UNSCHEDULABLE.key]
         fixed = {**obj, "spec": {**spec, "unschedulable": False, "taints": remaining}}
-        edit = _replace_node(name, fixed)
+        edit = _build_node_replacement(name, fixed)
         yield (
             Change("uncordon", f"node/{name}", "spec.unschedulable", True, False, f"uncordon node {name}", edit),
             fixed,
@@ -67,11 +67,11 @@ def _fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
         conditions = [*others, {"type": "Ready", "status": "True"}]
         fixed = {**obj, "spec": {**spec, "taints": remaining}, "status": {**status, "conditions": conditions}}
         before = ready[0] if ready else None
-        field, edit = "status.conditions[Ready]", _replace_node(name, fixed)
+        field, edit = "status.conditions[Ready]", _build_node_replacement(name, fixed)
         yield Change("ready", f"node/{name}", field, before, "True", f"make node {name} Ready", edit), fixed
 
 
-def _replace_node(name: str, fixed: JsonObject) -> Edit:
+def _build_node_replacement(name: str, fixed: JsonObject) -> Edit:
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
         nodes = [fixed if node["metadata"]["name"] == name else node for node in state.nodes]
         return replace(state, nodes=nodes), pod
@@ -175,7 +175,7 @@ def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation
                 evaluate(simulation.policy, simulation.request(pod), simulation.cache.model.read_node(added)), str
             )
             if fits and not (
-                models_boards and KubeletAdmission.from_state(ClusterState([added], ())).rejection(pod, name)
+                models_boards and KubeletAdmission.from_state(ClusterState([added], ())).rejection_reason(pod, name)
             ):
                 yield _build_node_addition(added, node_type.name, zone)
 

@@ -102,7 +102,7 @@ def estimate_resilient_capacity(
         planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
     )
     max_rounds, last_round = len(planner.rounds), None
-    while analyzer.strands_pods():
+    while analyzer.any_failure_strands_pods():
         progress(1)
         if not planner.rounds:
             failures = analyzer.simulate_failures()
@@ -177,7 +177,7 @@ class NodeFailureAnalyzer:
             self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
             self._capacity_check.adjust_count(bound_pod, 1)
 
-    def strands_pods(self) -> bool:
+    def any_failure_strands_pods(self) -> bool:
         """Return whether the failure of any one node or zone would leave a pod without a node."""
         if any(self._capacity_check.lacks_capacity(nodes) for nodes in self._domains.values()):
             return True

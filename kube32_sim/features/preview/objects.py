@@ -120,7 +120,7 @@ def _suggest_kind(manifest: Manifest) -> str:
     return f"; did you mean {resource_type.kind} in {resource_type.api_version}?"
 
 
-def accept_manifest(
+def prepare_manifest(
     manifest: Manifest,
     resource_type: ResourceType,
     cluster: ObjectReader,
@@ -230,11 +230,11 @@ def _decode(
 
 def _describe_decode_error(error: str, obj: JsonObject) -> dict[str, None]:
     """Return the messages for a decode error, adding the field paths that Go's quantity errors omit."""
-    messages = dict.fromkeys(_invalid_quantities(obj))
+    messages = dict.fromkeys(_find_invalid_quantities(obj))
     return messages if messages and error in _QUANTITY_ERRORS else {error: None}
 
 
-def _invalid_quantities(obj: JsonObject) -> Iterator[str]:
+def _find_invalid_quantities(obj: JsonObject) -> Iterator[str]:
     """Yield an error with the field path for each invalid resource quantity in a pod spec."""
     path: tuple[str, ...] = ("spec",) if obj["kind"] == "Pod" else ("spec", "template", "spec")
     spec: Any = obj
@@ -244,12 +244,12 @@ def _invalid_quantities(obj: JsonObject) -> Iterator[str]:
         containers = _get_field(spec, kind)
         for index, container in enumerate(containers if isinstance(containers, list) else ()):
             field = f"{'.'.join(path)}.{kind}[{index}].resources"
-            yield from _invalid_amounts(_get_field(container, "resources"), field)
-    yield from _invalid_amounts({"overhead": _get_field(spec, "overhead")}, ".".join(path))
-    yield from _invalid_amounts(_get_field(spec, "resources"), f"{'.'.join(path)}.resources")
+            yield from _find_invalid_amounts(_get_field(container, "resources"), field)
+    yield from _find_invalid_amounts({"overhead": _get_field(spec, "overhead")}, ".".join(path))
+    yield from _find_invalid_amounts(_get_field(spec, "resources"), f"{'.'.join(path)}.resources")
 
 
-def _invalid_amounts(resources: Any, path: str) -> Iterator[str]:
+def _find_invalid_amounts(resources: Any, path: str) -> Iterator[str]:
     for kind in ("requests", "limits", "overhead"):
         amounts = _get_field(resources, kind)
         for name, amount in amounts.items() if isinstance(amounts, dict) else ():

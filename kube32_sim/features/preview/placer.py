@@ -63,7 +63,7 @@ class Placer:
         name = self._register(entry, pod.obj)
         if pod.denied:
             return Placement(pod, "", None, pod.denied)
-        if skipped := skip_reason(pod.obj, self._cache.model.schedules_all_pods):
+        if skipped := get_skip_reason(pod.obj, self._cache.model.schedules_all_pods):
             node = pod.obj["spec"].get("nodeName", "")
             if node and node not in self._cache.table.nodes:
                 return Placement(pod, "", None, f"spec.nodeName refers to unknown node {node}")
@@ -84,7 +84,7 @@ class Placer:
             if self._is_recreated(victim) and (selected := self._framework.select_node(victim.spec)):
                 self._cache.assume(victim, selected[1].name)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
-        self._check_pod_limits({node, *(victim.node for victim in victims)})
+        self._warn_about_pod_limits({node, *(victim.node for victim in victims)})
         message = f"Successfully assigned {name} to {node}"
         if victims and self.simulation.is_upstream:
             message = decision.message
@@ -171,7 +171,7 @@ class Placer:
                 if other is not victim and other.entry.node is not None and term.may_select(victim.obj):
                     yield f"{term.problems[0].field} of pod {namespaced_name(other.obj)}"
 
-    def _check_pod_limits(self, nodes: Iterable[str]) -> None:
+    def _warn_about_pod_limits(self, nodes: Iterable[str]) -> None:
         for name in sorted(nodes):
             limit = self.simulation.pod_limits.get(name)
             if limit is not None and len(self._cache.bindings.pods_on(name)) > limit:
@@ -214,7 +214,7 @@ class NodeEvaluator:
         for group in groups.values():
             node = group[0]
             reason, score = rejected.get(node.name, ""), scores.get(node.name)
-            detail = self._describe(reason, request, node) if reason else ""
+            detail = self._describe_rejection(reason, request, node) if reason else ""
             free = (
                 ()
                 if reason
@@ -225,7 +225,7 @@ class NodeEvaluator:
         self._request, self._position = request if reusable else None, table.position
         return tuple(self._results.values())
 
-    def _describe(self, reason: str, request: Request, node: Node) -> str:
+    def _describe_rejection(self, reason: str, request: Request, node: Node) -> str:
         """Name the taint, the labels or all insufficient resources behind a rejection."""
         if reason == REASON_TAINT:
             taint = find_untolerated_taint(node.taints, request.tolerations)
@@ -251,16 +251,18 @@ class PluginEvaluator(NodeEvaluator):
         results = []
         for name, node in sorted(nodes.items()):
             if reason := rejected.get(name):
-                results.append(NodeResult(name, reason, detail=self._describe(reason, spec.request, node)))
+                results.append(NodeResult(name, reason, detail=self._describe_rejection(reason, spec.request, node)))
                 continue
             plugins = {plugin: by_node[name] for plugin, by_node in scores.items()}
             free = tuple(zip(self._scored, free_percentages(self._model.policy, spec.request, node), strict=True))
             results.append(NodeResult(name, "", sum(plugins.values()), free, plugins=tuple(plugins.items())))
         return tuple(results)
 
-    def _describe(self, reason: str, request: Request, node: Node) -> str:
+    def _describe_rejection(self, reason: str, request: Request, node: Node) -> str:
         if "taint" in reason or "selector" in reason:
-            return super()._describe(REASON_TAINT if "taint" in reason else REASON_NODE_SELECTOR, request, node)
+            return super()._describe_rejection(
+                REASON_TAINT if "taint" in reason else REASON_NODE_SELECTOR, request, node
+            )
         return "; ".join(
             "{} {} requested, {} free of {}".format(resource, *(_format_amount(resource, value) for value in amounts))
             for resource, *amounts in zip(self._model.resources, request.amounts, node.free, node.capacity, strict=True)
@@ -274,7 +276,7 @@ def _format_amount(resource: str, amount: int) -> str:
     return quantity.from_nanos(amount * NANOS_PER_UNIT.get(resource, quantity.NANO), suffixes).text
 
 
-def skip_reason(pod: JsonObject, schedules_all_pods: bool) -> str:
+def get_skip_reason(pod: JsonObject, schedules_all_pods: bool) -> str:
     """Return the reason why the scheduler would skip a pod, or "" if it would schedule the pod."""
     if needs_scheduling(pod, schedules_all_pods):
         return ""

@@ -69,7 +69,7 @@ class Change:
         return CHANGE_KINDS.index(self.kind), self.reduction, -len(self.nodes), self.text
 
 
-def pod_edit(edit: Callable[[JsonObject], JsonObject]) -> Edit:
+def wrap_pod_edit(edit: Callable[[JsonObject], JsonObject]) -> Edit:
     return lambda state, pod: (state, edit(pod))
 
 
@@ -167,7 +167,7 @@ def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: 
     for request in container_requests(pod, defaults=bool(simulation.policy.defaults)):
         if only and request.resource != only:
             continue
-        maximum = _largest_fitting(simulation, request, pod)
+        maximum = _find_largest_fitting_amount(simulation, request, pod)
         if maximum is None or (not maximum and "/" not in request.resource):  # never suggest zero memory or CPU
             continue
         change = _build_reduction(pod, request, maximum)
@@ -176,7 +176,9 @@ def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: 
     yield from best.values()
 
 
-def _largest_fitting(simulation: SchedulingSimulation, request: ContainerRequest, pod: JsonObject) -> int | None:
+def _find_largest_fitting_amount(
+    simulation: SchedulingSimulation, request: ContainerRequest, pod: JsonObject
+) -> int | None:
     """Return the largest reduced amount of a request with which the pod can run, or None if there is none.
 
     A binary search is exact here, because lowering a request never excludes a node.
@@ -203,12 +205,12 @@ def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) ->
         request.text,
         None if removed else request.format_amount(amount),
         text,
-        pod_edit(partial(request.with_amount, amount=amount)),
+        wrap_pod_edit(partial(request.with_amount, amount=amount)),
         (request.amount - amount) / request.amount,
     )
 
 
-def request_headroom(simulation: SchedulingSimulation, pod: JsonObject) -> list[tuple[ContainerRequest, int]]:
+def compute_request_headroom(simulation: SchedulingSimulation, pod: JsonObject) -> list[tuple[ContainerRequest, int]]:
     """Return each resource request with the largest amount at which the pod still fits.
 
     The requests with the least relative headroom come first. Requests that can grow without limit are omitted.
@@ -231,7 +233,7 @@ def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> It
     """Yield every change that drops a constraint or adds a toleration, whether or not it helps."""
     target, spec = f"pod/{namespaced_name(pod)}", pod["spec"]
     for key, value in sorted((spec.get("nodeSelector") or {}).items()):
-        edit = pod_edit(partial(_without_selector, key=key))
+        edit = wrap_pod_edit(partial(_without_selector, key=key))
         yield Change(
             "selector", target, f"spec.nodeSelector[{key}]", value, None, f"remove selector {key}={value}", edit
         )
@@ -241,14 +243,14 @@ def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> It
     if simulation.is_upstream:
         yield from _propose_spread_and_port_changes(target, pod)
     if not simulation.policy.affinity:
-        yield from _unblock_scheduling(target, pod)
+        yield from _propose_unblocking_changes(target, pod)
 
 
 def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[Change]:
     constraints, containers = pod["spec"].get("topologySpreadConstraints") or [], pod["spec"]["containers"]
     for index, constraint in enumerate(constraints):
         if constraint.get("whenUnsatisfiable") == "DoNotSchedule":
-            edit = pod_edit(
+            edit = wrap_pod_edit(
                 partial(_with_spec, topologySpreadConstraints=constraints[:index] + constraints[index + 1 :])
             )
             text = f"remove the spread constraint on {constraint.get('topologyKey')}"
@@ -257,7 +259,7 @@ def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[C
         if ports := [port["hostPort"] for port in container.get("ports") or () if port.get("hostPort")]:
             changed = [{**other, "ports": []} if other is container else other for other in containers]
             edit, text = (
-                pod_edit(partial(_with_spec, containers=changed)),
+                wrap_pod_edit(partial(_with_spec, containers=changed)),
                 f"remove host port {', '.join(map(str, ports))}",
             )
             yield Change("port", target, f"spec.containers[{index}].ports", ports, None, text, edit)
@@ -278,14 +280,14 @@ def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[Change]
     affinity = pod["spec"].get("affinity") or {}
     for kind, label in (("podAffinity", "affinity"), ("podAntiAffinity", "anti-affinity")):
         for index, term in enumerate((affinity.get(kind) or {}).get(REQUIRED) or ()):
-            edit = pod_edit(partial(_without_term, kind=kind, index=index))
+            edit = wrap_pod_edit(partial(_without_term, kind=kind, index=index))
             text = f"remove the {label} term for {_format_selector(term)} on {term.get('topologyKey', '')}"
             yield Change("affinity", target, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit)
     if (affinity.get("nodeAffinity") or {}).get(REQUIRED):
         node = pinned_node(pod["spec"])
         text = f"remove the affinity to node {node}" if node else "remove the node affinity"
         rest = {kind: value for kind, value in affinity.items() if kind != "nodeAffinity"}
-        edit = pod_edit(partial(_with_spec, affinity=rest or None))
+        edit = wrap_pod_edit(partial(_with_spec, affinity=rest or None))
         field = "spec.affinity.nodeAffinity"
         yield Change("affinity", target, field, affinity["nodeAffinity"], None, text, edit)
 
@@ -313,20 +315,20 @@ def _propose_tolerations(simulation: SchedulingSimulation, target: str, pod: Jso
         if taint.value:
             toleration |= {"operator": "Equal", "value": taint.value}
         label = f"{taint.key}={taint.value}" if taint.value else taint.key
-        edit = pod_edit(partial(_with_spec, tolerations=[*existing, toleration]))
+        edit = wrap_pod_edit(partial(_with_spec, tolerations=[*existing, toleration]))
         text = f"tolerate {label}:{taint.effect}"
         yield Change("toleration", target, f"spec.tolerations[{len(existing)}]", None, toleration, text, edit)
 
 
-def _unblock_scheduling(target: str, pod: JsonObject) -> Iterator[Change]:
+def _propose_unblocking_changes(target: str, pod: JsonObject) -> Iterator[Change]:
     """Yield changes that remove `schedulingGates` or `nodeName`, which make the scheduler skip a pod."""
     spec = pod["spec"]
     if spec.get("schedulingGates"):
         gates = spec["schedulingGates"]
-        edit = pod_edit(partial(_with_spec, schedulingGates=None))
+        edit = wrap_pod_edit(partial(_with_spec, schedulingGates=None))
         yield Change("scheduling", target, "spec.schedulingGates", gates, None, "remove the scheduling gates", edit)
     if spec.get("nodeName"):
-        edit = pod_edit(partial(_with_spec, nodeName=None))
+        edit = wrap_pod_edit(partial(_with_spec, nodeName=None))
         yield Change("scheduling", target, "spec.nodeName", spec["nodeName"], None, "remove spec.nodeName", edit)
 
 
@@ -348,6 +350,6 @@ def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iter
             (low, middle) if simulation.can_run(_with_spec(pod, priority=priorities[middle])) else (middle, high)
         )
     value = priorities[high]
-    edit = pod_edit(partial(_with_spec, priority=value))
+    edit = wrap_pod_edit(partial(_with_spec, priority=value))
     target, before = f"pod/{namespaced_name(pod)}", spec.priority
     yield Change("priority", target, "spec.priority", before, value, f"raise the priority to {value}", edit)

@@ -118,13 +118,13 @@ def _stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFa
     )
 
 
-def _claim_names(spec: JsonObject) -> list[str]:
+def _get_claim_names(spec: JsonObject) -> list[str]:
     return [claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates") or ()]
 
 
 def _volume_paths(spec: JsonObject) -> list[str]:
     """Return the StatefulSet field path of each volume of its pods, in order."""
-    claims, volumes = _claim_names(spec), spec["template"]["spec"].get("volumes") or ()
+    claims, volumes = _get_claim_names(spec), spec["template"]["spec"].get("volumes") or ()
     indexes = [index for index, volume in enumerate(volumes) if volume["name"] not in claims]
     from_claims = [f"spec.volumeClaimTemplates[{index}]" for index in range(len(claims))]
     return from_claims + [f"spec.template.spec.volumes[{index}]" for index in indexes]

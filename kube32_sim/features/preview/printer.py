@@ -44,7 +44,7 @@ def _describe_outcome(outcome: WorkloadOutcome) -> str:
     return f"{text}; the rollout is stuck" if outcome.stuck else text
 
 
-def _outcome_object(outcome: WorkloadOutcome) -> JsonObject:
+def _outcome_to_json(outcome: WorkloadOutcome) -> JsonObject:
     return {
         "name": outcome.name,
         "namespace": outcome.namespace,
@@ -155,12 +155,12 @@ def build_document(
 ) -> JsonObject:
     """Build the SchedulingPreview object. Do not modify it, because equal node results share one dict."""
     cache = _ResultObjectCache()
-    workloads = {"workloads": list(map(_outcome_object, outcomes))} if outcomes else {}
+    workloads = {"workloads": list(map(_outcome_to_json, outcomes))} if outcomes else {}
     return {
         "apiVersion": "sim.kube32.io/v1alpha1",
         "kind": "SchedulingPreview",
         "spec": {"profile": profile},
-        "status": {"placements": [_placement_object(placement, cache) for placement in placements], **workloads},
+        "status": {"placements": [_placement_to_json(placement, cache) for placement in placements], **workloads},
     }
 
 
@@ -170,11 +170,11 @@ class _ResultObjectCache(dict[int, JsonObject]):
     def serialize(self, result: NodeResult) -> JsonObject:
         obj = self.get(id(result))
         if obj is None:
-            obj = self[id(result)] = _result_object(result)
+            obj = self[id(result)] = _result_to_json(result)
         return obj
 
 
-def _placement_object(placement: Placement, cache: _ResultObjectCache) -> JsonObject:
+def _placement_to_json(placement: Placement, cache: _ResultObjectCache) -> JsonObject:
     """Serialize a placement. Empty optional fields are omitted, but `node` and `score` become null."""
     pod = placement.pod
     obj: JsonObject = {"pod": pod.name, "namespace": pod.namespace}
@@ -198,7 +198,7 @@ def _placement_object(placement: Placement, cache: _ResultObjectCache) -> JsonOb
     return obj
 
 
-def _result_object(result: NodeResult) -> JsonObject:
+def _result_to_json(result: NodeResult) -> JsonObject:
     obj: JsonObject = {
         "name": result.node,
         "feasible": result.feasible,

@@ -123,7 +123,7 @@ def _load_kestrel(
     new = [_translate_candidate(pod, translator) for pod in candidates]
     bound_objects = (_with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=binding_order))
     bound = [TranslatedPod(_describe_bound_pod(pod), pod, translator.pod(pod)) for pod in bound_objects]
-    users = _topology_users(new, bound)
+    users = _find_pod_per_topology(new, bound)
     lines = [f"node {node.name}: {problem}" for node, problems in translated_nodes for problem in problems]
     lines += [
         _format_problem(pod, problem, "; remove it")
@@ -150,7 +150,7 @@ def _load_kestrel(
     framework = Framework(kestrel.PLUGINS)
     for node in nodes.values():
         framework.cache.set_node(NodeInfo(node))
-    existing = list(_assume_existing(framework.cache, bound, state.nodes))
+    existing = list(_assume_bound_pods(framework.cache, bound, state.nodes))
     limits = {node["metadata"]["name"]: pod_limit(node) for node in state.nodes}
     admit_all = KubeletAdmission.from_state(ClusterState((), ()))
     return SchedulingSimulation(framework, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
@@ -221,7 +221,7 @@ def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iter
             yield from term.problems
 
 
-def _topology_users(new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod]) -> dict[str, str]:
+def _find_pod_per_topology(new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod]) -> dict[str, str]:
     """Map each topology that affects the placement to one pod whose affinity terms use it."""
     users: dict[str, str] = {}
     for pod in new:
@@ -253,7 +253,7 @@ def _group_by_hostname(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
     return groups
 
 
-def _assume_existing(
+def _assume_bound_pods(
     cache: SchedulerCache, bound: Iterable[TranslatedPod], objects: Sequence[JsonObject]
 ) -> Iterator[BoundPod]:
     zoneless = dict.fromkeys(_nodes_without_label(objects, ZONE_LABEL))

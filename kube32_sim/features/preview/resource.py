@@ -41,7 +41,7 @@ from kube32_sim.features.preview.placer import (
 )
 from kube32_sim.features.preview.printer import build_document
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
-from kube32_sim.features.preview.rollout import needs_plan, plan_changes
+from kube32_sim.features.preview.rollout import needs_rollout_plan, plan_changes
 from kube32_sim.features.preview.workloads import expand_manifests
 from kube32_sim.scheduler import kestrel
 from kube32_sim.storage.gc_pause import pause_gc
@@ -109,7 +109,7 @@ class PreviewResource:
             pods, state = self._expand_manifests(request, read_related_state(store, request.manifests), max_pods)
         except PreviewError:
             return None  # The preview is too large, or it has an error that `_compute_status` reports.
-        if needs_plan(pods, state, request.profile):
+        if needs_rollout_plan(pods, state, request.profile):
             return None
         with simulate_live(scheduler.framework, store, state) as simulation:
             return _build_status(Placer(simulation), pods, state, request)
@@ -133,7 +133,7 @@ class PreviewResource:
         if translations is not None:
             translations.refresh(captured)
             pods, state = self._expand_manifests(request, captured.decode(translations), MAX_PODS)
-            if not needs_plan(pods, state, request.profile):
+            if not needs_rollout_plan(pods, state, request.profile):
                 return _build_status(create_placer(request.profile, state, pods, translations), pods, state, request)
         state = replace(captured.decode(), server_profile=self._profile, server_scheduler=self._scheduler_profile)
         pods, state = self._expand_manifests(request, state, MAX_PODS)

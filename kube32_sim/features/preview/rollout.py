@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kube32_sim.features.preview.strategies import Rollout
 
 
-def needs_plan(pods: Sequence[CandidatePod], state: ClusterState, profile: str) -> bool:
+def needs_rollout_plan(pods: Sequence[CandidatePod], state: ClusterState, profile: str) -> bool:
     """Return whether the preview must simulate rollouts instead of placing each pod once, in order.
 
     This is necessary if an existing workload is updated, if a ResourceQuota or Pod Security may deny a pod, or if,
@@ -40,10 +40,10 @@ def plan_changes(
 ) -> tuple[Sequence[CandidatePod], ClusterState]:
     """Return the pods that applying the manifests would create, in order, and the state to place them on.
 
-    `pods` and `state` are the result of `expand_manifests`, and are returned unchanged unless `needs_plan` is true. In
-    a planned sequence, pods that stay pending or are denied by admission come last.
+    `pods` and `state` are the result of `expand_manifests`, and are returned unchanged unless `needs_rollout_plan`
+    is true. In a planned sequence, pods that stay pending or are denied by admission come last.
     """
-    if not needs_plan(pods, state, profile):
+    if not needs_rollout_plan(pods, state, profile):
         return pods, state
     from kube32_sim.features.preview.strategies import create_rollout
 
@@ -63,7 +63,7 @@ def plan_changes(
     for rollout in rollouts:
         state = _scale_old_revision(rollout, state, profile)
     placer = create_placer(profile, state, [pod for rollout in rollouts for pod in rollout.missing])
-    sequence = _Planner(placer, QuotaLedger(state)).run(rollouts)
+    sequence = _RolloutPlanner(placer, QuotaLedger(state)).run(rollouts)
     return sequence, replace(state, outcomes=[_summarize(rollout) for rollout in rollouts if rollout.update])
 
 
@@ -72,7 +72,7 @@ def _scale_old_revision(rollout: Rollout, state: ClusterState, profile: str) -> 
 
     The pods are also added to `rollout.outdated`.
     """
-    pods = rollout.outdated_creations()
+    pods = rollout.old_template_pods_to_create()
     if not pods:
         return state
     placer, quotas = create_placer(profile, state), QuotaLedger(state)
@@ -95,7 +95,7 @@ def _summarize(rollout: Rollout) -> WorkloadOutcome:
     )
 
 
-class _Planner:
+class _RolloutPlanner:
     """Planner that determines the order in which rollouts create and delete pods.
 
     It advances the rollouts in turn until none makes progress, so that each can use resources freed by the others.

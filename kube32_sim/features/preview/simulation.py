@@ -99,7 +99,7 @@ class SchedulingSimulation:
         best = self.framework.select_node(spec)
         if best is None:
             return ""
-        if rejection := self.admission.rejection(obj, best[1].name):
+        if rejection := self.admission.rejection_reason(obj, best[1].name):
             return rejection
         pod = BoundPod(obj, best[1].name, self.cache.new_pod(spec))
         self.add(pod)
@@ -155,7 +155,9 @@ class SchedulingSimulation:
     def feasible_nodes(self, obj: JsonObject) -> Iterator[str]:
         """Yield the nodes that pass both the filters and kubelet admission."""
         rejected = self.framework.run_filters(self.spec(obj), self.table.nodes.values())
-        return (name for name in self.table.nodes if name not in rejected and not self.admission.rejection(obj, name))
+        return (
+            name for name in self.table.nodes if name not in rejected and not self.admission.rejection_reason(obj, name)
+        )
 
     def can_run(self, obj: JsonObject) -> bool:
         """Return whether a pod could run on any node, with preemption if the plugin set has it."""
@@ -163,7 +165,7 @@ class SchedulingSimulation:
         best = self.framework.select_node(spec)
         if best is None:
             return self.framework.run_post_filters(spec) is not None
-        return not self.admission.rejection(obj, best[1].name) or any(self.feasible_nodes(obj))
+        return not self.admission.rejection_reason(obj, best[1].name) or any(self.feasible_nodes(obj))
 
 
 def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:

@@ -41,16 +41,16 @@ class Rollout:
         self.outdated = sorted(update.outdated, key=object_key) if update else []
         self.surplus, self.bound, self.deleted = list[JsonObject](), list[JsonObject](), list[JsonObject]()
         if update:
-            self._match_existing(update)
+            self._account_for_existing_pods(update)
 
-    def _match_existing(self, update: WorkloadUpdate) -> None:
+    def _account_for_existing_pods(self, update: WorkloadUpdate) -> None:
         """Adjust the pods to create and delete, based on the workload's existing pods.
 
         For a Pod or Job that is applied again, only pods that are still pending need to be placed.
         """
         del self.missing[len(update.current) - len(self.kept) :]
 
-    def outdated_creations(self) -> Sequence[JsonObject]:
+    def old_template_pods_to_create(self) -> Sequence[JsonObject]:
         """Return the pods that are created from the old template before the rollout starts."""
         return ()
 
@@ -65,35 +65,37 @@ class Rollout:
 class ReplicaRollout(Rollout):
     """The rollout of a Deployment, ReplicaSet or ReplicationController under kube-controller-manager."""
 
-    def _match_existing(self, update: WorkloadUpdate) -> None:
-        excess, ranked = max(0, len(self.kept) - len(self.missing)), self._rank(self.kept)
+    def _account_for_existing_pods(self, update: WorkloadUpdate) -> None:
+        excess, ranked = max(0, len(self.kept) - len(self.missing)), self._sort_for_deletion(self.kept)
         self.surplus, self.kept = ranked[:excess], ranked[excess:]
         del self.missing[len(self.missing) - len(self.kept) :]
 
-    def _rank(self, pods: Sequence[JsonObject]) -> list[JsonObject]:
+    def _sort_for_deletion(self, pods: Sequence[JsonObject]) -> list[JsonObject]:
         times = filter(None, (pod["metadata"].get("creationTimestamp") for pod in pods))
         now = max(map(parse_time, times), default=0.0)  # Reproducible, and the newest pod still ranks first.
         return rank_for_deletion(pods, [*self.kept, *self.outdated, *self.bound], now)
 
     @property
-    def _size(self) -> int:
+    def _pod_count(self) -> int:
         return len(self.kept) + len(self.outdated) + len(self.bound) + len(self.pending)
 
     def next_creations(self) -> Sequence[CandidatePod]:
         if not self.outdated:
             return self.missing
-        return () if is_recreate(self.obj) else self.missing[: max(0, max_size(self.obj) - self._size)]
+        return () if is_recreate(self.obj) else self.missing[: max(0, max_size(self.obj) - self._pod_count)]
 
     def next_deletions(self) -> Sequence[JsonObject]:
         if not self.outdated or is_recreate(self.obj):
             return self.outdated
-        return self._rank(self.outdated)[: max(0, self._size - len(self.unready) - min_available(self.obj))]
+        return self._sort_for_deletion(self.outdated)[
+            : max(0, self._pod_count - len(self.unready) - min_available(self.obj))
+        ]
 
 
 class DeploymentRollout(ReplicaRollout):
     """The rollout of an upstream Deployment, which scales to a new replica count before changing templates."""
 
-    def outdated_creations(self) -> Sequence[JsonObject]:
+    def old_template_pods_to_create(self) -> Sequence[JsonObject]:
         if not self.outdated or is_recreate(self.obj) or (self.update and self.update.current):
             return ()
         namespace, name = object_key(self.obj)
@@ -111,13 +113,13 @@ class DeploymentRollout(ReplicaRollout):
 class Kube32Rollout(ReplicaRollout):
     """The rollout of a kube32 Deployment, which replaces one pod at a time regardless of availability."""
 
-    def _match_existing(self, update: WorkloadUpdate) -> None:
-        super()._match_existing(update)
-        excess, ranked = max(0, len(self.outdated) - len(self.missing)), self._rank(self.outdated)
+    def _account_for_existing_pods(self, update: WorkloadUpdate) -> None:
+        super()._account_for_existing_pods(update)
+        excess, ranked = max(0, len(self.outdated) - len(self.missing)), self._sort_for_deletion(self.outdated)
         self.surplus += ranked[:excess]
         self.outdated = sorted(ranked[excess:], key=object_key)
 
-    def _rank(self, pods: Sequence[JsonObject]) -> list[JsonObject]:
+    def _sort_for_deletion(self, pods: Sequence[JsonObject]) -> list[JsonObject]:
         return sorted(sorted(pods, key=object_key, reverse=True), key=_is_available)
 
     def next_creations(self) -> Sequence[CandidatePod]:
@@ -137,7 +139,7 @@ class DaemonRollout(Rollout):
         spec = pod["spec"]
         return str(spec.get("nodeName") or pinned_node(spec) or spec.get("nodeSelector", {}).get(HOSTNAME_LABEL))
 
-    def _match_existing(self, update: WorkloadUpdate) -> None:
+    def _account_for_existing_pods(self, update: WorkloadUpdate) -> None:
         strategy = self.obj["spec"].get("updateStrategy", {})
         self._limits = strategy.get("rollingUpdate", {})
         self._slots = {self._slot(pod.obj): index for index, pod in enumerate(self.missing)}
@@ -158,7 +160,7 @@ class DaemonRollout(Rollout):
         return [pod for pod in self.missing if self._slot(pod.obj) not in taken]
 
     @property
-    def _unavailable(self) -> int:
+    def _unavailable_count(self) -> int:
         """The number of slots that are empty or have an unready new pod."""
         return len(self._missing_except(self.outdated)) + len(self.unready)
 
@@ -166,7 +168,7 @@ class DaemonRollout(Rollout):
         return self._missing_except(self.outdated)
 
     def next_deletions(self) -> Sequence[JsonObject]:
-        budget = max(0, max_unavailable(self.obj["spec"], len(self._slots)) - self._unavailable)
+        budget = max(0, max_unavailable(self.obj["spec"], len(self._slots)) - self._unavailable_count)
         return [pod for pod in self.outdated if not _is_available(pod)] or self.outdated[:budget]
 
 
@@ -195,7 +197,7 @@ class StatefulRollout(DaemonRollout):
         return () if self.unready else free[:1]
 
     def next_deletions(self) -> Sequence[JsonObject]:
-        return () if self._unavailable else self.outdated[-1:]
+        return () if self._unavailable_count else self.outdated[-1:]
 
 
 def create_rollout(pods: Sequence[CandidatePod], update: WorkloadUpdate | None, *, upstream: bool) -> Rollout:

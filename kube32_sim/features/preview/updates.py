@@ -42,7 +42,7 @@ def find_update(
         return None
     active = [pod for pod in pods if not is_terminating(pod) and not (upstream and is_finished(pod))]
     if kind == "Pod":
-        unchanged = active and not is_finished(active[0]) and _contains(active[0]["spec"], spec)
+        unchanged = active and not is_finished(active[0]) and _is_superset(active[0]["spec"], spec)
         return WorkloadUpdate(obj, manifest.title, active, ()) if unchanged else None
     live_spec = live.get("spec") or {}
     if upstream and kind in ROLLED_OUT_KINDS and (live_spec.get("selector") or spec["selector"]) != spec["selector"]:
@@ -93,9 +93,9 @@ def _is_current(pod: JsonObject, obj: JsonObject, replica_set: JsonObject, live:
         observed = status.get("observedGeneration") == live["metadata"].get("generation")
         if observed and updated and updated == status.get("replicas", status.get("currentNumberScheduled")):
             return previous == template  # The last rollout is complete.
-        if previous != template and _matches(pod, previous, obj["kind"]):
+        if previous != template and _matches_template(pod, previous, obj["kind"]):
             return False
-    return _matches(pod, template, obj["kind"])
+    return _matches_template(pod, template, obj["kind"])
 
 
 def _comparable_template(workload: JsonObject) -> JsonObject:
@@ -110,16 +110,16 @@ def _comparable_template(workload: JsonObject) -> JsonObject:
     }
 
 
-def _matches(pod: JsonObject, template: JsonObject, kind: str) -> bool:
+def _matches_template(pod: JsonObject, template: JsonObject, kind: str) -> bool:
     if kind == "DaemonSet":  # The controller rewrites these fields.
         template = {**template, "spec": {**template["spec"], "affinity": {}, "tolerations": []}}
-    return _contains(pod, template)
+    return _is_superset(pod, template)
 
 
-def _contains(actual: Any, wanted: Any) -> bool:
+def _is_superset(actual: Any, wanted: Any) -> bool:
     """Return whether `actual` equals `wanted` except for additions, such as those that admission makes."""
     if isinstance(wanted, dict):
-        return all(_contains((actual or {}).get(key), value) for key, value in wanted.items())
+        return all(_is_superset((actual or {}).get(key), value) for key, value in wanted.items())
     if isinstance(wanted, list) and all(isinstance(item, dict) for item in wanted):
-        return all(any(_contains(other, item) for other in actual or ()) for item in wanted)
+        return all(any(_is_superset(other, item) for other in actual or ()) for item in wanted)
     return bool(actual == wanted)

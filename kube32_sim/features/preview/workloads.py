@@ -25,7 +25,7 @@ from kube32_sim.features.preview.admission import (
     with_limit_range,
     with_node,
     with_priority_class,
-    with_system_classes,
+    with_system_priority_classes,
 )
 from kube32_sim.features.preview.objects import (
     CRON_JOB,
@@ -35,8 +35,8 @@ from kube32_sim.features.preview.objects import (
     PRIORITY_CLASS,
     RELATED_TYPES,
     WORKLOADS,
-    accept_manifest,
     decode_existing,
+    prepare_manifest,
     resource_type_for,
 )
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, object_key
@@ -99,7 +99,7 @@ def expand_manifests(
     Raises:
         PreviewError: A manifest is invalid, or the result has no pods or more than `max_pods`.
     """
-    collected = _collect_manifests(manifests, with_system_classes(state), upstream, lenient)
+    collected = _collect_manifests(manifests, with_system_priority_classes(state), upstream, lenient)
     state, workloads, skipped = collected.state, collected.workloads, collected.warnings
     state, replaced = _remove_replaced_pods(state, workloads, upstream)
     factories = [create_pod_factory(workload.obj, state.nodes, upstream=upstream) for workload in workloads]
@@ -126,13 +126,13 @@ def expand_manifests(
         state = with_claims(state, claims)
     parse_warnings = [f"{manifest.source}: {text}" for manifest in manifests for text in manifest.warnings]
     missing = _namespace_warnings(manifests, workloads, state)
-    order = _order_warnings(pods)
+    order = _creation_order_warnings(pods)
     return pods, replace(
         state, warnings=[*state.warnings, *parse_warnings, *skipped, *replaced, *empty, *missing, *order]
     )
 
 
-def _order_warnings(pods: Iterable[CandidatePod]) -> Iterator[str]:
+def _creation_order_warnings(pods: Iterable[CandidatePod]) -> Iterator[str]:
     """Warn if several controllers create the pods, because they run in no fixed order."""
     kinds = list(dict.fromkeys(pod.owner.partition("/")[0] for pod in pods if pod.owner))
     if len(kinds) > 1:
@@ -174,7 +174,7 @@ class _ManifestCollector:
             if manifest.obj["metadata"].get("name"):
                 self._add_related(manifest, resource_type)
             return
-        obj = accept_manifest(
+        obj = prepare_manifest(
             manifest, resource_type, cluster, self.warnings, upstream=self.upstream, lenient=self.lenient
         )
         if resource_type is NODE:

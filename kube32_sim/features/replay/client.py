@@ -45,7 +45,7 @@ class RecordingClient:
         """
         status = await self._request()
         self._start_revision = int(status["resourceVersion"])
-        self._write(_sim_object(RECORDING_KIND, {"options": status["options"], "begin": status["now"]}))
+        self._write(_build_sim_object(RECORDING_KIND, {"options": status["options"], "begin": status["now"]}))
         saver = SnapshotSaver(self._client)
         saved, types, _ = await saver.prepare()
         saved.header["spec"] |= {"time": status["now"], "resourceVersion": str(self._start_revision)}
@@ -69,7 +69,7 @@ class RecordingClient:
         await self._poll()
         status = await self._request(end=True)
         self._write_page(status)
-        self._write(_sim_object(END_KIND, {"end": status["now"], "lost": self.stats.lost}))
+        self._write(_build_sim_object(END_KIND, {"end": status["now"], "lost": self.stats.lost}))
 
     async def _poll(self) -> None:
         while True:
@@ -85,7 +85,7 @@ class RecordingClient:
             obj = orjson.loads(line)
             if obj["kind"] == STEP_KIND:
                 self.stats.steps += 1
-                self._write(_sim_object(STEP_KIND, obj["spec"]))
+                self._write(_build_sim_object(STEP_KIND, obj["spec"]))
             elif int(obj["annotations"].get(REVISION_ANNOTATION) or self._start_revision + 1) > self._start_revision:
                 self.stats.requests += 1
                 self._write(obj)
@@ -100,5 +100,5 @@ class RecordingClient:
         return status
 
 
-def _sim_object(kind: str, spec: JsonObject) -> JsonObject:
+def _build_sim_object(kind: str, spec: JsonObject) -> JsonObject:
     return {"apiVersion": API_VERSION, "kind": kind, "spec": spec}

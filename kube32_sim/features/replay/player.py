@@ -17,7 +17,7 @@ from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.features.replay.audit import METHODS, AuditEntry
-from kube32_sim.features.replay.buffer import creation_order
+from kube32_sim.features.replay.buffer import creation_sort_key
 from kube32_sim.features.replay.files import Recording
 from kube32_sim.features.replay.history import BOUND, GONE, PlacementStep, PlacementTracker
 from kube32_sim.features.snapshot import load
@@ -103,7 +103,7 @@ class ReplayResult:
     notes: list[str] = field(default_factory=list)
 
 
-def replay_options(recording: Recording, **overrides: Any) -> ServeOptions:
+def build_replay_options(recording: Recording, **overrides: Any) -> ServeOptions:
     """Return the recorded server's options with `overrides` applied. Raises OptionError if invalid."""
     values: dict[str, Any] = {"port": 0, "nodes": 0, "clock": "virtual"}
     for name, text in recording.options.items():
@@ -111,7 +111,7 @@ def replay_options(recording: Recording, **overrides: Any) -> ServeOptions:
             raise OptionError(f"the recording uses option {name!r}, which this version does not support")
         values[name] = _parse_option(str(ServeOptions.__dataclass_fields__[name].type), text)
     if "eviction_timeout" in values and "lease_interval" not in values:
-        _upgrade_timeouts(values)
+        _migrate_legacy_timeouts(values)
     recorded = recording.state.profile if recording.is_audit_log else values.get("profile", DEFAULT_PROFILE)
     if recorded and overrides.get("profile") not in (None, recorded):
         raise OptionError(f"--profile {overrides['profile']} conflicts with the recorded profile, {recorded}; omit it")
@@ -119,7 +119,7 @@ def replay_options(recording: Recording, **overrides: Any) -> ServeOptions:
     return ServeOptions(**{**values, **{key: value for key, value in overrides.items() if value is not None}})
 
 
-def _upgrade_timeouts(values: dict[str, Any]) -> None:
+def _migrate_legacy_timeouts(values: dict[str, Any]) -> None:
     """Convert the node timeout options of an older recording to their current meaning, in place.
 
     In older recordings, `not_ready_timeout` overrode the Lease duration, and `eviction_timeout` was measured from the
@@ -149,7 +149,7 @@ async def replay_recording(
 
     Args:
         recording: The initial state and the requests to send.
-        target: A cluster that is configured by `replay_options` and not yet started. It is stopped after the replay.
+        target: A cluster configured by `build_replay_options` and not yet started. It is stopped after the replay.
         speed: Multiple of the recorded speed, or 0 to replay without delays.
         progress: Called after each request.
         inspect: Called with the cluster in its final state.
@@ -196,7 +196,7 @@ class _PodWatcher:
         self._cluster = cluster
         self.placements = PlacementTracker(cluster.clock.now())
         self.steps: list[ObservedStep] = []
-        for pod in sorted((stored.object() for stored in cluster.store.list(PODS)), key=creation_order):
+        for pod in sorted((stored.object() for stored in cluster.store.list(PODS)), key=creation_sort_key):
             self.placements.add_existing(pod)
         self.stop = cluster.store.subscribe(self._on_event, [PODS])
 
@@ -298,7 +298,7 @@ class _Player:
             body = {**body, "metadata": metadata}
         if "preconditions" in body:
             body = {key: value for key, value in body.items() if key != "preconditions"}
-        return _with_runs_as(body) if _creates_node(entry) and _is_from_kubelet(entry) else body
+        return _with_runs_as_annotation(body) if _creates_node(entry) and _is_from_kubelet(entry) else body
 
 
 def _is_precondition(operation: object) -> bool:
@@ -307,7 +307,7 @@ def _is_precondition(operation: object) -> bool:
     return path in ("/metadata/resourceVersion", "/metadata/uid")
 
 
-def _with_runs_as(node: JsonObject) -> JsonObject:
+def _with_runs_as_annotation(node: JsonObject) -> JsonObject:
     """Add the runs-as annotation so that the replay starts a kubelet for the node."""
     metadata = node["metadata"]
     annotations = {RUNS_AS: format_runs_as(node), **(metadata.get("annotations") or {})}

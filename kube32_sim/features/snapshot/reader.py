@@ -154,7 +154,7 @@ class _SnapshotParser:
             type_meta = _TYPE_META_PATTERN.match(line)
             kind = kinds[type_meta[2]] if type_meta is not None else ""
             if kind:
-                self._put(line, kind, source)
+                self._add_line(line, kind, source)
                 continue
             try:
                 value = orjson.loads(line)
@@ -187,7 +187,7 @@ class _SnapshotParser:
             self._add_list(value, kind, source)
         else:
             try:
-                self._put(orjson.dumps(value), kind if isinstance(kind, str) else "", source)
+                self._add_line(orjson.dumps(value), kind if isinstance(kind, str) else "", source)
             except (orjson.JSONEncodeError, RecursionError) as error:
                 self.problems.append(f"{source}: {error}")
 
@@ -201,7 +201,7 @@ class _SnapshotParser:
             typed = {**implied, **item} if isinstance(item, dict) else item
             self._add_value(typed, SourceLocation(source.file, source.line, source.document, number))
 
-    def _put(self, line: bytes, kind: str, source: SourceLocation) -> None:
+    def _add_line(self, line: bytes, kind: str, source: SourceLocation) -> None:
         if not line.isascii():
             try:
                 line.decode()

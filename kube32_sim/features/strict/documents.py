@@ -44,7 +44,9 @@ class Kube32Documents(NonResourceHandler):
         if path not in documents:
             raise errors.path_not_found()
         operations = {
-            paths.build_path(entry, "{namespace}" if entry.namespaced else "", "{name}"): {"patch": _build_patch(entry)}
+            paths.build_path(entry, "{namespace}" if entry.namespaced else "", "{name}"): {
+                "patch": _build_patch_operation(entry)
+            }
             for entry in documents[path]
             if "patch" in entry.verbs
         }
@@ -68,7 +70,7 @@ def _build_version() -> JsonObject:
     return info | {"minor": minor, "gitVersion": KUBE32_VERSION, "goVersion": "", "platform": "freertos/xtensa"}
 
 
-def _build_patch(entry: ResourceType) -> JsonObject:
+def _build_patch_operation(entry: ResourceType) -> JsonObject:
     """Build the OpenAPI PATCH operation from which kubectl detects server-side field validation."""
     return {
         "x-kubernetes-group-version-kind": {"group": entry.group, "version": entry.version, "kind": entry.kind},

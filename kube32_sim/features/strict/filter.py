@@ -30,7 +30,7 @@ class StrictFilter:
     def check(self, request: web.BaseRequest, info: RequestInfo, user: User) -> None:
         if surface.is_exempt(request, info):
             return
-        if error := surface.check_head(request, info):
+        if error := surface.check_size_and_framing(request, info):
             raise error
         if user.anonymous and info.kind not in ("health", "version"):
             raise errors.unauthorized()

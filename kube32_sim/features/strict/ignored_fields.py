@@ -61,7 +61,7 @@ _COUNTED_RESOURCES = ("memory", "esp32.io/", "esp.io/")
 _MAX_LISTED = 5
 
 
-def describe_ignored(group_resource: GroupResource, body: Any) -> list[str]:
+def describe_ignored_fields(group_resource: GroupResource, body: Any) -> list[str]:
     """Return warnings about fields that kube32 ignores and unquoted quantities that it counts as 0.
 
     `body` is an object, a merge patch or a JSON Patch.
@@ -71,13 +71,13 @@ def describe_ignored(group_resource: GroupResource, body: Any) -> list[str]:
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
         defaults = _DEFAULTS if lookup(obj, "metadata", "uid") else {}
         spec = lookup(obj, "spec")
-        fields += _find_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults)
+        fields += _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults)
         if group_resource == ("", "nodes"):
             fields += ["spec.taints"] if any(map(_is_scheduling_taint, _list_or_empty(lookup(spec, "taints")))) else []
-            numbers += _find_numbers(lookup(obj, "status"), "capacity", "allocatable")
+            numbers += _find_unquoted_quantities(lookup(obj, "status"), "capacity", "allocatable")
         else:
             for container in _list_or_empty(lookup(lookup(spec, "template", "spec") or spec, "containers")):
-                numbers += _find_numbers(lookup(container, "resources"), "requests", "limits")
+                numbers += _find_unquoted_quantities(lookup(container, "resources"), "requests", "limits")
     messages = [f"kube32 ignores {_format_names(fields)}"] if fields else []
     if numbers:
         messages.append(f"kube32 counts an unquoted number as 0, so you must quote {_format_names(numbers)}")
@@ -93,17 +93,17 @@ def _list_or_empty(value: Any) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
-def _find_fields(obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping[str, object]) -> Iterator[str]:
+def _find_ignored_fields(obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping[str, object]) -> Iterator[str]:
     for name, value in obj.items() if isinstance(obj, dict) else ():
         if name not in tree:
             continue
         if tree[name] is not None:
-            yield from _find_fields(value, tree[name], f"{path}.{name}", defaults)
+            yield from _find_ignored_fields(value, tree[name], f"{path}.{name}", defaults)
         elif value not in (None, "", [], {}, _NEUTRAL_VALUES.get(name), defaults.get(name)):
             yield f"{path}.{name}"
 
 
-def _find_numbers(obj: Any, *sections: str) -> Iterator[str]:
+def _find_unquoted_quantities(obj: Any, *sections: str) -> Iterator[str]:
     for section in sections:
         amounts = lookup(obj, section)
         for name, amount in amounts.items() if isinstance(amounts, dict) else ():

@@ -94,7 +94,7 @@ def _is_file_upload(info: RequestInfo) -> bool:
     return info.plural == "firmware" or info.subresource in ("data", "proxy")
 
 
-def check_head(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
+def check_size_and_framing(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
     """Return kube32's error for a request's size or framing, if any."""
     size = len(request.method) + len(request.raw_path) + len("  HTTP/1.1\r\n\r\n")
     size += len(b"".join(chain(*request.raw_headers))) + len(request.raw_headers) * len(": \r\n")

@@ -17,20 +17,20 @@ from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.filters.inflight import HandlerFunc
 from kube32_sim.apiserver.registry.inline_images import BlobStore
 from kube32_sim.features.strict import surface
-from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, describe_ignored
+from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, describe_ignored_fields
 
 
 def with_warnings(blobs: BlobStore, handler: HandlerFunc) -> HandlerFunc:
     """Wrap a request handler so that it warns about differences from real kube32."""
 
-    async def write(context: RequestContext, accept: str) -> web.StreamResponse:
+    async def handle_write(context: RequestContext, accept: str) -> web.StreamResponse:
         response = await handler(context, accept)
         if isinstance(response, web.Response) and isinstance(response.body, bytes):
             data = await context.request.read() if surface.has_object_body(context) else b""
             messages = _find_differences(context, data, response.body)
             has_pod_spec = not context.info.subresource and context.resource_type.group_resource in IGNORED_FIELDS
             if data and has_pod_spec and b"wasm" in response.body:
-                messages += _find_wasm_mistakes(blobs, response.body, "dryRun" in context.query)
+                messages += _find_wasm_config_errors(blobs, response.body, "dryRun" in context.query)
             if messages:
                 _add_warning(response, messages)
         return response
@@ -40,14 +40,14 @@ def with_warnings(blobs: BlobStore, handler: HandlerFunc) -> HandlerFunc:
         info = context.info
         if info.verb in READ_VERBS or not context.resource_type.stored or surface.is_exempt(context.request, info):
             return handler(context, accept)
-        return write(context, accept)
+        return handle_write(context, accept)
 
     return handle
 
 
 def _find_differences(context: RequestContext, data: bytes, result: bytes) -> list[str]:
     request, info, group_resource = context.request, context.info, context.resource_type.group_resource
-    error = surface.check_route(request, info) or surface.check_head(request, info)
+    error = surface.check_route(request, info) or surface.check_size_and_framing(request, info)
     messages = []
     if data.startswith(b"k8s\0"):  # Decoding protobuf again is expensive.
         needs_body = error is None and (group_resource in IGNORED_FIELDS or b'"generateName"' in result)
@@ -57,13 +57,13 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes) -> li
         body = surface.parse_body(context, data)
         error = error or surface.check_body(info, body)
         if group_resource in IGNORED_FIELDS:
-            messages = describe_ignored(group_resource, body)
+            messages = describe_ignored_fields(group_resource, body)
     if error is None and data and len(result) > surface.MAX_OBJECT_BYTES and group_resource in surface.PERSISTED:
         error = surface.check_object_size(surface.stored_size(orjson.loads(result)))
     return messages if error is None else [f"{error.message}, so real boards would reject this request", *messages]
 
 
-def _find_wasm_mistakes(blobs: BlobStore, result: bytes, dry_run: bool) -> Iterator[str]:
+def _find_wasm_config_errors(blobs: BlobStore, result: bytes, dry_run: bool) -> Iterator[str]:
     """Describe the invalid probes and module annotations of a stored pod or workload, which kube32 accepts."""
     has_wasm_probe = b'"wasm://' in result and b'Probe"' in result
     if not result.startswith(b"{") or not (has_wasm_probe or b'"kube32.io/wasm-s' in result):

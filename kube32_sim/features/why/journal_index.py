@@ -88,7 +88,7 @@ class JournalIndex:
             return self._as_list(self._find_last(self.by_uid(entry.uid), write.position, lambda item: True))
         if entry.starts_deletion and entry.manager == KUBELET:  # The node was powered off.
             node_history = self._by_name.get((NODES, "", entry.node), ())
-            return self._as_list(self._find_last(node_history, write.position, _changes_fault))
+            return self._as_list(self._find_last(node_history, write.position, _is_fault_change))
         if entry.group_resource == NODES and entry.cause is not None:
             return self._as_list(self._find_node_failure(write, entry.cause))
         if entry.cause is None or entry.cause.trigger is None:
@@ -160,7 +160,7 @@ class JournalIndex:
             return self._find_last(history, write.position, lambda item: _reason(item) == "LeaseExpired")
         if cause.reason != "LeaseExpired":
             return None
-        fault = self._find_last(history, write.position, _changes_fault)
+        fault = self._find_last(history, write.position, _is_fault_change)
         injected = fault is not None and any(item.after for item in fault.entry.details if item.field == FAULT)
         return fault if injected else None
 
@@ -193,7 +193,7 @@ def _reason(entry: JournalEntry) -> str:
     return entry.cause.reason if entry.cause is not None else ""
 
 
-def _changes_fault(entry: JournalEntry) -> bool:
+def _is_fault_change(entry: JournalEntry) -> bool:
     return any(detail.field == FAULT for detail in entry.details)
 
 

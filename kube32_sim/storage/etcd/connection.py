@@ -180,13 +180,13 @@ def _was_never_sent(error: rpc.AioRpcError) -> bool:
 
 def _load_credentials(tls: TlsConfig) -> Any:
     return grpc.ssl_channel_credentials(
-        _read("--etcd-cafile", tls.ca_file),
-        _read("--etcd-keyfile", tls.key_file),
-        _read("--etcd-certfile", tls.cert_file),
+        _read_tls_file("--etcd-cafile", tls.ca_file),
+        _read_tls_file("--etcd-keyfile", tls.key_file),
+        _read_tls_file("--etcd-certfile", tls.cert_file),
     )
 
 
-def _read(option: str, path: Path | None) -> bytes | None:
+def _read_tls_file(option: str, path: Path | None) -> bytes | None:
     try:
         return None if path is None else path.expanduser().read_bytes()
     except OSError as error:

@@ -111,7 +111,7 @@ class EtcdStore(WatchCache):
                     clock.resume(float(kv.value))
         store._watcher.start()
         store._tasks = [
-            asyncio.create_task(store._compact(compaction), name="etcd compaction"),
+            asyncio.create_task(store._compact_periodically(compaction), name="etcd compaction"),
             asyncio.create_task(store._probe_commits(), name="etcd commit probe"),
         ]
         return store
@@ -162,7 +162,7 @@ class EtcdStore(WatchCache):
     async def _relist(self) -> None:
         self.resync(*await self._read_snapshot())
 
-    async def _compact(self, period: float) -> None:
+    async def _compact_periodically(self, period: float) -> None:
         """Periodically compact etcd up to the previous run's revision. Races between replicas are harmless."""
         while True:
             revision = self.revision

@@ -248,7 +248,7 @@ class StoreFile:
         for path, (identity, size) in self._sizes.items():
             _check_file_intact(path, identity, size)
         self.database.execute("COMMIT")
-        self._sizes = {path: _stat(path) for path in self._paths}
+        self._sizes = {path: _get_identity_and_size(path) for path in self._paths}
 
     def rollback(self) -> None:
         with suppress(sqlite3.Error):
@@ -263,14 +263,14 @@ class StoreFile:
         _open_files.discard(self._identity)
 
 
-def _stat(path: str) -> tuple[FileId, int]:
+def _get_identity_and_size(path: str) -> tuple[FileId, int]:
     info = os.stat(path)  # faster than pathlib, and this runs on every commit
     return (info.st_dev, info.st_ino), info.st_size
 
 
 def _check_file_intact(path: str, identity: FileId, size: int) -> None:
     try:
-        current = _stat(path)
+        current = _get_identity_and_size(path)
     except OSError as error:
         raise FileMovedError(f"{path} was removed while it was in use ({error.strerror})") from error
     if current[0] != identity:

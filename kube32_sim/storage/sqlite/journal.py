@@ -40,7 +40,7 @@ class JournaledStore(Protocol):
 
     revision: int
 
-    def history(self) -> JsonObject:
+    def compaction_revisions(self) -> JsonObject:
         """Return the compaction revisions: `oldest` by type, and `compacted` for types without a bucket."""
 
     def on_durable(self, events: Sequence[Event]) -> None:
@@ -156,7 +156,7 @@ class Journal:
         if deleted != len(changes.deleted):
             raise RuntimeError(f"expected to delete {len(changes.deleted)} rows, but deleted {deleted}")
         batch.state = {
-            **self._store.history(),
+            **self._store.compaction_revisions(),
             "revision": batch.revision,
             "time": max(self._clock.now(), self._state["time"]),
             "forgotten": batch.compacted[-1].revision if batch.compacted else self._state["forgotten"],
@@ -178,7 +178,7 @@ class Journal:
 
     def _finish_batch(self, batch: _Batch, error: BaseException | None) -> None:
         if error is not None:
-            self._fail(batch, error)
+            self._fail_batch(batch, error)
             return
         self._in_flight = None
         if batch.changes is not None:
@@ -211,7 +211,7 @@ class Journal:
         if self.health_error:
             raise StoreUnavailableError(self.health_error)
 
-    def _fail(self, batch: _Batch, error: BaseException) -> None:
+    def _fail_batch(self, batch: _Batch, error: BaseException) -> None:
         self._file.rollback()
         self._in_flight = None
         lost, self._next = self._next, _Batch()

@@ -181,7 +181,7 @@ class SqliteStore(MemoryStore):
         self.journal.record_compaction(event)
         return event
 
-    def history(self) -> JsonObject:
+    def compaction_revisions(self) -> JsonObject:
         oldest = {format_group_resource(key): bucket.oldest for key, bucket in self._buckets.items() if bucket.oldest}
         return {"oldest": oldest, "compacted": self._buckets.oldest}
 
@@ -245,7 +245,7 @@ def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Led
 
     If the file is corrupt or unwritable, close the file and raise `StoreError`.
     """
-    state = _initial_state(store) if file.fresh else _read(store, table, file, ledger)
+    state = _initial_state(store) if file.fresh else _read_into_store(store, table, file, ledger)
     try:
         file.probe()
         file.stage((), (), ())
@@ -259,7 +259,7 @@ def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Led
     return state
 
 
-def _read(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Ledger) -> JsonObject:
+def _read_into_store(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Ledger) -> JsonObject:
     try:
         with pause_gc():
             state = file.read_state()

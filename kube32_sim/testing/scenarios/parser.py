@@ -79,14 +79,18 @@ def parse_scenario(value: Any, path: Path) -> Scenario:
         raise ScenarioValidationError(f"apiVersion must be {API_VERSION} and kind must be {KIND}")
     metadata = _FieldReader(root.get_object("metadata"), "metadata", ("name", "labels", "annotations"))
     spec = _FieldReader(root.get_object("spec"), "spec", ("description", "cluster", "steps"))
-    name = metadata.text("name") or path.name.partition(".")[0]
+    name = metadata.get_string("name") or path.name.partition(".")[0]
     raw_steps = spec.value.get("steps")
     if not isinstance(raw_steps, list) or not raw_steps:
         raise ScenarioValidationError("spec.steps: must be a non-empty list of steps")
     parser = _StepParser(path.parent)
-    parsed = [parser.step(item, f"spec.steps[{index}]") for index, item in enumerate(raw_steps)]
+    parsed = [parser.parse_step(item, f"spec.steps[{index}]") for index, item in enumerate(raw_steps)]
     return Scenario(
-        name, path, _parse_options(spec.get_object("cluster"), path.parent), tuple(parsed), spec.text("description")
+        name,
+        path,
+        _parse_options(spec.get_object("cluster"), path.parent),
+        tuple(parsed),
+        spec.get_string("description"),
     )
 
 
@@ -169,7 +173,7 @@ class _FieldReader:
             raise ScenarioValidationError(f"{self.path(name)}: must be an object")
         return value
 
-    def text(self, name: str, *, required: bool = False) -> str:
+    def get_string(self, name: str, *, required: bool = False) -> str:
         value = self.value.get(name)
         if value is None and not required:
             return ""
@@ -185,7 +189,7 @@ class _FieldReader:
             raise ScenarioValidationError(f"{self.path(name)}: must be a string or a list of strings")
         return items
 
-    def count(self, name: str) -> int | None:
+    def get_count(self, name: str) -> int | None:
         value = self.value.get(name)
         if value is None or (isinstance(value, int) and not isinstance(value, bool) and value >= 0):
             return value
@@ -202,14 +206,14 @@ class _StepParser:
             "create": self._parse_create,
             "delete": self._parse_delete,
             "patch": self._parse_patch,
-            "fail": self._parse_fail,
+            "fail": self._parse_fail_step,
             "heal": self._parse_heal,
             "advance": self._parse_advance,
             "wait": self._parse_wait,
             "assert": self._parse_assert,
         }
 
-    def step(self, value: Any, location: str) -> Step:
+    def parse_step(self, value: Any, location: str) -> Step:
         fields = _FieldReader(value, location, ("at", "name", "namespace", *self._actions))
         actions = [name for name in self._actions if name in fields.value]
         if len(actions) != 1:
@@ -218,8 +222,8 @@ class _StepParser:
                 f"{location}: must have exactly one of {', '.join(self._actions)}; found {words}"
             )
         at = _parse_duration_field(fields.value["at"], f"{location}.at") if "at" in fields.value else None
-        namespace = fields.text("namespace") or DEFAULT_NAMESPACE
-        return Step(self._actions[actions[0]](fields, namespace), location, at, fields.text("name"))
+        namespace = fields.get_string("namespace") or DEFAULT_NAMESPACE
+        return Step(self._actions[actions[0]](fields, namespace), location, at, fields.get_string("name"))
 
     def _parse_apply(self, fields: _FieldReader, namespace: str, name: str = "apply") -> Action:
         value = fields.value[name]
@@ -253,11 +257,11 @@ class _StepParser:
         patch = inner.value.get("with")
         if not isinstance(patch, dict):
             raise ScenarioValidationError(f"{inner.path('with')}: must be an object (a JSON merge patch)")
-        return steps.Patch(inner.text("object", required=True), patch, inner.text("subresource"), namespace)
+        return steps.Patch(inner.get_string("object", required=True), patch, inner.get_string("subresource"), namespace)
 
-    def _parse_fail(self, fields: _FieldReader, namespace: str) -> Action:
+    def _parse_fail_step(self, fields: _FieldReader, namespace: str) -> Action:
         inner = _FieldReader(fields.value["fail"], fields.path("fail"), ("node", "nodes", "fault"))
-        fault = inner.text("fault") or "stopped"
+        fault = inner.get_string("fault") or "stopped"
         if parse_fault(fault) is None:
             raise ScenarioValidationError(
                 f"{inner.path('fault')}: invalid fault {fault!r}; valid faults: {FAULT_SYNTAX}"
@@ -275,14 +279,16 @@ class _StepParser:
 
     def _parse_wait(self, fields: _FieldReader, namespace: str) -> Action:
         inner = _FieldReader(fields.value["wait"], fields.path("wait"), ("object", "for", "labels", "timeout"))
-        condition = inner.text("for", required=True)
+        condition = inner.get_string("for", required=True)
         try:
             parse_condition(condition)
         except ValueError as error:
             raise ScenarioValidationError(f"{inner.path('for')}: {error}") from None
         timeout = inner.value.get("timeout")
         seconds = None if timeout is None else _parse_duration_field(timeout, inner.path("timeout"))
-        return steps.Wait(inner.text("object", required=True), condition, seconds, inner.text("labels"), namespace)
+        return steps.Wait(
+            inner.get_string("object", required=True), condition, seconds, inner.get_string("labels"), namespace
+        )
 
     def _parse_assert(self, fields: _FieldReader, namespace: str) -> Action:
         value = fields.value["assert"]
@@ -326,21 +332,23 @@ def _parse_check(value: Any, location: str) -> Check:
     if kind == "object":
         if "has" not in fields.value:
             raise ScenarioValidationError(f"{fields.path('has')}: required; list the fields that the object must have")
-        return steps.ObjectCheck(fields.text("object", required=True), fields.value["has"])
+        return steps.ObjectCheck(fields.get_string("object", required=True), fields.value["has"])
     if kind == "absent":
-        return steps.AbsenceCheck(fields.text("absent", required=True))
+        return steps.AbsenceCheck(fields.get_string("absent", required=True))
     if kind == "event":
-        return steps.EventCheck(fields.text("event", required=True), fields.text("about"), fields.count("count"))
-    target = fields.text(kind)
-    labels = target if kind == "pods" else fields.text("labels")
+        return steps.EventCheck(
+            fields.get_string("event", required=True), fields.get_string("about"), fields.get_count("count")
+        )
+    target = fields.get_string(kind)
+    labels = target if kind == "pods" else fields.get_string("labels")
     if len(fields.value) == 1:
         raise ScenarioValidationError(f"{location}: nothing to check; add at least one of {', '.join(allowed)}")
     return steps.ListCheck(
         "pods" if kind == "pods" else target,
         "" if labels in ("*", "all") else labels,
-        fields.count("count"),
+        fields.get_count("count"),
         tuple(fields.get_strings("on")),
         tuple(fields.get_strings("notOn")),
-        fields.text("phase"),
+        fields.get_string("phase"),
         fields.value.get("has"),
     )

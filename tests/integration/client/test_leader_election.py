@@ -393,7 +393,7 @@ async def test_borrow_takes_lease_immediately_and_releases_it(election: Election
     async def work() -> tuple[str, str]:
         return CURRENT_TERM.get(), (await election.lease())["holderIdentity"]
 
-    borrowed_term, holder = await make_borrower(election, "load").borrow(work)
+    borrowed_term, holder = await make_borrower(election, "load").run_with_lease(work)
     assert holder == f"load{BORROWER_SUFFIX}"
     assert borrowed_term not in ("", term)
     assert "holderIdentity" not in await election.lease()
@@ -424,11 +424,11 @@ async def test_concurrent_borrow_is_rejected(election: Election) -> None:
 
     async def work() -> str:
         with pytest.raises(ApiError, match="cannot acquire the lease") as caught:
-            await make_borrower(election, "second").borrow(second)
+            await make_borrower(election, "second").run_with_lease(second)
         assert caught.value.code == 503
         return "done"
 
-    assert await make_borrower(election, "first").borrow(work) == "done"
+    assert await make_borrower(election, "first").run_with_lease(work) == "done"
 
 
 async def test_borrow_releases_lease_when_work_fails(election: Election) -> None:
@@ -436,7 +436,7 @@ async def test_borrow_releases_lease_when_work_fails(election: Election) -> None
         raise ApiError(409, "Conflict", "in the way")
 
     with pytest.raises(ApiError, match="in the way"):
-        await make_borrower(election, "load").borrow(work)
+        await make_borrower(election, "load").run_with_lease(work)
     assert "holderIdentity" not in await election.lease()
 
 
@@ -453,7 +453,7 @@ async def test_work_under_borrowed_lease_is_cancelled_when_lease_is_lost(electio
         finally:
             ended.append("work")
 
-    borrowing = asyncio.ensure_future(make_borrower(election, "load").borrow(work))
+    borrowing = asyncio.ensure_future(make_borrower(election, "load").run_with_lease(work))
     await taking.wait()
     await election.cluster.advance(2 * MAX_RETRY_DELAY)
     with pytest.raises(ApiError, match="was lost before the operation finished"):

@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay.files import Recording, read_recording
-from kube32_sim.features.replay.player import replay_options
+from kube32_sim.features.replay.player import build_replay_options
 from kube32_sim.options import CommandError, OptionError
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.testing.options import build_options
@@ -88,10 +88,10 @@ async def test_recording_preserves_profile(tmp_path: Path) -> None:
     async with Cluster(profile="kubernetes", **BARE) as cluster, record_to(cluster, tmp_path / "file"):
         pass
     recording = read_recording(str(tmp_path / "file"))
-    assert replay_options(recording).profile == "kubernetes"
+    assert build_replay_options(recording).profile == "kubernetes"
     with pytest.raises(OptionError, match="conflicts with the recorded profile"):
-        replay_options(recording, profile="kube32")
-    options = replay_options(Recording({"strict": "True"}))
+        build_replay_options(recording, profile="kube32")
+    options = build_replay_options(Recording({"strict": "True"}))
     assert (options.profile, options.strict) == ("kube32", True)
 
 

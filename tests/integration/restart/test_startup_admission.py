@@ -55,7 +55,7 @@ async def test_unreachable_webhook_does_not_block_startup(
         assert line.startswith("2 of 2 nodes are not registered yet and will retry: esp32-node-01: ")
         assert "away.example.com" in line
         (local,) = (part for part in cluster._stop_stack if isinstance(part, LocalKubelets))
-        kubelets = list(local._ensure_group()._kubelets.values())
+        kubelets = list(local._ensure_kubelet_group()._kubelets.values())
         assert not any(kubelet.registered.is_set() for kubelet in kubelets)
         await cluster.client.delete(VALIDATING, "", "away")
         await eventually(lambda: all(kubelet.registered.is_set() for kubelet in kubelets), "all nodes are registered")

@@ -8,7 +8,7 @@ from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cluster.controller_manager import node_timeouts
 from kube32_sim.cluster.wiring import placement_options
 from kube32_sim.features.replay.files import Recording
-from kube32_sim.features.replay.player import replay_options
+from kube32_sim.features.replay.player import build_replay_options
 from kube32_sim.options import OptionError, ServeOptions, flag_name
 
 
@@ -30,7 +30,7 @@ def test_unitless_duration_is_milliseconds_and_has_a_minimum(name: str, capsys: 
 def test_lease_interval_and_duration_default_to_each_other_and_are_recorded(interval, duration, expected) -> None:
     options = ServeOptions(lease_interval=interval, node_lease_duration_seconds=duration)
     assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == expected
-    replayed = replay_options(Recording(options=placement_options(options)))
+    replayed = build_replay_options(Recording(options=placement_options(options)))
     assert (replayed.heartbeat, node_timeouts(replayed)) == (options.heartbeat, node_timeouts(options))
 
 
@@ -42,7 +42,7 @@ def test_lease_interval_out_of_range_is_rejected(interval: float) -> None:
 
 @pytest.mark.parametrize(("recorded", "unknown"), [({}, 15), ({"not_ready_timeout": "40.0"}, 40)])
 def test_older_recording_keeps_its_timing(recorded: dict[str, str], unknown: int) -> None:
-    options = replay_options(
+    options = build_replay_options(
         Recording(options={"eviction_timeout": "7.0", "node_lease_duration_seconds": "15", **recorded})
     )
     assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == (5, unknown)

@@ -51,7 +51,7 @@ _IMPORT_LAST: Sequence[GroupResource] = (("", "pods"), ("", "events"))
 _DEFAULT_RANK = len(_IMPORT_FIRST)
 
 
-def import_rank(resource_type: ResourceType) -> int:
+def get_import_rank(resource_type: ResourceType) -> int:
     """Return the position of a resource type in the import order, lowest first."""
     if resource_type.group_resource == CRD_RESOURCE:
         return -1
@@ -65,14 +65,14 @@ def import_rank(resource_type: ResourceType) -> int:
 def batch_by_dependency(objects: Sequence[ValidatedObject]) -> list[list[ValidatedObject]]:
     """Group objects into batches that can each be stored concurrently.
 
-    An object comes after its owners and no earlier than its `import_rank`. Ownership cycles are broken arbitrarily.
+    An object comes after its owners and no earlier than its `get_import_rank`. Ownership cycles are broken arbitrarily.
     """
     by_uid = {validated.uid: validated for validated in objects if validated.uid}
     levels: dict[str, int] = {}
 
-    def level(validated: ValidatedObject) -> int:
+    def dependency_level(validated: ValidatedObject) -> int:
         owners = (levels[uid] for uid in validated.owners if uid in levels)
-        return max(import_rank(validated.resource_type), 1 + max(owners, default=-1))
+        return max(get_import_rank(validated.resource_type), 1 + max(owners, default=-1))
 
     for uid in by_uid:
         path = {uid: None} if uid not in levels else {}
@@ -84,11 +84,13 @@ def batch_by_dependency(objects: Sequence[ValidatedObject]) -> list[list[Validat
             if (owner_uid := next(unvisited, None)) is not None:
                 path[owner_uid] = None
             else:
-                levels[current.uid] = level(current)
+                levels[current.uid] = dependency_level(current)
                 path.popitem()
     batches: dict[int, list[ValidatedObject]] = {}
     for validated in objects:
-        batches.setdefault(levels[validated.uid] if validated.uid else level(validated), []).append(validated)
+        batches.setdefault(levels[validated.uid] if validated.uid else dependency_level(validated), []).append(
+            validated
+        )
     return [batches[depth] for depth in sorted(batches)]
 
 
@@ -151,7 +153,7 @@ class ImportTransaction:
 
     async def run(self) -> ImportResult:
         """Import the objects. After an ApiError, `recovery_hint` describes how to continue."""
-        self._objects.sort(key=lambda validated: import_rank(validated.resource_type))
+        self._objects.sort(key=lambda validated: get_import_rank(validated.resource_type))
         objects = self._resolve_conflicts(self._objects)
         self._objects = []
         namespaces = self._find_missing_namespaces(objects)
@@ -302,7 +304,7 @@ class ImportTransaction:
         group_resource, encoded = validated.resource_type.group_resource, validated.encoded
         if (
             encoded is None
-            or not self._is_unchanged(validated)
+            or not self._can_store_unchanged(validated)
             or self._store.get(group_resource, validated.key) is not None
         ):
             await self._put(validated, self._prepare(validated))
@@ -311,7 +313,7 @@ class ImportTransaction:
         self._result.loaded += 1
         self._result.replaced += (group_resource, validated.key) in self._to_replace
 
-    def _is_unchanged(self, validated: ValidatedObject) -> bool:
+    def _can_store_unchanged(self, validated: ValidatedObject) -> bool:
         """Return whether the object can be stored as validated, without conversion or reference changes."""
         resource_type, uids, owners = validated.resource_type, self._uids, validated.owners
         if not validated.uid or validated.uid in uids or resource_type.group_resource in _REWRITTEN_RESOURCES:
@@ -368,10 +370,10 @@ class ImportTransaction:
         group_resource, uid = validated.resource_type.group_resource, obj["metadata"]["uid"]
         existing = self._store.get(group_resource, validated.key)
         if existing is not None and existing.uid == uid:
-            await self._store.update(group_resource, validated.key, _replace_if_uid(uid, obj))
+            await self._store.update(group_resource, validated.key, _build_replace_updater(uid, obj))
         else:
             if existing is not None:
-                await self._store.delete(group_resource, validated.key, _require_uid(existing.uid))
+                await self._store.delete(group_resource, validated.key, _build_uid_precondition(existing.uid))
             await self._create(validated, obj)
         self._result.loaded += 1
         self._result.replaced += existing is not None or (group_resource, validated.key) in self._to_replace
@@ -389,13 +391,13 @@ class ImportTransaction:
             return
         async with store.guard(*guard_keys):
             try:
-                await self._reserve(validated, obj)
+                await self._reserve_cluster_ips(validated, obj)
                 await store.create(resource_type.group_resource, validated.key, obj)
             except TransactionConflictError:
                 self._hooks.release(resource_type, obj)
                 raise
 
-    async def _reserve(self, validated: ValidatedObject, service: JsonObject) -> None:
+    async def _reserve_cluster_ips(self, validated: ValidatedObject, service: JsonObject) -> None:
         """Reserve a Service's cluster IPs, allocating an IP first if the Service needs one and has none."""
         spec = service.setdefault("spec", {})
         if not spec.get("clusterIP") and spec.get("type") != "ExternalName":
@@ -491,7 +493,7 @@ def _new_namespace(name: str, uid: str, now: str) -> JsonObject:
     return {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}
 
 
-def _require_uid(uid: str) -> Callable[[StoredObject], None]:
+def _build_uid_precondition(uid: str) -> Callable[[StoredObject], None]:
     """Return a precondition that raises KeyExistsError unless the stored object has `uid`."""
 
     def check(current: StoredObject) -> None:
@@ -501,11 +503,11 @@ def _require_uid(uid: str) -> Callable[[StoredObject], None]:
     return check
 
 
-def _replace_if_uid(uid: str, obj: JsonObject) -> Callable[[StoredObject], JsonObject]:
+def _build_replace_updater(uid: str, obj: JsonObject) -> Callable[[StoredObject], JsonObject]:
     """Return an updater that replaces the stored object only if it has `uid`."""
 
     def update(current: StoredObject) -> JsonObject:
-        _require_uid(uid)(current)
+        _build_uid_precondition(uid)(current)
         return obj
 
     return update

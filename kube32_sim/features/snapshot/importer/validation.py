@@ -130,7 +130,7 @@ class ImportValidator:
         if resource_type.custom is not None:
             obj = resource_type.custom.to_storage(obj)
             metadata = obj["metadata"]
-        self._check(obj, metadata, resource_type)
+        self._check_invariants(obj, metadata, resource_type)
         if resource_type.group_resource == CRD_RESOURCE:
             self._register_crd(obj)
         if resource_type.custom is not None:
@@ -207,7 +207,7 @@ class ImportValidator:
             self.unknown_fields[warning] = self.unknown_fields.get(warning, 0) + 1
         return conversion.to_storage_version(resource_type, obj)
 
-    def _check(self, obj: JsonObject, metadata: JsonObject, resource_type: ResourceType) -> None:
+    def _check_invariants(self, obj: JsonObject, metadata: JsonObject, resource_type: ResourceType) -> None:
         """Check the invariants that the store and the controllers rely on."""
         field_errors = run_validation(lambda: validate_metadata(metadata, resource_type), resource_type.lenient)
         path = _SPEC_PATH_BY_KIND.get((resource_type.group, resource_type.kind))

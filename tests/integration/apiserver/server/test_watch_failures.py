@@ -106,6 +106,9 @@ async def test_history_size_limit_counts_deleted_objects(harness: WatchHarness) 
         await store.delete(MAPS, "a/a", lambda _: None)
         store.check()
     retained = {
-        id(s): len(s.raw) for e in store.events_since(MAPS, store.oldest(MAPS)) for s in (e.stored, e.previous) if s
+        id(s): len(s.raw)
+        for e in store.events_since(MAPS, store.oldest_revision(MAPS))
+        for s in (e.stored, e.previous)
+        if s
     }
     assert sum(retained.values()) < 12_500

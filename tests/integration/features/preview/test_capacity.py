@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.features.preview.capacity import MAX_PODS, Capacity, CapacityPlanner, Template, group_templates
+from kube32_sim.features.preview.capacity import MAX_PODS, CapacityEstimate, CapacityPlanner, Template, group_templates
 from kube32_sim.features.preview.explain import would_run
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
@@ -14,8 +14,8 @@ PROFILES = ("kube32", "kestrel")
 SEEDS = range(80)
 
 
-def estimate_capacity(state: ClusterState, templates: list[Template], profile: str) -> Capacity:
-    return CapacityPlanner(state, templates, profile, int).result(mix=len(templates) > 1)
+def estimate_capacity(state: ClusterState, templates: list[Template], profile: str) -> CapacityEstimate:
+    return CapacityPlanner(state, templates, profile, int).estimate(mix=len(templates) > 1)
 
 
 def template(pod: CandidatePod, count: int = 1) -> Template:

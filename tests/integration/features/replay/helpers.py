@@ -14,7 +14,7 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay import files
 from kube32_sim.features.replay.client import RecordingClient
-from kube32_sim.features.replay.player import ReplayResult, replay_options, replay_recording
+from kube32_sim.features.replay.player import ReplayResult, build_replay_options, replay_recording
 from tests.support import objects
 
 MAPS = Resource("", "v1", "configmaps")
@@ -47,7 +47,7 @@ def write_file(path: Path, data: bytes) -> None:
 
 async def replay_file(path: Path, **options: Any) -> tuple[files.Recording, ReplayResult]:
     recording = files.read_recording(str(path))
-    return recording, await replay_recording(recording, Cluster(replay_options(recording, **options)))
+    return recording, await replay_recording(recording, Cluster(build_replay_options(recording, **options)))
 
 
 async def run_scenario(cluster: Cluster, client: Client) -> None:

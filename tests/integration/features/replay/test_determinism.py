@@ -15,7 +15,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay import files
 from kube32_sim.features.replay.history import GONE, compare
-from kube32_sim.features.replay.player import replay_options, replay_recording
+from kube32_sim.features.replay.player import build_replay_options, replay_recording
 from kube32_sim.features.snapshot.files import read_file
 from tests.integration.features.replay.helpers import (
     DEPLOYMENTS,
@@ -80,7 +80,9 @@ async def test_json_patch_is_replayed_without_uid_and_resource_version(path: Pat
     recording.state.lines, recording.state.sources = [], []  # makes the replay's revisions differ
     seen: list[Any] = []
     result = await replay_recording(
-        recording, Cluster(replay_options(recording)), inspect=lambda cluster: seen.append(_config_map_data(cluster))
+        recording,
+        Cluster(build_replay_options(recording)),
+        inspect=lambda cluster: seen.append(_config_map_data(cluster)),
     )
     assert result.rejected == []
     assert seen == [{"a": "b"}]

@@ -17,7 +17,7 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay import buffer, files
 from kube32_sim.features.replay.history import BOUND, EVICTED, compare
-from kube32_sim.features.replay.player import replay_options, replay_recording
+from kube32_sim.features.replay.player import build_replay_options, replay_recording
 from kube32_sim.features.snapshot.files import read_file
 from tests.integration.features.replay.helpers import (
     DEPLOYMENTS,
@@ -98,7 +98,9 @@ async def test_replay_supports_create_patch_apply_scale_and_delete_collection(pa
     recording = files.read_recording(str(path))
     seen: list[dict[str, Any]] = []
     result = await replay_recording(
-        recording, Cluster(replay_options(recording)), inspect=lambda cluster: seen.append(_data(cluster, "made-"))
+        recording,
+        Cluster(build_replay_options(recording)),
+        inspect=lambda cluster: seen.append(_data(cluster, "made-")),
     )
     assert result.rejected == []
     assert compare(recording.steps, result.steps) == []

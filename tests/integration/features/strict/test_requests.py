@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import EVENTS, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
-from kube32_sim.features.strict.ignored_fields import describe_ignored
+from kube32_sim.features.strict.ignored_fields import describe_ignored_fields
 from tests.support.objects import config_map, deployment, pod, pod_template, replica_set, service, with_kind
 from tests.support.servers import admin_token_file
 from tests.support.snapshots import load_objects, save_all
@@ -108,7 +108,7 @@ async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
 )
 def test_warning_names_ignored_fields(resource: str, body: Any, expected: str) -> None:
     group, _, plural = resource.rpartition("/")
-    messages = describe_ignored((group, plural), body)
+    messages = describe_ignored_fields((group, plural), body)
     assert [message[-len(expected) :] for message in messages] == ([expected] if expected else [])
 
 

@@ -10,7 +10,7 @@ from kube32_sim.apis.sim import annotations as sim_annotations
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
-from kube32_sim.cluster.wiring import admission_config
+from kube32_sim.cluster.wiring import build_admission_config
 from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
 from tests.support.objects import job
 from tests.support.strategies import NOW, TABLE
@@ -145,8 +145,8 @@ def test_run_seconds_warning_is_omitted_for_owned_objects(owner: str) -> None:
 
 def test_warnings_are_disabled_without_controllers() -> None:
     assert warnings_for(PODS, pod(run_seconds="soon"), config=AdmissionConfig()) == []
-    assert not admission_config(ServeOptions(controllers="none")).annotation_warnings
+    assert not build_admission_config(ServeOptions(controllers="none")).annotation_warnings
     assert all(
-        admission_config(ServeOptions(profile="kubernetes", controllers=controller)).annotation_warnings
+        build_admission_config(ServeOptions(profile="kubernetes", controllers=controller)).annotation_warnings
         for controller in CONTROLLER_NAMES
     )

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apis import unreconciled_kinds
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
-from kube32_sim.cluster.wiring import admission_config
+from kube32_sim.cluster.wiring import build_admission_config
 from kube32_sim.options import ServeOptions
 from tests.support.strategies import NOW, TABLE
 from tests.unit.apiserver.admission.helpers import FakeLookup
@@ -64,9 +64,9 @@ def test_warning_is_omitted_on_update_or_without_controllers() -> None:
     assert warnings_for("statefulsets", "apps", verb="update") == []
     assert warnings_for("statefulsets", "apps", AdmissionConfig()) == []
     assert warnings_for("deployments", "apps") == []
-    assert admission_config(ServeOptions()).unreconciled_warnings
-    assert admission_config(ServeOptions(controllers="job")).unreconciled_warnings
-    assert not admission_config(ServeOptions(controllers="none")).unreconciled_warnings
+    assert build_admission_config(ServeOptions()).unreconciled_warnings
+    assert build_admission_config(ServeOptions(controllers="job")).unreconciled_warnings
+    assert not build_admission_config(ServeOptions(controllers="none")).unreconciled_warnings
 
 
 def test_replica_set_with_controller_owner_causes_no_warning() -> None:
@@ -89,5 +89,5 @@ def test_replica_set_with_controller_owner_causes_no_warning() -> None:
     ],
 )
 def test_kinds_cause_no_warning_if_their_controller_runs(plural: str, group: str) -> None:
-    assert warnings_for(plural, group, admission_config(ServeOptions()))
-    assert not warnings_for(plural, group, admission_config(ServeOptions(profile="kubernetes")))
+    assert warnings_for(plural, group, build_admission_config(ServeOptions()))
+    assert not warnings_for(plural, group, build_admission_config(ServeOptions(profile="kubernetes")))

@@ -10,7 +10,7 @@ from rich.console import Console
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli.top.cache import PINS, ClusterCache
-from kube32_sim.cli.top.render import Viewport, format_amount, render_plain, render_screen, visible_rows
+from kube32_sim.cli.top.render import Viewport, count_visible_rows, format_amount, render_plain, render_screen
 from kube32_sim.client import WatchEvent
 from tests.support import objects
 
@@ -125,14 +125,14 @@ def test_relist_replaces_cached_objects() -> None:
     cache.replace_nodes([node("b", 9), node("c", 9)])
     cache.replace_pods([])
     assert [board.name for board in cache.node_rows()] == ["b", "c"]
-    assert (cache.pending(), cache.pods()) == ([], (0, 0))
+    assert (cache.pending_pods(), cache.count_pods()) == ([], (0, 0))
 
 
 def test_namespace_filters_pods_but_not_resource_usage() -> None:
     pods = [pod("p", "a", namespace="x", revision=9), pod("q", "a", revision=9), pod("r", namespace="y", message="m")]
     cache = build_cache([node("a", 5)], pods, "x")
     (board,) = cache.node_rows()
-    assert (board.pods, cache.pending(), board.free["memory"]) == (1, [], 100 * 1024)
+    assert (board.pods, cache.pending_pods(), board.free["memory"]) == (1, [], 100 * 1024)
 
 
 def test_status_shows_cordon_and_fault() -> None:
@@ -150,7 +150,7 @@ def test_screen_fits_viewport(width: int, height: int) -> None:
     lines = render_lines(build_cache(nodes, pods), view)
     assert max(map(len, lines)) <= width
     assert len(lines) == max(height, 5)
-    assert visible_rows(view, 9) >= 1
+    assert count_visible_rows(view, 9) >= 1
 
 
 def test_narrow_screens_shrink_bars_and_drop_columns() -> None:

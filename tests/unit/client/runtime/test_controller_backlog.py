@@ -36,7 +36,7 @@ async def test_prefetch_of_owned_objects_yields_and_stays_current():
             await env.put(f"m{number:03}")
             await env.store.update(GROUP_RESOURCE, f"d/m{number:03}", lambda old: _owned(old, owner))
         lister = StoreLister(env.store)
-        work = asyncio.ensure_future(lister.read(MAPS, "o"))
+        work = asyncio.ensure_future(lister.prefetch_owned(MAPS, "o"))
         await yield_to_loop()
         assert not work.done()
         read = await work
@@ -57,7 +57,7 @@ async def test_runner_calls_owned_by_for_each_key():
         await env.put("a")
         controller = FakeController()
         keys = []
-        controller.owned_by = lambda key, lister: keys.append(key) or (MAPS, "o")
+        controller.prefetch_target = lambda key, lister: keys.append(key) or (MAPS, "o")
         env.run(controller, 1.0)
         await env.clock.settle()
         assert keys == ["d/a"]

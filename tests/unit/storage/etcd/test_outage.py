@@ -68,7 +68,9 @@ async def test_restarted_watch_delivers_missed_writes(stores: Stores) -> None:
         await other.create(MAPS, f"a/{number}", config_map(str(number)))
     one._watcher.start()
     await stores.wait_until_all_synced()
-    assert [e.stored.key for e in one.events_since(MAPS, 0 + one.oldest(MAPS))] == [f"a/{n}" for n in range(10)]
+    assert [e.stored.key for e in one.events_since(MAPS, 0 + one.oldest_revision(MAPS))] == [
+        f"a/{n}" for n in range(10)
+    ]
 
 
 async def test_writes_are_not_sent_to_unresponsive_etcd(

@@ -66,7 +66,7 @@ async def test_writer_and_replica_match_reference_model(stores: Stores, seed: in
     late = await stores.open()
     late.check()
     assert [s.raw for s in late.list(PODS)] == [s.raw for s in store.list(PODS)]
-    assert late.oldest(PODS) == late.revision
+    assert late.oldest_revision(PODS) == late.revision
 
 
 async def test_store_reads_its_own_writes(stores: Stores) -> None:

@@ -337,5 +337,7 @@ async def test_watch_resumes_after_compaction_to_rolled_back_revision(harness: S
     await harness.wait_until_recovered()
     await harness.create("b")
     harness.store.compact(rolled_back)
-    assert [event.stored.name for event in harness.store.events_since(MAPS, harness.store.oldest(MAPS))] == ["b"]
+    assert [event.stored.name for event in harness.store.events_since(MAPS, harness.store.oldest_revision(MAPS))] == [
+        "b"
+    ]
     await harness.store.close()
