@@ -1,6 +1,6 @@
 """Clone any store into an independent in-memory store.
 
-Objects and events are immutable and therefore shared. Copying the indexes costs a few hundred bytes per object.
+Objects and events are immutable and therefore shared. Field indexes are rebuilt on first use instead of being copied.
 """
 
 from __future__ import annotations
@@ -42,9 +42,8 @@ class ClonedStore(MemoryStore):
         bucket = self._buckets.get(group_resource)
         fields = (*resource_type.fields, *resource_type.indexed)
         if bucket is not None and self._inherited_fields.pop(group_resource, None) == fields:
-            indexes = bucket.indexes
             bucket.update_type(resource_type)
-            bucket.indexes = indexes
+            bucket.invalidate_indexes()
             return
         super().update_type(group_resource, resource_type, convert)
 
@@ -62,7 +61,7 @@ def clone_store(store: MemoryStore, table: ResourceTable, clock: Clock) -> Clone
 def _copy_bucket(bucket: Bucket) -> Bucket:
     clone = Bucket(bucket.group_resource, bucket.resource_type)
     clone.objects.update(bucket.objects)
-    clone.indexes = {index_key: entries.copy() for index_key, entries in bucket.indexes.items()}
+    clone.invalidate_indexes()
     clone.events = bucket.events.copy()
     clone.oldest = bucket.oldest
     return clone

@@ -38,6 +38,8 @@ _SORT_KEYS = orjson.OPT_SORT_KEYS
 _NULL_ASYNC_CONTEXT: AbstractAsyncContextManager[None] = nullcontext()
 _NULL_CONTEXT: AbstractContextManager[None] = nullcontext()
 
+FieldIndexes = dict[tuple[str, str], dict[str, StoredObject]]
+
 
 class Bucket:
     """The sorted objects, field indexes and events of one resource type."""
@@ -47,21 +49,35 @@ class Bucket:
         self.resource_type = resource_type
         self.values = build_field_reader(resource_type)
         self.objects: SortedDict = SortedDict()
-        self.indexes: dict[tuple[str, str], dict[str, StoredObject]] = {}
+        self._indexes: FieldIndexes | None = {}
         self.events: deque[Event] = deque()
         self.oldest = 0
 
+    @property
+    def indexes(self) -> FieldIndexes:
+        """The objects by indexed field and value, and then by key."""
+        if self._indexes is None:
+            self._indexes = {}
+            for field in self.resource_type.indexed:
+                for key, stored in dict.items(self.objects):
+                    self._indexes.setdefault((field, stored.value(field)), {})[key] = stored
+        return self._indexes
+
+    def invalidate_indexes(self) -> None:
+        """Discard the indexes, so that they are rebuilt from the objects on their next use."""
+        self._indexes = None
+
     def update_type(self, resource_type: ResourceType) -> None:
-        """Replace the resource type and clear the indexes. The caller must `put` every object again."""
-        self.resource_type, self.values, self.indexes = resource_type, build_field_reader(resource_type), {}
+        """Replace the resource type and clear the indexes. The caller must invalidate them or `put` every object."""
+        self.resource_type, self.values, self._indexes = resource_type, build_field_reader(resource_type), {}
 
     def put(self, stored: StoredObject, previous: StoredObject | None) -> None:
-        self.objects[stored.key] = stored
         for field in self.resource_type.indexed:
             value = stored.value(field)
             if previous is not None and previous.value(field) != value:
                 self._unindex(previous, field)
             self.indexes.setdefault((field, value), {})[stored.key] = stored
+        self.objects[stored.key] = stored
 
     def replace(self, stored: StoredObject) -> None:
         """Replace an object with a revision that has the same metadata and selectable fields."""
@@ -70,9 +86,9 @@ class Bucket:
             self.indexes[field, stored.value(field)][stored.key] = stored
 
     def drop(self, stored: StoredObject) -> None:
-        del self.objects[stored.key]
         for field in self.resource_type.indexed:
             self._unindex(stored, field)
+        del self.objects[stored.key]
 
     def _unindex(self, stored: StoredObject, field: str) -> None:
         entries = self.indexes[field, stored.value(field)]
