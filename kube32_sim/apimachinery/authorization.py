@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
 
-from kube32_sim.apimachinery.errors import aggregate, go_value
+from kube32_sim.apimachinery.errors import format_aggregate, go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 
@@ -189,7 +189,7 @@ class UnionAuthorizer:
             [rule for rules in results for rule in rules.resource],
             [rule for rules in results for rule in rules.path],
             any(rules.incomplete for rules in results),
-            aggregate([rules.error for rules in results if rules.error]),
+            format_aggregate([rules.error for rules in results if rules.error]),
         )
 
 

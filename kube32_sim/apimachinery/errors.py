@@ -202,7 +202,7 @@ OPTIMISTIC_LOCK_MSG = "the object has been modified; please apply your changes t
 NON_NEGATIVE_MSG = "must be greater than or equal to 0"
 
 
-def aggregate(errors: Iterable[object]) -> str:
+def format_aggregate(errors: Iterable[object]) -> str:
     """Join errors as Kubernetes does: deduplicated, and in brackets if there are several."""
     unique = list(dict.fromkeys(map(str, errors)))
     return unique[0] if len(unique) == 1 else f"[{', '.join(unique)}]" if unique else ""
@@ -212,7 +212,7 @@ def invalid(group: str, kind: str, name: str, errors: Sequence[FieldError]) -> A
     """Return a 422 for one or more field errors. `kind` is the object's kind, not its plural."""
     details = _status_details(group, kind, name)
     details["causes"] = [{"reason": e.reason, "message": e.message, "field": e.field} for e in errors]
-    message = f'{qualified_resource(group, kind)} "{name}" is invalid: {aggregate(errors)}'
+    message = f'{qualified_resource(group, kind)} "{name}" is invalid: {format_aggregate(errors)}'
     return ApiError(422, "Invalid", message, details)
 
 
@@ -318,7 +318,7 @@ def unavailable(message: str, retry_after: int | None = None) -> ApiError:
     return ApiError(503, "ServiceUnavailable", message, None, headers)
 
 
-def timeout_rv_too_large(requested: int, current: int) -> ApiError:
+def resource_version_too_large(requested: int, current: int) -> ApiError:
     """Return a 504 for a read at a resourceVersion that the server has not reached yet."""
     causes = [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}]
     message = f"Timeout: Too large resource version: {requested}, current: {current}"

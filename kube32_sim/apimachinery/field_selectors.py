@@ -34,22 +34,22 @@ class FieldSelector:
         self.requirements = tuple(requirements)
         self.matches_all = not self.requirements
         self.text = ",".join(f"{path}{op}{value}" for path, op, value in self.requirements)
-        self.matches = all_of([_field_predicate(requirement) for requirement in self.requirements])
+        self.matches = all_of([_build_predicate(requirement) for requirement in self.requirements])
 
-    def exact(self, path: str) -> str | None:
+    def required_value(self, path: str) -> str | None:
         """Return the value that the selector requires `path` to equal, if any."""
         return next((r.value for r in self.requirements if r.path == path and r.op == "="), None)
 
     def without(self, path: str) -> FieldSelector:
         """Return a copy without the equality requirement on `path`, for use after an index lookup."""
-        satisfied = (path, "=", self.exact(path))
+        satisfied = (path, "=", self.required_value(path))
         return FieldSelector(requirement for requirement in self.requirements if requirement != satisfied)
 
     def __repr__(self) -> str:
         return f"FieldSelector({self.text!r})"
 
 
-def _field_predicate(requirement: FieldRequirement) -> Callable[[Mapping[str, str]], bool]:
+def _build_predicate(requirement: FieldRequirement) -> Callable[[Mapping[str, str]], bool]:
     path, op, value = requirement
     if op == "=":
         return lambda fields: fields.get(path, "") == value

@@ -44,7 +44,7 @@ _INTERNAL_PACKAGES = {
 }
 
 
-def split_version(api_version: str) -> tuple[str, str]:
+def split_api_version(api_version: str) -> tuple[str, str]:
     """Split an apiVersion into group and version. The core group is ""."""
     group, _, version = api_version.rpartition("/")
     return group, version
@@ -55,7 +55,7 @@ def is_registered(group: str, version: str, kind: str) -> bool:
     return in_schema or kind in _REMOVED_KINDS.get(f"{group}/{version}", "").split()
 
 
-def internal_name(group: str, kind: str) -> str:
+def internal_type_name(group: str, kind: str) -> str:
     """Return the name of a kind's internal Go type, such as `core.ConfigMap`."""
     package = _INTERNAL_PACKAGES.get(kind) or group.partition(".")[0] or "core"
     return f"{package}.{kind}"
@@ -63,11 +63,11 @@ def internal_name(group: str, kind: str) -> str:
 
 def kind_mismatch_message(api_version: str, kind: str, group: str, expected_kind: str) -> str | None:
     """Explain why `kind` cannot be converted to `expected_kind`. Return None if upstream can convert it."""
-    body_group, version = split_version(api_version)
+    body_group, version = split_api_version(api_version)
     if not is_registered(body_group, version, kind):
         return not_registered_message(api_version, kind)
-    internal = internal_name(group, expected_kind)
-    if internal_name(body_group, kind) == internal:
+    internal = internal_type_name(group, expected_kind)
+    if internal_type_name(body_group, kind) == internal:
         return None
     return f"converting ({version}.{kind}) to ({internal}): unknown conversion"
 

@@ -80,6 +80,6 @@ def has_unknown_suffix(value: object) -> bool:
     return isinstance(value, str) and _SUFFIXED_NUMBER(value) is not None and not quantity.is_quantity(value)
 
 
-def with_sd_source(volume: JsonObject) -> JsonObject:
+def with_sd_volume_source(volume: JsonObject) -> JsonObject:
     """Return a copy of the Volume schema that includes kube32's volume source."""
     return {**volume, "properties": {**volume["properties"], SD_SOURCE: SD_SCHEMA}}

@@ -26,7 +26,7 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.field_selectors import ALL_FIELDS, FieldRequirement, FieldSelector, field_selector_for
 from kube32_sim.apimachinery.gotime import TimeError, canonicalize
-from kube32_sim.apimachinery.paths import Query, is_true
+from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector, parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
@@ -130,8 +130,8 @@ def _parse_int_param(query: Query, key: str) -> int | None:
     return value
 
 
-def _bool_param(query: Query, key: str) -> bool | None:
-    return is_true(query[key]) if key in query else None
+def _parse_bool_param(query: Query, key: str) -> bool | None:
+    return parse_bool_param(query[key]) if key in query else None
 
 
 def parse_resource_version(text: str) -> int | None:
@@ -161,7 +161,7 @@ def parse_get_options(query: Query) -> int | None:
     """Return the minimum resourceVersion of a get request, or None if unset. 0 means any version."""
     if not query:
         return None
-    if _bool_param(query, "export"):
+    if _parse_bool_param(query, "export"):
         raise bad_request("the export parameter, deprecated since v1.14, is no longer supported")
     return parse_resource_version(_first_param(query, "resourceVersion"))
 
@@ -177,8 +177,8 @@ def parse_list_options(
     version, match, continue_ = (
         _first_param(query, key) for key in ("resourceVersion", "resourceVersionMatch", "continue")
     )
-    initial = _bool_param(query, "sendInitialEvents")
-    errors = (_validate_watch_options if watch or _bool_param(query, "watch") else _validate_list_options)(
+    initial = _parse_bool_param(query, "sendInitialEvents")
+    errors = (_validate_watch_options if watch or _parse_bool_param(query, "watch") else _validate_list_options)(
         match, version, continue_, initial
     )
     _raise_if_invalid("ListOptions", errors)
@@ -196,7 +196,7 @@ def parse_list_options(
         resource_version=parse_resource_version(version),
         match=match,
         timeout_seconds=timeout,
-        allow_bookmarks=is_true(query.get("allowWatchBookmarks")),
+        allow_bookmarks=parse_bool_param(query.get("allowWatchBookmarks")),
         send_initial_events=initial,
     )
 
@@ -206,7 +206,7 @@ def _restrict_to_name(fields: FieldSelector, name: str) -> FieldSelector:
 
     Raise a 400 if `fields` is not empty and does not require that name.
     """
-    if not fields.matches_all and fields.exact("metadata.name") != name:
+    if not fields.matches_all and fields.required_value("metadata.name") != name:
         raise bad_request("fieldSelector metadata.name doesn't match requested name")
     return fields if not fields.matches_all else FieldSelector([FieldRequirement("metadata.name", "=", name)])
 
@@ -278,7 +278,7 @@ def _parse_write_options(kind: str, query: Query, errors: list[FieldError]) -> W
     if validation not in _VALIDATIONS:
         errors.append(not_supported("fieldValidation", validation, _VALIDATIONS))
     _raise_if_invalid(kind, errors)
-    return WriteOptions(bool(dry_run), manager, validation or "Warn", is_true(query.get("force")))
+    return WriteOptions(bool(dry_run), manager, validation or "Warn", parse_bool_param(query.get("force")))
 
 
 def _validate_printable(manager: str) -> list[FieldError]:
@@ -314,7 +314,7 @@ def parse_delete_options(query: Query, body: JsonObject | None = None) -> Delete
         list(query.get("dryRun", ())),
         _parse_int_param(query, "gracePeriodSeconds"),
         query["propagationPolicy"][0] if query.get("propagationPolicy") else None,
-        _bool_param(query, "orphanDependents"),
+        _parse_bool_param(query, "orphanDependents"),
         {key: _first_param(query, key) for key in ("uid", "resourceVersion") if key in query},
     )
 
@@ -336,7 +336,7 @@ def parse_log_options(query: Query, name: str) -> LogOptions:
         errors.append(forbidden_field("stream", "may not be specified"))
     if errors:
         raise invalid("", "PodLogOptions", name, errors)
-    previous, follow, timestamps = (is_true(query.get(key)) for key in ("previous", "follow", "timestamps"))
+    previous, follow, timestamps = (parse_bool_param(query.get(key)) for key in ("previous", "follow", "timestamps"))
     return LogOptions(_first_param(query, "container"), previous, follow, timestamps, tail, limit, since, since_time)
 
 
@@ -368,7 +368,7 @@ def _parse_delete_body(body: JsonObject) -> tuple[list[str], int | None, str | N
     dry_run = body.get("dryRun") or []
     for value in dry_run:
         if not isinstance(value, str):
-            raise _unmarshal_error(_json_kind(value), "DeleteOptions.dryRun", "string")
+            raise _unmarshal_error(_describe_json_type(value), "DeleteOptions.dryRun", "string")
     preconditions = body.get("preconditions") or {}
     _check_type(preconditions, "uid", str, "Preconditions.preconditions.uid", "types.UID")
     _check_type(preconditions, "resourceVersion", str, "Preconditions.preconditions.resourceVersion", "string")
@@ -388,10 +388,10 @@ def _check_kind(body: JsonObject) -> None:
 def _check_type(parent: JsonObject, field: str, expected: type, path: str, go_type: str) -> None:
     value = parent.get(field)
     if value is not None and (not isinstance(value, expected) or (expected is int and isinstance(value, bool))):
-        raise _unmarshal_error(_json_kind(value), path, go_type)
+        raise _unmarshal_error(_describe_json_type(value), path, go_type)
 
 
-def _json_kind(value: Any) -> str:
+def _describe_json_type(value: Any) -> str:
     if isinstance(value, bool):
         return "bool"
     if isinstance(value, float):

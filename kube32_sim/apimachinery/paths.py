@@ -82,7 +82,7 @@ def parse_query(raw: str) -> Query:
     return params
 
 
-def is_true(values: Sequence[str] | None) -> bool:
+def parse_bool_param(values: Sequence[str] | None) -> bool:
     """Parse a boolean parameter as Kubernetes does: any value except `false` or `0` is true."""
     return bool(values) and values[0].lower() not in _FALSE  # type: ignore[index]
 
@@ -150,7 +150,7 @@ def _parse_api_path(method: str, path: str, query: Query, group: str, parts: lis
 
 def _collection_verb(method: str, query: Query) -> str:
     if method == "GET":
-        return "watch" if "watch" in query and is_true(query["watch"]) else "list"
+        return "watch" if "watch" in query and parse_bool_param(query["watch"]) else "list"
     if method == "DELETE":
         return "deletecollection"
     return _VERBS.get(method) or method.lower()
@@ -173,7 +173,7 @@ def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
         raise path_not_found()
     if info.subresource:
         target = RequestTarget(resource_type, _resolve_subresource(resource_type, info))
-    elif not _is_verb_allowed(resource_type, info, all_namespaces) and not is_upload(resource_type, info):
+    elif not _is_verb_allowed(resource_type, info, all_namespaces) and not is_board_upload(resource_type, info):
         raise method_not_allowed()
     else:
         target = RequestTarget(resource_type, None)
@@ -181,7 +181,7 @@ def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
     return target
 
 
-def is_upload(resource_type: ResourceType, info: RequestInfo) -> bool:
+def is_board_upload(resource_type: ResourceType, info: RequestInfo) -> bool:
     """Return whether a request is a board's upload of logs or metrics, which discovery does not list."""
     return info.subresource == resource_type.upload_subresource and info.verb == "create" and bool(info.name)
 
@@ -216,7 +216,7 @@ def _resolve_subresource(resource_type: ResourceType, info: RequestInfo) -> Subr
         raise not_found(resource_type.group, resource_type.plural, info.name)
     if subresource is None or info.legacy_watch or (info.rest and info.subresource != "proxy"):
         raise path_not_found()
-    if info.verb not in subresource.verbs and not is_upload(resource_type, info):
+    if info.verb not in subresource.verbs and not is_board_upload(resource_type, info):
         if resource_type.custom is None:
             raise method_not_allowed()
         raise method_not_supported(resource_type.group, resource_type.plural, info.verb)
@@ -234,7 +234,7 @@ def _is_verb_allowed(resource_type: ResourceType, info: RequestInfo, all_namespa
     return verb in (_ALL_NAMESPACES_VERBS if all_namespaces else _COLLECTION_VERBS)
 
 
-def not_found_is_plain(table: ResourceTable, info: RequestInfo) -> bool:
+def uses_plain_text_not_found(table: ResourceTable, info: RequestInfo) -> bool:
     """Return whether upstream responds with plain-text `404 page not found` instead of a Status.
 
     This applies outside the API, and outside the built-in groups if no CRD serves the version, plural and scope.

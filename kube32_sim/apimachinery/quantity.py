@@ -48,10 +48,10 @@ class Quantity:
     @property
     def value(self) -> int:
         """The value in whole units, rounded away from zero."""
-        return _round_up(self.nanos, NANO)
+        return _divide_away_from_zero(self.nanos, NANO)
 
 
-def _round_up(amount: int, unit: int) -> int:
+def _divide_away_from_zero(amount: int, unit: int) -> int:
     return -(-amount // unit) if amount >= 0 else amount // unit
 
 
@@ -135,9 +135,9 @@ def _parse_suffix(suffix: str) -> tuple[int, int, str]:
 
 def _to_nanos(mantissa: int, places: int, base: int, exponent: int) -> int:
     if base == 2:
-        return _round_up(mantissa * 2**exponent * NANO, 10**places)
+        return _divide_away_from_zero(mantissa * 2**exponent * NANO, 10**places)
     scale = exponent - places + 9
-    return mantissa * 10**scale if scale >= 0 else _round_up(mantissa, 10**-scale)
+    return mantissa * 10**scale if scale >= 0 else _divide_away_from_zero(mantissa, 10**-scale)
 
 
 def _looks_canonical(whole: str, fraction: str, exponent: int, form: str) -> bool:

@@ -27,7 +27,7 @@ def register(provider: Callable[[], Mapping[str, JsonObject]]) -> None:
     """Add the definitions of an API group. The provider is called when definitions are next needed."""
     _providers.append(provider)
     all_definitions.cache_clear()
-    kinds.cache_clear()
+    definition_keys_by_kind.cache_clear()
 
 
 @cache
@@ -49,7 +49,7 @@ def definition(key: str) -> JsonObject:
 
 
 @cache
-def kinds() -> dict[tuple[str, str, str], str]:
+def definition_keys_by_kind() -> dict[tuple[str, str, str], str]:
     """Return the definition key of every known (group, version, kind)."""
     keys = {}
     for key, entry in all_definitions().items():
@@ -60,11 +60,11 @@ def kinds() -> dict[tuple[str, str, str], str]:
 
 def key_for(group: str, version: str, kind: str) -> str | None:
     """Return the definition key of a kind, if any. Kinds such as DeleteOptions exist in every group."""
-    return kinds().get((group, version, kind))
+    return definition_keys_by_kind().get((group, version, kind))
 
 
 def is_registered(group: str, version: str, kind: str) -> bool:
-    return (group, version, kind) in kinds()
+    return (group, version, kind) in definition_keys_by_kind()
 
 
 def ref_key(schema: JsonObject) -> str | None:

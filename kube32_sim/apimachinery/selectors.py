@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.errors import FieldError, aggregate, bad_request, go_value
+from kube32_sim.apimachinery.errors import FieldError, bad_request, format_aggregate, go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
@@ -49,7 +49,7 @@ def _parse_int(text: str) -> int | None:
     return value if -_MAX_INT <= value < _MAX_INT else None
 
 
-def _compare(key: str, operator: str, threshold: int) -> Callable[[Labels], bool]:
+def _build_comparison_predicate(key: str, operator: str, threshold: int) -> Callable[[Labels], bool]:
     def matches(labels: Labels) -> bool:
         text = labels.get(key)
         value = None if text is None else _parse_int(text)
@@ -65,7 +65,7 @@ def _build_predicate(requirement: Requirement) -> Callable[[Labels], bool]:
     if operator == "!":
         return lambda labels: key not in labels
     if operator in (">", "<"):
-        return _compare(key, operator, parse_clamped(values[0]))
+        return _build_comparison_predicate(key, operator, parse_clamped(values[0]))
     if operator in ("!=", "notin"):
         excluded = frozenset(values)
         return lambda labels: labels.get(key) not in excluded
@@ -107,7 +107,7 @@ class LabelSelector:
 EVERYTHING = LabelSelector(())
 
 
-class _NothingSelector(LabelSelector):
+class _MatchNothingSelector(LabelSelector):
     __slots__ = ()
 
     def __init__(self) -> None:
@@ -116,7 +116,7 @@ class _NothingSelector(LabelSelector):
         self.matches = lambda _: False
 
 
-NOTHING: LabelSelector = _NothingSelector()  # the meaning of an absent LabelSelector
+NOTHING: LabelSelector = _MatchNothingSelector()  # the meaning of an absent LabelSelector
 
 
 class _ParseError(Exception):
@@ -135,7 +135,7 @@ def _tokenize(text: str) -> list[str]:
         position = match.end()
 
 
-def _check_values(key: str, operator: str, values: Sequence[str], path: str = "values") -> list[FieldError]:
+def _validate_values(key: str, operator: str, values: Sequence[str], path: str = "values") -> list[FieldError]:
     errors = []
     if operator in (">", "<"):
         for index, value in enumerate(values):
@@ -207,9 +207,9 @@ class _Parser:
         if operator not in ("in", "notin", "=", "==", "!=", ">", "<"):
             raise _ParseError(f"found '{operator}', expected: {_BINARY_OPERATORS}")
         values = self._parse_values() if operator in ("in", "notin") else self._parse_exact_value()
-        errors = _check_values(key, operator, values)
+        errors = _validate_values(key, operator, values)
         if errors:
-            raise _ParseError(aggregate(errors))
+            raise _ParseError(format_aggregate(errors))
         return Requirement(key, operator, tuple(values))
 
     def _parse_exact_value(self) -> list[str]:

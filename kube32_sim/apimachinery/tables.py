@@ -116,7 +116,7 @@ def epoch_seconds(time: str) -> float | None:
     return seconds if seconds > -62_135_596_800 else None
 
 
-def row_template(columns: Columns, obj: JsonObject) -> RowTemplate:
+def build_row_template(columns: Columns, obj: JsonObject) -> RowTemplate:
     """Build an object's row template, which can be cached for as long as the object is unchanged."""
     pieces: list[Any] = []
     text = b'{"cells":['
@@ -137,7 +137,7 @@ def row_template(columns: Columns, obj: JsonObject) -> RowTemplate:
     return (*pieces, text)
 
 
-def render(template: RowTemplate, now: float) -> bytes:
+def render_row_prefix(template: RowTemplate, now: float) -> bytes:
     """Encode a row up to and including `"object":`, with ages relative to `now`."""
     pieces = list(template)
     for index in range(1, len(pieces), 2):
@@ -145,7 +145,7 @@ def render(template: RowTemplate, now: float) -> bytes:
     return b"".join(pieces)
 
 
-def parse_include(value: str) -> IncludePolicy:
+def parse_include_policy(value: str) -> IncludePolicy:
     """Parse the `includeObject` query parameter, which defaults to Metadata."""
     if value == "" or value == "Metadata":
         return "Metadata"
@@ -160,7 +160,7 @@ def parse_include(value: str) -> IncludePolicy:
     )
 
 
-def partial_object(metadata: bytes, version: str = "v1") -> bytes:
+def encode_partial_object(metadata: bytes, version: str = "v1") -> bytes:
     """Wrap encoded metadata in a PartialObjectMetadata."""
     return b'{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/%b","metadata":%b}' % (
         version.encode(),
@@ -168,7 +168,7 @@ def partial_object(metadata: bytes, version: str = "v1") -> bytes:
     )
 
 
-def list_meta(resource_version: str, continue_: str = "", remaining: int | None = None) -> bytes:
+def encode_list_meta(resource_version: str, continue_: str = "", remaining: int | None = None) -> bytes:
     """Encode a ListMeta. `remaining` is the optional remainingItemCount."""
     meta: JsonObject = {"resourceVersion": resource_version}
     if continue_:
@@ -178,7 +178,7 @@ def list_meta(resource_version: str, continue_: str = "", remaining: int | None 
     return orjson.dumps(meta)
 
 
-def partial_list(
+def encode_partial_list(
     metadatas: Iterable[bytes],
     resource_version: str,
     continue_: str = "",
@@ -188,9 +188,9 @@ def partial_list(
     """Build a PartialObjectMetadataList from the encoded metadata of its items."""
     head = b'{"kind":"PartialObjectMetadataList","apiVersion":"meta.k8s.io/%b","metadata":%b,"items":' % (
         version.encode(),
-        list_meta(resource_version, continue_, remaining),
+        encode_list_meta(resource_version, continue_, remaining),
     )
-    items = b",".join([partial_object(metadata, version) for metadata in metadatas])
+    items = b",".join([encode_partial_object(metadata, version) for metadata in metadatas])
     return head + (b"[%b]}" % items if items else b"null}")
 
 
@@ -202,7 +202,7 @@ def _encode_header(columns: bytes, meta: bytes, version: str) -> bytes:
     )
 
 
-def table_list(
+def encode_table(
     rows: Iterable[tuple[RowTemplate, bytes]],
     columns: Columns,
     resource_version: str,
@@ -219,17 +219,19 @@ def table_list(
     "Object". The payload is ignored for "None".
     """
     before, after = _row_affixes(include, version)
-    pieces: list[bytes] = [_encode_header(columns.encoded, list_meta(resource_version, continue_, remaining), version)]
+    pieces: list[bytes] = [
+        _encode_header(columns.encoded, encode_list_meta(resource_version, continue_, remaining), version)
+    ]
     add = pieces.append
     between, comma = before, after + b","
     if include == "None":
         for template, _ in rows:
-            add(render(template, now))
+            add(render_row_prefix(template, now))
             add(between)
             add(comma)
     else:
         for template, payload in rows:
-            add(render(template, now))
+            add(render_row_prefix(template, now))
             add(between)
             add(payload)
             add(comma)
@@ -248,13 +250,15 @@ def _row_affixes(include: IncludePolicy, version: str) -> tuple[bytes, bytes]:
     return b'{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/%b","metadata":' % version.encode(), b"}}"
 
 
-def table_row(template: RowTemplate, payload: bytes, include: IncludePolicy, now: float, version: str = "v1") -> bytes:
-    """Encode one TableRow. See `table_list` for `payload`."""
+def encode_table_row(
+    template: RowTemplate, payload: bytes, include: IncludePolicy, now: float, version: str = "v1"
+) -> bytes:
+    """Encode one TableRow. See `encode_table` for `payload`."""
     before, after = _row_affixes(include, version)
-    return render(template, now) + before + (payload if include != "None" else b"") + after
+    return render_row_prefix(template, now) + before + (payload if include != "None" else b"") + after
 
 
-def table_object(
+def encode_single_row_table(
     template: RowTemplate,
     payload: bytes,
     columns: Columns | None,
@@ -271,4 +275,4 @@ def table_object(
     encoded = columns.encoded if columns is not None else b"null"
     meta = b'{"resourceVersion":"%b"}' % resource_version.encode() if resource_version else b"{}"
     head = _encode_header(encoded, meta, version)
-    return head + table_row(template, payload, include, now, version) + b"]}"
+    return head + encode_table_row(template, payload, include, now, version) + b"]}"

@@ -40,7 +40,7 @@ def _get_selected_name(info: RequestInfo, query: Query) -> str:
     if info.verb not in ("list", "watch"):
         return ""
     try:
-        return parse_field_selector((query.get("fieldSelector") or ("",))[0]).exact("metadata.name") or ""
+        return parse_field_selector((query.get("fieldSelector") or ("",))[0]).required_value("metadata.name") or ""
     except errors.ApiError:
         return ""
 

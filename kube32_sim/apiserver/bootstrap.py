@@ -107,7 +107,7 @@ def _build_flow_schema(name: str, precedence: int, groups: list[str], distinguis
     return {"metadata": {"name": name, "annotations": _AUTO_UPDATE_ANNOTATIONS}, "spec": spec}
 
 
-def build_dangling_condition(name: str) -> JsonObject:
+def build_not_dangling_condition(name: str) -> JsonObject:
     """Build the FlowSchema condition which reports that the priority level `name` exists."""
     return {
         "type": "Dangling",
@@ -404,7 +404,7 @@ async def _ensure_flow_control(client: LocalClient, store: Store) -> None:
     consumer = Bootstrapper(client.with_identity("api-priority-and-fairness-config-consumer-v1"), store)
     for schema in build_flow_schemas():
         created = await bootstrapper.ensure(FLOW_SCHEMAS, "", schema)
-        await consumer.add_condition(FLOW_SCHEMAS, created, build_dangling_condition(schema["metadata"]["name"]))
+        await consumer.add_condition(FLOW_SCHEMAS, created, build_not_dangling_condition(schema["metadata"]["name"]))
 
 
 async def ensure_endpoints(store: Store, ids: IdGenerator, now: str, host: str, port: int) -> None:

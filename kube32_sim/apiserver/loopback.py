@@ -124,12 +124,12 @@ class LocalClient(HeartbeatClient):
         converted = conversion.from_storage_version(resource_type, obj)
         return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **converted}
 
-    def _read(self, resource_type: ResourceType, stored: StoredObject) -> JsonObject:
+    def _convert_stored_object(self, resource_type: ResourceType, stored: StoredObject) -> JsonObject:
         return self._to_version(resource_type, stored.object() if self._shared_results else stored.copy())
 
-    def _read_result(self, resource_type: ResourceType, result: WriteResult) -> JsonObject:
+    def _convert_write_result(self, resource_type: ResourceType, result: WriteResult) -> JsonObject:
         if result.stored is not None:
-            return self._read(resource_type, result.stored)
+            return self._convert_stored_object(resource_type, result.stored)
         return self._to_version(resource_type, orjson.loads(orjson.dumps(result.object())))
 
     @staticmethod
@@ -154,7 +154,7 @@ class LocalClient(HeartbeatClient):
         stored = self._registry.get(self._build_request(resource_type, namespace, name))
         if resource_type.converter is not None:
             stored = await convert_stored(resource_type, stored)
-        return self._read(resource_type, stored)
+        return self._convert_stored_object(resource_type, stored)
 
     async def list(
         self,
@@ -176,12 +176,14 @@ class LocalClient(HeartbeatClient):
             page = list_page(self._registry.store, resource_type, selection, revision=revision)
         if resource_type.converter is not None:
             page = await convert_page(resource_type, selection, page)
-        return ListResult([self._read(resource_type, stored) for stored in page.items], str(page.revision))
+        return ListResult(
+            [self._convert_stored_object(resource_type, stored) for stored in page.items], str(page.revision)
+        )
 
     async def _wait_for_revision(self, revision: int | None) -> None:
         store = self._registry.store
         if revision is not None and not await store.wait_for_revision(revision):
-            raise errors.timeout_rv_too_large(revision, store.revision)
+            raise errors.resource_version_too_large(revision, store.revision)
 
     @asynccontextmanager
     async def watch(
@@ -240,7 +242,7 @@ class LocalClient(HeartbeatClient):
                             yield WatchEvent("ERROR", error.status())
                             return
                     if entry is not None:
-                        yield WatchEvent(entry[0], self._read(resource_type, entry[1]), entry[1].raw)
+                        yield WatchEvent(entry[0], self._convert_stored_object(resource_type, entry[1]), entry[1].raw)
                 await signal.wait()
 
         try:
@@ -266,7 +268,7 @@ class LocalClient(HeartbeatClient):
             return await subresources.create(self._registry, request, obj)
         decoded = self._decode(resource_type, obj)
         if not resource_type.stored and "get" in resource_type.verbs:
-            return self._read_result(resource_type, await self._registry.virtual.create(request, decoded))
+            return self._convert_write_result(resource_type, await self._registry.virtual.create(request, decoded))
         if not resource_type.stored:
             registry = self._registry
             handler = registry.virtual.get_post_handler(resource_type)
@@ -276,7 +278,7 @@ class LocalClient(HeartbeatClient):
             tokens = BearerTokenAuthenticator(None, registry.clock.now, registry.lookup, registry.signing_key)
             context = reviews.ReviewContext(self._user, registry.clock.timestamp(), registry.authorizer, tokens)
             return reviews.review(resource_type, decoded, context)
-        return self._read_result(resource_type, await self._registry.create(request, decoded))
+        return self._convert_write_result(resource_type, await self._registry.create(request, decoded))
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         resource_type = self._resolve_type(resource, "update")
@@ -284,7 +286,7 @@ class LocalClient(HeartbeatClient):
         if not resource_type.stored and not subresource:
             return await self._update_virtual(request, self._decode(resource_type, obj))
         if subresource in ("", "status"):
-            return self._read_result(
+            return self._convert_write_result(
                 resource_type, await self._registry.update(request, self._decode(resource_type, obj))
             )
         # The registry modifies its input, parts of which may be shared with the store.
@@ -338,7 +340,7 @@ class LocalClient(HeartbeatClient):
                 resource_type, apply_patch(conversion.from_storage_version(resource_type, current))
             ),
         )
-        return self._read_result(resource_type, result)
+        return self._convert_write_result(resource_type, result)
 
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
@@ -349,4 +351,4 @@ class LocalClient(HeartbeatClient):
         result = await backend.delete(self._build_request(resource_type, namespace, name), delete_options)
         if result.removed and not resource_type.strategy.returns_deleted:
             return success_status(resource_type, name, result.object())
-        return self._read_result(resource_type, result)
+        return self._convert_write_result(resource_type, result)

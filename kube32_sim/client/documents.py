@@ -60,7 +60,7 @@ def _parse_json_document(data: bytes) -> Document:
     from kube32_sim.apimachinery.serializer import field_validation, jsontext
 
     value = jsontext.loads(data)
-    may_have_duplicates = jsontext.may_have_duplicate_keys(data, jsontext.check_limits(value))
+    may_have_duplicates = jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value))
     duplicates = field_validation.find_strict_errors(data, ()) if may_have_duplicates else ()
     return Document(value, tuple(map(_format_duplicate_warning, duplicates)))
 

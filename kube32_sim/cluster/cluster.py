@@ -46,7 +46,12 @@ from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES, ComputedEndpoints
 from kube32_sim.apiserver.registry.custom_types import CRDController, CRDRecovery
 from kube32_sim.apiserver.registry.hooks import WriteHooks
-from kube32_sim.apiserver.registry.policies import POLICIES, AdmissionPolicies, create_status_updater, sync_all
+from kube32_sim.apiserver.registry.policies import (
+    POLICIES,
+    AdmissionPolicies,
+    create_status_updater,
+    sync_policy_statuses,
+)
 from kube32_sim.apiserver.registry.rbac import (
     AGGREGATION_MANAGER,
     CLUSTER_ROLES,
@@ -430,7 +435,7 @@ class Cluster:
         """
         if self.profile.controllers:
             await self._aggregation.start()
-            await sync_all(self.registry)  # custom resource types are registered by now
+            await sync_policy_statuses(self.registry)  # custom resource types are registered by now
         now = self.clock.timestamp()
         await self.hooks.repair(now)
         if not self.profile.api.strict:

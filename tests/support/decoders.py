@@ -23,7 +23,7 @@ from kube32_sim.apis.cel.types import DYN
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.filters.inflight import parse_timeout
-from kube32_sim.apiserver.registry.lists import decode_continue
+from kube32_sim.apiserver.registry.lists import decode_continue_token
 from tests.support.fuzzing import protobuf_bodies
 
 TABLE = builtin_table()
@@ -74,7 +74,7 @@ def decode_query(data: bytes) -> object:
 
 def decode_path(data: bytes) -> object:
     info = paths.parse("GET", to_text(data).partition("?")[0])
-    return paths.not_found_is_plain(TABLE, info) if info.kind == "resource" else info
+    return paths.uses_plain_text_not_found(TABLE, info) if info.kind == "resource" else info
 
 
 def decode_accept(data: bytes) -> object:
@@ -102,7 +102,7 @@ DECODERS: dict[str, Callable[[bytes], object]] = {
     "path": decode_path,
     "query": decode_query,
     "accept": decode_accept,
-    "continue": lambda data: decode_continue(to_text(data)),
+    "continue": lambda data: decode_continue_token(to_text(data)),
     "managed-fields": lambda data: fieldset.parse_fields_v1(jsontext.loads(data)),
     "pattern": lambda data: compile_matcher(to_text(data))("aaaa"),
     "expression": lambda data: ENVIRONMENT.check(to_text(data)),

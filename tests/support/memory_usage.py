@@ -82,7 +82,7 @@ def _clear_bounded_caches() -> None:
     for obj in gc.get_objects():
         if type(obj) is _CACHE and obj.cache_info().maxsize is not None:
             obj.cache_clear()
-        elif type(obj) is memoize._Results:
+        elif type(obj) is memoize._ResultCache:
             obj.clear()
         elif type(obj) is DecodeCache:
             while obj._entries:

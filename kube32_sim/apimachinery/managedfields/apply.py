@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     MEMBER,
     FieldSet,
     difference,
-    field,
+    field_element,
     format_path,
     from_path,
     intersection,
@@ -120,7 +120,7 @@ def _is_member(node: FieldSet) -> bool:
 def _remove_from_map(shape: Shape, value: JsonObject, fields: FieldSet) -> JsonObject:
     result = {}
     for name, item in value.items():
-        node = fields.get(field(name))
+        node = fields.get(field_element(name))
         if node is None:
             result[name] = item
         elif not _is_member(node):
@@ -139,7 +139,7 @@ def _remove_from_list(shape: Shape, value: Sequence[Any], fields: FieldSet) -> l
     return result
 
 
-_NAME = from_path((field("metadata"), field("name")))
+_NAME = from_path((field_element("metadata"), field_element("name")))
 """Treated as owned while pruning, so that releasing the last metadata field does not remove `metadata`."""
 
 
@@ -243,7 +243,7 @@ def _format_conflicts(entries: list[tuple[str, str]]) -> str:
     return f"Apply failed with {count} conflicts: " + "\n".join(lines)
 
 
-def exclude_allowed(conflicts: Conflicts, allowed: FieldSet) -> Conflicts:
+def exclude_allowed_conflicts(conflicts: Conflicts, allowed: FieldSet) -> Conflicts:
     """Return the conflicts on fields that are not in `allowed`."""
     remaining = {manager: difference(fields, allowed) for manager, fields in conflicts.items()}
     return {manager: fields for manager, fields in remaining.items() if fields}

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     EMPTY_SET,
     MEMBER,
     FieldSet,
-    field,
+    field_element,
     key_element,
     value_element,
 )
@@ -39,16 +39,16 @@ def path_element(shape: Shape, item: Any) -> str | None:
         cached = shape.elements.get(key)
         if cached is not None:
             return cached
-        element = _compute_element(shape, item)
+        element = _compute_path_element(shape, item)
         if element is not None:
             if len(shape.elements) >= ELEMENT_CACHE_SIZE:
                 shape.elements.clear()
             shape.elements[key] = element
         return element
-    return _compute_element(shape, item)
+    return _compute_path_element(shape, item)
 
 
-def _compute_element(shape: Shape, item: JsonObject) -> str | None:
+def _compute_path_element(shape: Shape, item: JsonObject) -> str | None:
     keys = {name: item[name] for name in shape.keys if name in item}
     for name, default in shape.defaults.items():
         keys.setdefault(name, default)
@@ -103,7 +103,7 @@ def collect_fields(shape: Shape, value: Any) -> FieldSet:
         for name, item in value.items():
             entry = fields.get(name)
             if entry is None:
-                result[field(name)] = collect_fields(shape.item or FREE_SHAPE, item)
+                result[field_element(name)] = collect_fields(shape.item or FREE_SHAPE, item)
             elif entry[1].kind == LEAF:
                 result[entry[0]] = EMPTY_SET
             else:
@@ -137,16 +137,16 @@ def _compare_maps(shape: Shape, old: JsonObject, new: JsonObject, changed: Field
         elif before is _ABSENT:
             changed[element] = collect_fields(child, value)
         else:
-            _compare(child, element, before, value, changed, removed)
+            _record_differences(child, element, before, value, changed, removed)
     for name in filterfalse(new.__contains__, old):
-        element, child = fields.get(name) or (field(name), child_shape(shape, name))
+        element, child = fields.get(name) or (field_element(name), child_shape(shape, name))
         removed[element] = collect_fields(child, old[name])
 
 
 def _compare_lists(shape: Shape, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
     before, after = _index_unique_items(shape, old), _index_unique_items(shape, new)
     if before is None or after is None:
-        _compare_repeated(shape, index_items(shape, old), index_items(shape, new), changed, removed)
+        _compare_lists_with_duplicates(shape, index_items(shape, old), index_items(shape, new), changed, removed)
         return
     item = shape.item or FREE_SHAPE
     for element, value in after.items():
@@ -154,13 +154,15 @@ def _compare_lists(shape: Shape, old: Any, new: Any, changed: FieldSet, removed:
         if previous is _ABSENT:
             changed[element] = collect_fields(item, value)
         elif previous is not value and previous != value:
-            _compare(item, element, previous, value, changed, removed)
+            _record_differences(item, element, previous, value, changed, removed)
     for element, value in before.items():
         if element not in after:
             removed[element] = collect_fields(item, value)
 
 
-def _compare_repeated(shape: Shape, old: ItemIndex, new: ItemIndex, changed: FieldSet, removed: FieldSet) -> None:
+def _compare_lists_with_duplicates(
+    shape: Shape, old: ItemIndex, new: ItemIndex, changed: FieldSet, removed: FieldSet
+) -> None:
     """Compare lists that contain duplicates, treating items with the same key as one atomic value."""
     item = shape.item or FREE_SHAPE
     for element, after in new.items():
@@ -169,7 +171,7 @@ def _compare_repeated(shape: Shape, old: ItemIndex, new: ItemIndex, changed: Fie
             if not before:
                 changed[element] = collect_fields(item, after[0])
             elif before[0] != after[0]:
-                _compare(item, element, before[0], after[0], changed, removed)
+                _record_differences(item, element, before[0], after[0], changed, removed)
         elif len(after) == 1:
             changed[element] = collect_fields(item, after[0])
             removed[element] = EMPTY_SET
@@ -182,7 +184,7 @@ def _compare_repeated(shape: Shape, old: ItemIndex, new: ItemIndex, changed: Fie
             removed[element] = collect_fields(item, before[0]) if len(before) == 1 else EMPTY_SET
 
 
-def _compare(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
+def _record_differences(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
     """Record the differences between two unequal values in `changed` and `removed`."""
     # A null has the kind of the other value.
     old_kind = effective_kind(shape, new if old is None else old)
@@ -190,7 +192,7 @@ def _compare(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, 
     if old_kind != new_kind or new_kind == LEAF or not (old or new):
         changed[element] = EMPTY_SET
         if old_kind != new_kind:
-            _compare_type_change(shape, element, old, new, changed, removed)
+            _record_type_change(shape, element, old, new, changed, removed)
         return
     changed_children, removed_children = compare_values(shape, old, new)
     if changed_children:
@@ -199,7 +201,7 @@ def _compare(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, 
         removed[element] = removed_children
 
 
-def _compare_type_change(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
+def _record_type_change(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
     """Record a map's children as added or removed when a value changes type to or from a map."""
     if effective_kind(shape, new) == MAP:
         changed[element] = collect_fields(shape, new)
@@ -215,7 +217,7 @@ def to_field_set(shape: Shape, value: Any) -> FieldSet:
             named = shape.kind == MAP and name in shape.fields
             node = _child_field_set(child_shape(shape, name), item, member=item is None or item == {} or not named)
             if node is not None:
-                result[field(name)] = node
+                result[field_element(name)] = node
         return result
     for element, items in index_items(shape, value).items():
         node = _child_field_set(shape.item or FREE_SHAPE, items[0], member=True) if len(items) == 1 else None

@@ -9,7 +9,7 @@ import json
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.managedfields.fieldset import EMPTY_SET, FieldSet, parse_fields_v1, sort_set, union
+from kube32_sim.apimachinery.managedfields.fieldset import EMPTY_SET, FieldSet, parse_fields_v1, sort_field_set, union
 from kube32_sim.apimachinery.managedfields.gotext import quote
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
@@ -64,7 +64,7 @@ def _program_name(user_agent: str) -> str:
     return name.encode("utf-8", "ignore")[:MAX_MANAGER_LENGTH].decode("utf-8", "ignore")
 
 
-def is_reset(entries: Any) -> bool:
+def is_reset_request(entries: Any) -> bool:
     """Return whether the client is resetting managedFields by sending `[]` or `[{}]`."""
     return isinstance(entries, list) and (not entries or (len(entries) == 1 and not any((entries[0] or {}).values())))
 
@@ -114,10 +114,10 @@ def _encode_entry(manager: Manager, owned: VersionedSet) -> JsonObject:
 
 
 def sort_fields(owners: ManagedFields) -> ManagedFields:
-    return {manager: owned._replace(fields=sort_set(owned.fields)) for manager, owned in owners.items()}
+    return {manager: owned._replace(fields=sort_field_set(owned.fields)) for manager, owned in owners.items()}
 
 
-def cap_managers(owners: ManagedFields) -> ManagedFields:
+def cap_update_managers(owners: ManagedFields) -> ManagedFields:
     """Enforce `MAX_UPDATE_MANAGERS` by merging the oldest Update entries of each API version."""
     if len(owners) <= MAX_UPDATE_MANAGERS:
         return owners
@@ -139,11 +139,11 @@ def cap_managers(owners: ManagedFields) -> ManagedFields:
         if manager != bucket:
             del capped[manager]
             capped[bucket] = VersionedSet(
-                sort_set(union(owned.fields, capped[bucket].fields)), owned.version, owned.time
+                sort_field_set(union(owned.fields, capped[bucket].fields)), owned.version, owned.time
             )
         count -= 1
     return capped
 
 
-def drop_empty(owners: Mapping[Manager, VersionedSet]) -> ManagedFields:
+def drop_empty_managers(owners: Mapping[Manager, VersionedSet]) -> ManagedFields:
     return {manager: owned for manager, owned in owners.items() if owned.fields}

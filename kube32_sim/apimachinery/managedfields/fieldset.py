@@ -32,7 +32,7 @@ _HTML = re.compile("[<>&\u2028\u2029]")
 SORT_CACHE_SIZE = 4096
 
 
-def field(name: str) -> str:
+def field_element(name: str) -> str:
     return "f:" + name
 
 
@@ -156,7 +156,7 @@ def intersection(fields: FieldSet, other: FieldSet) -> FieldSet:
     return result
 
 
-def has(fields: FieldSet, path: Path) -> bool:
+def has_path(fields: FieldSet, path: Path) -> bool:
     node = fields
     for element in path:
         child = node.get(element)
@@ -173,12 +173,12 @@ def from_path(path: Path) -> FieldSet:
     return result
 
 
-def sort_set(fields: FieldSet) -> FieldSet:
+def sort_field_set(fields: FieldSet) -> FieldSet:
     """Return a copy of the set in FieldsV1 serialization order."""
     result = {}
     for element in _sort_elements(fields):
         node = fields[element]
-        result[element] = sort_set(node) if node else node
+        result[element] = sort_field_set(node) if node else node
     return result
 
 

@@ -19,7 +19,7 @@ from functools import cache
 from typing import Any
 
 from kube32_sim.apimachinery import leniency, schema
-from kube32_sim.apimachinery.managedfields.fieldset import field
+from kube32_sim.apimachinery.managedfields.fieldset import field_element
 from kube32_sim.apimachinery.types import JsonObject
 
 LEAF, MAP, KEYED, SET, FREE = range(5)
@@ -71,7 +71,7 @@ class Shape:
         """The path element and shape of each struct field, by name."""
         fields = self._fields
         if fields is None:
-            fields = {name: (field(name), shape_of(schema)) for name, schema in self._properties.items()}
+            fields = {name: (field_element(name), shape_of(schema)) for name, schema in self._properties.items()}
             self._fields = fields
         return fields
 
@@ -107,7 +107,7 @@ def shape_of_definition(key: str) -> Shape:
         return _LEAVES["scalar"]
     definition = schema.definition(key)
     if key == leniency.VOLUME:
-        definition = leniency.with_sd_source(definition)
+        definition = leniency.with_sd_volume_source(definition)
     if not definition.get("properties") and "additionalProperties" not in definition:
         return ANY_LEAF
     return _build_inline_shape(definition, definition.get("x-kubernetes-map-type"))
@@ -157,7 +157,7 @@ def _build_list_shape(field_schema: JsonObject) -> Shape:
 
 
 @cache
-def custom_shape() -> Shape:
+def schemaless_resource_shape() -> Shape:
     """Return the shape of a schemaless custom resource: typed metadata and free-form content."""
     meta = {"$ref": f"#/$defs/{_PREFIX}apis.meta.v1.ObjectMeta"}
     text = {"type": "string"}

@@ -12,17 +12,17 @@ from kube32_sim.apimachinery.managedfields.entries import (
     ManagedFields,
     Manager,
     VersionedSet,
-    cap_managers,
-    drop_empty,
+    cap_update_managers,
+    drop_empty_managers,
 )
 from kube32_sim.apimachinery.managedfields.fieldset import (
     EMPTY_SET,
     FieldSet,
     difference,
-    field,
+    field_element,
     intersection,
     recursive_difference,
-    sort_set,
+    sort_field_set,
     union,
 )
 from kube32_sim.apimachinery.managedfields.shapes import FREE, FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
@@ -44,31 +44,31 @@ SERVER_SET_METADATA = (
     "resourceVersion",
 )
 STRIPPED_FIELDS: FieldSet = {
-    field("apiVersion"): {},
-    field("kind"): {},
-    field("metadata"): {field(name): {} for name in SERVER_SET_METADATA},
+    field_element("apiVersion"): {},
+    field_element("kind"): {},
+    field_element("metadata"): {field_element(name): {} for name in SERVER_SET_METADATA},
 }
 
 
-_STATUS: FieldSet = {field("status"): {}}
-_SPEC: FieldSet = {field("spec"): {}}
-_SPEC_AND_METADATA: FieldSet = {**_SPEC, field("metadata"): {}}
+_STATUS: FieldSet = {field_element("status"): {}}
+_SPEC: FieldSet = {field_element("spec"): {}}
+_SPEC_AND_METADATA: FieldSet = {**_SPEC, field_element("metadata"): {}}
 
 _RESET_FIELDS: dict[tuple[tuple[str, str], str], FieldSet] = {
     (("", "pods"), "status"): {
         **_SPEC,
-        field("metadata"): {field("deletionTimestamp"): {}, field("ownerReferences"): {}},
+        field_element("metadata"): {field_element("deletionTimestamp"): {}, field_element("ownerReferences"): {}},
     },
     (("", "namespaces"), "finalize"): _STATUS,
-    (("apps", "deployments"), "status"): {**_SPEC, field("metadata"): {field("labels"): {}}},
+    (("apps", "deployments"), "status"): {**_SPEC, field_element("metadata"): {field_element("labels"): {}}},
     (("certificates.k8s.io", "certificatesigningrequests"), ""): {**_SPEC, **_STATUS},
     (("certificates.k8s.io", "certificatesigningrequests"), "status"): {
         **_SPEC,
-        field("status"): {field("conditions"): {}},
+        field_element("status"): {field_element("conditions"): {}},
     },
     (("certificates.k8s.io", "certificatesigningrequests"), "approval"): {
         **_SPEC,
-        field("status"): {field("certificate"): {}},
+        field_element("status"): {field_element("certificate"): {}},
     },
     (("admissionregistration.k8s.io", "validatingadmissionpolicies"), "status"): _SPEC_AND_METADATA,
     (("apiextensions.k8s.io", "customresourcedefinitions"), "status"): _SPEC_AND_METADATA,
@@ -209,7 +209,7 @@ def revoke_ownership(
                 conflicts[manager] = lost
             fields = difference(difference(owned.fields, lost), removed)
             remaining[manager] = owned if fields is owned.fields else VersionedSet(fields, owned.version, owned.time)
-    return drop_empty(remaining), conflicts
+    return drop_empty_managers(remaining), conflicts
 
 
 def track_create(write: ManagedWrite, specified: FieldSet) -> ManagedFields:
@@ -233,5 +233,7 @@ def track_update(write: ManagedWrite, owners: ManagedFields, old: JsonObject, ne
     if changed:
         previous = before.fields if before is not None else {}
         fields = union(previous, changed)
-        remaining[writer] = VersionedSet(fields if fields is previous else sort_set(fields), write.version, write.now)
-    return cap_managers(drop_empty(remaining) if removed else remaining)
+        remaining[writer] = VersionedSet(
+            fields if fields is previous else sort_field_set(fields), write.version, write.now
+        )
+    return cap_update_managers(drop_empty_managers(remaining) if removed else remaining)

@@ -32,18 +32,18 @@ def validate_value(shape: Shape, value: Any, path: str = "") -> list[str]:
     return _validate_scalar(shape.expects, value, path) if shape.expects else []
 
 
-def _prefix_path(path: str, reason: str) -> str:
+def _prefix_with_path(path: str, reason: str) -> str:
     return f"{path}: {reason}" if path else reason
 
 
 def _validate_map(shape: Shape, value: Any, path: str) -> list[str]:
     if not isinstance(value, dict):
-        return [_prefix_path(path, f"expected map, got &{{{gotext.format_value(value)}}}")]
+        return [_prefix_with_path(path, f"expected map, got &{{{gotext.format_value(value)}}}")]
     errors: list[str] = []
     for name, item in value.items():
         child, child_path = shape.child(name), f"{path}.{name}"
         if child is None:
-            return [*errors, _prefix_path(child_path, "field not declared in schema")]
+            return [*errors, _prefix_with_path(child_path, "field not declared in schema")]
         errors += validate_value(child, item, child_path)
     return errors
 
@@ -52,29 +52,29 @@ def _validate_scalar(expects: str, value: Any, path: str) -> list[str]:
     if isinstance(value, _SCALARS[expects]) and not (expects == "number" and isinstance(value, bool)):
         return []
     if expects == "number":
-        return [_prefix_path(path, f"expected numeric (int or float), got {gotext.type_name(value)}")]
+        return [_prefix_with_path(path, f"expected numeric (int or float), got {gotext.type_name(value)}")]
     if expects == "string":
         actual = f"&value.valueUnstructured{{Value:{gotext.format_go_syntax(value)}}}"
-        return [_prefix_path(path, f"expected string, got {actual}")]
+        return [_prefix_with_path(path, f"expected string, got {actual}")]
     expected = "any scalar" if expects == "scalar" else expects
-    return [_prefix_path(path, f"expected {expected}, got &{{{gotext.format_value(value)}}}")]
+    return [_prefix_with_path(path, f"expected {expected}, got &{{{gotext.format_value(value)}}}")]
 
 
 def _validate_list(shape: Shape, values: Any, path: str) -> list[str]:
     if not isinstance(values, list):
-        return [_prefix_path(path, f"expected list, got &{{{gotext.format_value(values)}}}")]
+        return [_prefix_with_path(path, f"expected list, got &{{{gotext.format_value(values)}}}")]
     if shape.kind not in (KEYED, SET):
         return _validate_items(shape, values, path)
     errors: list[str] = []
     seen: set[str] = set()
     for index, value in enumerate(values):
-        reason = _item_error(shape, value)
+        reason = _find_item_type_error(shape, value)
         element = path_element(shape, value) if reason is None else None
         if element is None:
-            return [*errors, _prefix_path(path, f"element {index}: {reason or _missing_keys_message(shape)}")]
+            return [*errors, _prefix_with_path(path, f"element {index}: {reason or _missing_keys_message(shape)}")]
         key = format_path((element,))
         if element in seen:
-            errors.append(_prefix_path(path, f"duplicate entries for key {key}"))
+            errors.append(_prefix_with_path(path, f"duplicate entries for key {key}"))
         seen.add(element)
         errors += validate_value(shape.item or FREE_SHAPE, value, path + key)
     return errors
@@ -85,7 +85,7 @@ def _validate_items(shape: Shape, values: Sequence[Any], path: str) -> list[str]
     return [error for index, value in enumerate(values) for error in validate_value(item, value, f"{path}[{index}]")]
 
 
-def _item_error(shape: Shape, value: Any) -> str | None:
+def _find_item_type_error(shape: Shape, value: Any) -> str | None:
     if shape.kind == KEYED:
         if value is None:
             return "associative list with keys may not have a null element"

@@ -7,6 +7,6 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.patch.json import PatchNotApplicableError, apply_json_patch
 from kube32_sim.apimachinery.patch.merge import apply_merge_patch
-from kube32_sim.apimachinery.patch.strategic import apply_strategic
+from kube32_sim.apimachinery.patch.strategic import apply_strategic_merge_patch
 
-__all__ = ["PatchNotApplicableError", "apply_json_patch", "apply_merge_patch", "apply_strategic"]
+__all__ = ["PatchNotApplicableError", "apply_json_patch", "apply_merge_patch", "apply_strategic_merge_patch"]

@@ -73,7 +73,7 @@ class _CopyOnWriteDocument:
         return node, _unescape(segments[-1])
 
     def _get_child(self, node: Any, name: str, write: bool) -> Any:
-        inner = get(node, name)
+        inner = get_member(node, name)
         if not isinstance(inner, dict | list):
             raise _OperationError
         if write:
@@ -99,14 +99,14 @@ def _parse_index(name: str, length: int) -> int:
     return index
 
 
-def get(container: Any, name: str) -> Any:
+def get_member(container: Any, name: str) -> Any:
     """Return a list item or an object member. A missing member yields None."""
     if isinstance(container, dict):
         return container.get(name)
     return container[_parse_index(name, len(container))]
 
 
-def _put(container: Any, name: str, value: Any) -> None:
+def _insert_member(container: Any, name: str, value: Any) -> None:
     if isinstance(container, dict):
         container[name] = value
     elif name == "-":
@@ -126,7 +126,7 @@ def _get_pointer(operation: Mapping[str, Any], name: str) -> str:
 
 def _add(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     container, name = draft.parent(_get_pointer(operation, "path"), write=True)
-    _put(container, name, operation.get("value"))
+    _insert_member(container, name, operation.get("value"))
 
 
 def _pop(draft: _CopyOnWriteDocument, path: str) -> Any:
@@ -156,14 +156,14 @@ def _replace(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
 def _move(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     value = _pop(draft, _get_pointer(operation, "from"))
     container, name = draft.parent(_get_pointer(operation, "path"), write=True)
-    _put(container, name, value)
+    _insert_member(container, name, value)
 
 
 def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     source, key = draft.parent(_get_pointer(operation, "from"), write=False)
     # Make a deep copy, because a later operation may modify either value.
     try:
-        encoded = orjson.dumps(get(source, key))
+        encoded = orjson.dumps(get_member(source, key))
     except orjson.JSONEncodeError as error:
         raise _OperationError(str(error)) from None
     draft.copied += len(encoded)
@@ -174,7 +174,7 @@ def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
         )
     value = orjson.loads(encoded)
     container, name = draft.parent(_get_pointer(operation, "path"), write=True)
-    _put(container, name, value)
+    _insert_member(container, name, value)
 
 
 def _test(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
@@ -183,7 +183,7 @@ def _test(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
         actual = draft.root
     else:
         container, name = draft.parent(path, write=False)
-        actual = get(container, name)
+        actual = get_member(container, name)
     if not _json_equal(actual, operation.get("value")):
         raise _OperationError("test failed")
 

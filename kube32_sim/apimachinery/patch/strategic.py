@@ -115,7 +115,7 @@ def _parse_patch_meta(field_schema: JsonObject) -> PatchMeta:
     )
 
 
-def apply_strategic(obj: JsonObject, patch: Any, schema_key: str) -> JsonObject:
+def apply_strategic_merge_patch(obj: JsonObject, patch: Any, schema_key: str) -> JsonObject:
     """Return a patched copy of `obj`, using the definition `schema_key`. Raise a 400 or 422 on failure."""
     if patch is None:
         return obj
@@ -138,13 +138,13 @@ def _merge_map(original: JsonObject, patch: JsonObject, key: str) -> JsonObject:
         remaining = patch.copy()
         if RETAIN_KEYS in remaining:
             _apply_retain_keys(result, remaining)
-        _merge_ordered(result, remaining, lookup_patch_meta(key))
+        _apply_element_order(result, remaining, lookup_patch_meta(key))
     metas = lookup_patch_meta(key)
     for name, value in remaining.items():
         if value is None:
-            result.pop(_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST) or name, None)
+            result.pop(_parse_directive_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST) or name, None)
         elif name.startswith(DELETE_PREFIX):
-            _delete_from(result, name, value)
+            _apply_delete_from_list(result, name, value)
         else:
             _merge_field(result, name, value, metas.get(name, _UNKNOWN))
     return result
@@ -163,7 +163,7 @@ def _invalid_directive_error(directive: Any, patch: JsonObject) -> ApiError:
     return bad_request(f"unknown patch type [{format_value(directive)}] in map [{format_value(patch)}]")
 
 
-def _list_name(name: str, prefix: str, message: str) -> str:
+def _parse_directive_list_name(name: str, prefix: str, message: str) -> str:
     """Extract `LIST` from a `PREFIX/LIST` directive, or return "" if `name` lacks the prefix."""
     if not name.startswith(prefix):
         return ""
@@ -185,8 +185,8 @@ def _apply_retain_keys(result: JsonObject, patch: JsonObject) -> None:
         del result[name]
 
 
-def _delete_from(result: JsonObject, name: str, value: Any) -> None:
-    list_name = _list_name(name, DELETE_PREFIX, BAD_DELETE_LIST)
+def _apply_delete_from_list(result: JsonObject, name: str, value: Any) -> None:
+    list_name = _parse_directive_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST)
     current = result.get(list_name)
     if current is None or type(current) is not type(value):
         return
@@ -258,7 +258,7 @@ def _infer_element_type(current: Sequence[Any], patch: Sequence[Any]) -> type:
     return kinds.pop()
 
 
-def merge_key_value(item: Any, merge_key: str) -> Any:
+def get_merge_key_value(item: Any, merge_key: str) -> Any:
     """Return a list item's merge key value, raising a 422 if it is missing."""
     if not isinstance(item, dict) or merge_key not in item:
         raise PatchNotApplicableError
@@ -275,9 +275,9 @@ def _apply_list_directives(current: list[Any], patch: list[Any], merge_key: str)
         if directive is plain:
             plain.append(item)
         elif directive == "delete":
-            value = merge_key_value(item, merge_key)
+            value = get_merge_key_value(item, merge_key)
             if not deleted:
-                _check_keys(current, merge_key)
+                _require_merge_keys(current, merge_key)
             deleted.add(hashable_key(value))
         elif directive == "replace":
             replace = True
@@ -290,9 +290,9 @@ def _apply_list_directives(current: list[Any], patch: list[Any], merge_key: str)
     return [item for item in current if hashable_key(item[merge_key]) not in deleted] if deleted else current, plain
 
 
-def _check_keys(items: list[Any], merge_key: str) -> None:
+def _require_merge_keys(items: list[Any], merge_key: str) -> None:
     for item in items:
-        merge_key_value(item, merge_key)
+        get_merge_key_value(item, merge_key)
 
 
 def _merge_items(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[Any]:
@@ -304,7 +304,7 @@ def _merge_items(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[
     result = current[:]
     positions, keyless = _index_positions(result, meta.merge_key)
     for item in patch:
-        key = hashable_key(merge_key_value(item, meta.merge_key))
+        key = hashable_key(get_merge_key_value(item, meta.merge_key))
         index = positions.get(key, len(result))
         if keyless is not None and keyless <= index:
             raise PatchNotApplicableError
@@ -330,11 +330,11 @@ def _index_positions(items: list[Any], merge_key: str) -> tuple[dict[Hashable, i
     return positions, keyless
 
 
-def _merge_ordered(result: JsonObject, patch: JsonObject, metas: Mapping[str, PatchMeta]) -> None:
+def _apply_element_order(result: JsonObject, patch: JsonObject, metas: Mapping[str, PatchMeta]) -> None:
     """Apply the `$setElementOrder` directives, and remove them and their lists from `patch`."""
     for name in [name for name in patch if name.startswith(ORDER_PREFIX)]:
         order = patch.pop(name)
-        list_name = _list_name(name, ORDER_PREFIX, BAD_ORDER_LIST)
+        list_name = _parse_directive_list_name(name, ORDER_PREFIX, BAD_ORDER_LIST)
         current, patch_items = result.get(list_name), patch.get(list_name)
         if not all(isinstance(value, list | None) for value in (current, patch_items)) or not isinstance(order, list):
             raise bad_request(BAD_ORDER_LIST)
@@ -373,4 +373,4 @@ def _check_order(patch_items: list[Any], order: list[Any], merge_key: str) -> No
 def _is_same_item(left: Any, right: Any, merge_key: str) -> bool:
     if not merge_key:
         return bool(left == right)
-    return bool(merge_key_value(left, merge_key) == merge_key_value(right, merge_key))
+    return bool(get_merge_key_value(left, merge_key) == get_merge_key_value(right, merge_key))

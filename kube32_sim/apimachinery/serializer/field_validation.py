@@ -11,11 +11,11 @@ MAX_STRICT_ERRORS = 100
 IGNORE, STRICT = "Ignore", "Strict"
 
 
-def unknown_field(path: str) -> str:
+def format_unknown_field(path: str) -> str:
     return f'unknown field "{path}"'
 
 
-def duplicate_field(path: str) -> str:
+def format_duplicate_field(path: str) -> str:
     return f'duplicate field "{path}"'
 
 
@@ -27,9 +27,9 @@ def find_strict_errors(data: bytes, unknown: Sequence[str]) -> list[str]:
     """Return messages for the unknown and duplicate fields of a JSON document, in document order."""
     first, duplicates = jsontext.index_paths(data)
     dropped = tuple(prefix for path in unknown for prefix in (f"{path}.", f"{path}["))
-    errors = [(first.get(path, -1), unknown_field(path)) for path in unknown]
+    errors = [(first.get(path, -1), format_unknown_field(path)) for path in unknown]
     for path, position in duplicates.items():
         # Duplicates inside an unknown field are not reported.
         if path not in unknown and not path.startswith(dropped):
-            errors.append((position, duplicate_field(path)))
+            errors.append((position, format_duplicate_field(path)))
     return [text for _, text in sorted(errors)[:MAX_STRICT_ERRORS]]

@@ -48,7 +48,7 @@ def loads_exact(data: bytes) -> Any:
     return _loads_slow(data, ExactNumber, merge_pairs)
 
 
-def check_limits(value: Any) -> bytes:
+def encode_within_limits(value: Any) -> bytes:
     """Encode a value, raising `JsonError` if it is nested too deeply to store or exceeds `MAX_VALUES`.
 
     The limit bounds the time and memory needed to process one object.
@@ -105,7 +105,7 @@ def may_have_duplicate_keys(data: bytes, encoded: bytes) -> bool:
     return data.count(b":") != encoded.count(b":") or b"\\u003" in data
 
 
-class _Pairs(list[tuple[str, Any]]):
+class _ObjectPairs(list[tuple[str, Any]]):
     """A JSON object as a list of pairs, including duplicate keys."""
 
 
@@ -113,12 +113,12 @@ def index_paths(data: bytes) -> tuple[dict[str, int], dict[str, int]]:
     """Return two maps from field path to document position: first occurrences, and duplicates."""
     first: dict[str, int] = {}
     duplicates: dict[str, int] = {}
-    _record_paths(_loads_slow(data, float, _Pairs), "", first, duplicates)
+    _record_paths(_loads_slow(data, float, _ObjectPairs), "", first, duplicates)
     return first, duplicates
 
 
 def _record_paths(value: Any, path: str, first: dict[str, int], duplicates: dict[str, int]) -> None:
-    if isinstance(value, _Pairs):
+    if isinstance(value, _ObjectPairs):
         seen: set[str] = set()
         for name, item in value:
             inner = f"{path}.{name}" if path else name
@@ -154,7 +154,7 @@ def _loads_slow(
         )
         return _replace_surrogates(value) if "\\u" in text else value
     except json.JSONDecodeError as error:
-        raise JsonError(_go_message(text, error)) from None
+        raise JsonError(_format_go_error(text, error)) from None
     except RecursionError:
         raise JsonError(MAX_DEPTH_MSG) from None
 
@@ -162,14 +162,14 @@ def _loads_slow(
 def _replace_surrogates(value: Any) -> Any:
     if isinstance(value, str):
         return _SURROGATE.sub("\ufffd", value)
-    if isinstance(value, _Pairs):
-        return _Pairs((_SURROGATE.sub("\ufffd", name), _replace_surrogates(item)) for name, item in value)
+    if isinstance(value, _ObjectPairs):
+        return _ObjectPairs((_SURROGATE.sub("\ufffd", name), _replace_surrogates(item)) for name, item in value)
     if isinstance(value, dict):
         return {_SURROGATE.sub("\ufffd", name): _replace_surrogates(item) for name, item in value.items()}
     return [_replace_surrogates(item) for item in value] if isinstance(value, list) else value
 
 
-def _go_message(text: str, error: json.JSONDecodeError) -> str:
+def _format_go_error(text: str, error: json.JSONDecodeError) -> str:
     if error.pos >= len(text.rstrip()) or error.msg.startswith("Unterminated"):
         return "unexpected end of JSON input"
     context = _GO_ERROR_CONTEXTS.get(error.msg, "looking for beginning of value")

@@ -109,7 +109,7 @@ def _matches(clause: _AcceptClause, media: str) -> bool:
     return clause.type == kind and clause.subtype in (subtype, "*")
 
 
-def _route_accepts(accept: str, produced: tuple[str, ...]) -> bool:
+def _accepts_any_media_type(accept: str, produced: tuple[str, ...]) -> bool:
     """Return whether an Accept header allows any of the media types that a route produces.
 
     As upstream, this check understands `*/*` and exact types, but not `application/*`.
@@ -187,14 +187,14 @@ def negotiate(
     """
     if not accept or accept == JSON:
         return DEFAULT_FORMAT
-    protobuf = resource_type is None or has_protobuf(resource_type)
+    protobuf = resource_type is None or supports_protobuf(resource_type)
     table = table and (resource_type is None or "list" in resource_type.verbs)
     # Upstream's router also checks the Accept header, but requests for custom resources bypass it.
     routed = resource_type is None or not resource_type.unstructured
     return _negotiate(accept, protobuf, table, watch, watch or collection, routed)
 
 
-def has_protobuf(resource_type: ResourceType) -> bool:
+def supports_protobuf(resource_type: ResourceType) -> bool:
     """Return whether a resource type has a protobuf encoding. Only built-in Kubernetes types do."""
     from kube32_sim.apimachinery.serializer.protobuf.messages import message_for
 
@@ -215,7 +215,7 @@ def _negotiate(accept: str, protobuf: bool, table: bool, watch: bool, streams: b
 
 def check_route_accept(accept: str, *produced: str) -> None:
     """Raise a 406 if the client accepts none of the media types that a route produces."""
-    if accept and not _route_accepts(accept, produced):
+    if accept and not _accepts_any_media_type(accept, produced):
         raise not_acceptable(f"406: Not Acceptable\n\nAvailable representations: {', '.join(produced)}", {})
 
 
@@ -224,7 +224,7 @@ def check_log_accept(accept: str) -> None:
     check_route_accept(accept, "text/plain", *_ROUTE_MEDIA_TYPES)
 
 
-def stream_type(accepted: NegotiatedFormat) -> str:
+def watch_content_type(accepted: NegotiatedFormat) -> str:
     """Return the Content-Type of a watch response."""
     return f"{PROTOBUF}{STREAM}" if accepted.encoding == "protobuf" else JSON
 
@@ -274,15 +274,19 @@ def negotiate_discovery(accept: str, *, aggregated: bool, routed: bool = True) -
 def check_transform(accepted: NegotiatedFormat, resource_type: ResourceType, *, is_list: bool) -> None:
     """Raise a 406 if PartialObjectMetadata is requested for a list, or its list form for a single object."""
     if accepted.form == "partial" and is_list:
-        detail = f"PartialObjectMetadata, but the requested object is a list (*{_go_type(resource_type)}List)"
+        detail = (
+            f"PartialObjectMetadata, but the requested object is a list (*{_internal_type_name(resource_type)}List)"
+        )
     elif accepted.form == "partial-list" and not is_list:
-        detail = f"PartialObjectMetadataList, but the requested object is not a list (*{_go_type(resource_type)})"
+        detail = (
+            f"PartialObjectMetadataList, but the requested object is not a list (*{_internal_type_name(resource_type)})"
+        )
     else:
         return
     raise not_acceptable(f"you requested {detail}")
 
 
-def _go_type(resource_type: ResourceType) -> str:
+def _internal_type_name(resource_type: ResourceType) -> str:
     """Return the name of the internal Go type, such as `core.Pod`."""
     if resource_type.unstructured:
         return "unstructured.Unstructured"

@@ -87,10 +87,10 @@ def _event_handlers() -> dict[type, Callable[[_ParserState, Any], None]]:
     return {
         yaml.ScalarEvent: _handle_scalar,
         yaml.AliasEvent: _handle_alias,
-        yaml.MappingStartEvent: lambda state, event: _open(state, {}, event),
-        yaml.SequenceStartEvent: lambda state, event: _open(state, [], event),
-        yaml.MappingEndEvent: _close,
-        yaml.SequenceEndEvent: _close,
+        yaml.MappingStartEvent: lambda state, event: _open_collection(state, {}, event),
+        yaml.SequenceStartEvent: lambda state, event: _open_collection(state, [], event),
+        yaml.MappingEndEvent: _close_collection,
+        yaml.SequenceEndEvent: _close_collection,
     }
 
 
@@ -130,7 +130,7 @@ def _handle_scalar(state: _ParserState, event: Any) -> None:
         value = _resolve_scalar(event)
     if event.anchor:
         state.anchors[event.anchor] = (value, 1)
-    _add(state, value, event)
+    _add_to_parent(state, value, event)
 
 
 def _handle_alias(state: _ParserState, event: Any) -> None:
@@ -142,10 +142,10 @@ def _handle_alias(state: _ParserState, event: Any) -> None:
     if state.aliased > _MAX_ALIASED_NODES + 10 * state.nodes:
         raise YamlError("yaml: document contains excessive aliasing")
     _count_node(state)
-    _add(state, value, event)
+    _add_to_parent(state, value, event)
 
 
-def _open(state: _ParserState, value: Any, event: Any) -> None:
+def _open_collection(state: _ParserState, value: Any, event: Any) -> None:
     _count_node(state)
     if len(state.stack) >= MAX_DEPTH:
         raise YamlError(f"yaml: document is nested more than {MAX_DEPTH} levels deep; send it as JSON")
@@ -153,18 +153,18 @@ def _open(state: _ParserState, value: Any, event: Any) -> None:
     state.stack.append(_OpenCollection(value, event.anchor, started, expects_key=value.__class__ is dict))
 
 
-def _close(state: _ParserState, event: Any) -> None:
+def _close_collection(state: _ParserState, event: Any) -> None:
     collection = state.stack.pop()
     for source in reversed(collection.merges):
-        for mapping in _merge_sources(source):
+        for mapping in _iter_merge_sources(source):
             for name, item in mapping.items():
                 collection.value.setdefault(name, item)
     if collection.anchor:
         state.anchors[collection.anchor] = (collection.value, state.nodes + state.aliased - collection.started + 1)
-    _add(state, collection.value, event)
+    _add_to_parent(state, collection.value, event)
 
 
-def _merge_sources(source: Any) -> Iterator[JsonObject]:
+def _iter_merge_sources(source: Any) -> Iterator[JsonObject]:
     """Yield the maps that a `<<` key merges, highest precedence first."""
     stack = [source]
     while stack:
@@ -177,7 +177,7 @@ def _merge_sources(source: Any) -> Iterator[JsonObject]:
             raise YamlError("yaml: map merge requires map or sequence of maps as the value")
 
 
-def _add(state: _ParserState, value: Any, event: Any) -> None:
+def _add_to_parent(state: _ParserState, value: Any, event: Any) -> None:
     if not state.stack:
         state.root = value
         return
@@ -187,11 +187,11 @@ def _add(state: _ParserState, value: Any, event: Any) -> None:
     elif parent.expects_key:
         parent.key, parent.expects_key = _resolve_key(value, event), False
     else:
-        _set(state, parent, value, event)
+        _set_mapping_value(state, parent, value, event)
         parent.expects_key = True
 
 
-def _set(state: _ParserState, parent: _OpenCollection, value: Any, event: Any) -> None:
+def _set_mapping_value(state: _ParserState, parent: _OpenCollection, value: Any, event: Any) -> None:
     name = parent.key or ""
     if name == "<<":
         parent.merges.append(value)

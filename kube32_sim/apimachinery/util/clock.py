@@ -153,11 +153,11 @@ class ActiveTaskCounter:
         self._busy -= 1
         self._wake()
 
-    def begin_external(self) -> None:
+    def begin_external_wait(self) -> None:
         self._external += 1
         self._wake()
 
-    def end_external(self) -> None:
+    def end_external_wait(self) -> None:
         self._external -= 1
 
     def _wake(self) -> None:
@@ -173,7 +173,7 @@ class ActiveTaskCounter:
     async def wait_until_settled(self) -> None:
         """Wait until no task is busy, including tasks that are waiting for an external program."""
         while self._busy > 0:
-            await _wait_in(self._settle_waiters)
+            await _wait_until_woken(self._settle_waiters)
 
     async def wait_until_idle(self) -> None:
         """Wait until every task is idle or waiting for an external program.
@@ -181,7 +181,7 @@ class ActiveTaskCounter:
         Tasks may have become busy again by the time the caller resumes.
         """
         if self._busy > self._external:
-            await _wait_in(self._waiters)
+            await _wait_until_woken(self._waiters)
 
 
 def _wake_waiters(waiters: list[asyncio.Future[None]]) -> None:
@@ -191,7 +191,7 @@ def _wake_waiters(waiters: list[asyncio.Future[None]]) -> None:
     waiters.clear()
 
 
-async def _wait_in(waiters: list[asyncio.Future[None]]) -> None:
+async def _wait_until_woken(waiters: list[asyncio.Future[None]]) -> None:
     waiter = asyncio.get_running_loop().create_future()
     waiters.append(waiter)
     await waiter
@@ -316,13 +316,13 @@ class Clock(ABC):
             return
         activity.external_calls += 1
         if activity.external_calls == 1:
-            self.task_counter.begin_external()
+            self.task_counter.begin_external_wait()
         try:
             yield
         finally:
             activity.external_calls -= 1
             if activity.external_calls == 0:
-                self.task_counter.end_external()
+                self.task_counter.end_external_wait()
 
 
 class RealClock(Clock):
@@ -417,7 +417,7 @@ class VirtualClock(Clock):
             if until > MAX_TIME:
                 raise ValueError(f"cannot advance the clock beyond {rfc3339(MAX_TIME)}")
             await self.task_counter.wait_until_settled()
-            while self._wake_next(until):
+            while self._fire_next_timer(until):
                 if self.task_counter.busy or self._woken % WAKEUPS_PER_YIELD == 0:
                     await self._drain()
             self._now = max(self._now, until)
@@ -427,13 +427,13 @@ class VirtualClock(Clock):
         until = round_to_micros(min(until, MAX_TIME))
         async with self._advance_lock:
             await self.task_counter.wait_until_settled()
-            if self._wake_next(until):
+            if self._fire_next_timer(until):
                 await self._drain()
                 return True
             self._now = max(self._now, until)
             return False
 
-    def _wake_next(self, until: float) -> bool:
+    def _fire_next_timer(self, until: float) -> bool:
         timer = self._due.pop_due(until)
         if timer is None:
             return False

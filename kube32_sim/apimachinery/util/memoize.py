@@ -11,7 +11,7 @@ MAX_ENTRIES = 1024
 MAX_KEY_LENGTH = 256
 
 
-class _Results(dict[str, T]):
+class _ResultCache(dict[str, T]):
     """The results of a function by argument, computed on first access and cleared when full."""
 
     def __init__(self, function: Callable[[str], T]) -> None:
@@ -31,4 +31,4 @@ def memoize_short_strings(function: Callable[[str], T]) -> Callable[[str], T]:
 
     Unlike `functools.lru_cache`, this does not retain long arguments, with which a client could fill the memory.
     """
-    return _Results(function).__getitem__
+    return _ResultCache(function).__getitem__

@@ -31,14 +31,14 @@ class _StepInterruptedError(Exception):
 
 
 @dataclass(slots=True)
-class _Step:
+class _StepState:
     """The state of a running step. `loop` is the caller's event loop if the step runs in a worker thread."""
 
     remaining_work: float
     loop: asyncio.AbstractEventLoop | None = None
 
 
-_CURRENT_STEP: ContextVar[_Step | None] = ContextVar("current_step", default=None)
+_CURRENT_STEP: ContextVar[_StepState | None] = ContextVar("current_step", default=None)
 _RESTART_SLOTS: WeakValueDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = WeakValueDictionary()
 
 
@@ -51,7 +51,7 @@ async def run_step(step: Callable[..., T], *args: Any, size: int = 0) -> T:
     """
     if size >= LARGE_INPUT_BYTES:
         return await offload(step, *args)
-    token = _CURRENT_STEP.set(_Step(MAX_INLINE_WORK))
+    token = _CURRENT_STEP.set(_StepState(MAX_INLINE_WORK))
     try:
         return step(*args)
     except _StepInterruptedError:
@@ -72,7 +72,7 @@ async def offload(step: Callable[..., T], *args: Any) -> T:
     if is_tracked_by_virtual_clock():
         return step(*args)
     loop, context = asyncio.get_running_loop(), copy_context()
-    state = _Step(float("inf"), loop)
+    state = _StepState(float("inf"), loop)
     context.run(_CURRENT_STEP.set, state)
     try:
         return await loop.run_in_executor(None, lambda: context.run(step, *args))

@@ -90,7 +90,7 @@ def validate_object_metadata(
     metadata: JsonObject, namespaced: bool, validate_name: Callable[..., list[str]], path: str
 ) -> list[FieldError]:
     """Apply the generic metadata rules, which also hold for embedded objects."""
-    errors = _validate_identity(metadata, namespaced, validate_name, path)
+    errors = _validate_name_and_namespace(metadata, namespaced, validate_name, path)
     errors += _validate_mutable_fields(metadata, path)
     if finalizers := metadata.get("finalizers"):
         errors += validate_finalizers(finalizers, f"{path}.finalizers")
@@ -107,7 +107,7 @@ def validate_template_metadata(metadata: JsonObject, path: str) -> list[FieldErr
     return errors
 
 
-def _validate_identity(
+def _validate_name_and_namespace(
     metadata: JsonObject, namespaced: bool, validate_name: Callable[..., list[str]], path: str
 ) -> list[FieldError]:
     errors = _validate_generate_name(metadata, validate_name, path)
@@ -147,11 +147,11 @@ def validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
     """Validate label keys and values. As upstream, errors refer to the path of the whole map."""
     for key, value in labels.items():
         if len(key) + len(value) > _MAX_CACHED_LENGTH or not _is_valid_label(key, value):
-            return _validate_label(labels, path)
+            return _collect_label_errors(labels, path)
     return []
 
 
-def _validate_label(labels: Mapping[str, str], path: str) -> list[FieldError]:
+def _collect_label_errors(labels: Mapping[str, str], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for key in sorted(labels):
         errors += [invalid_value(path, key, reason) for reason in validate_qualified_name(key)]
@@ -188,7 +188,7 @@ def validate_owner_references(owners: Sequence[JsonObject], path: str) -> list[F
         if owner.get("controller"):
             current = f"{owner.get('kind', '')}/{owner.get('name', '')}"
             if controller:
-                formatted = [_format_owner(item) for item in owners]
+                formatted = [_normalize_owner_reference(item) for item in owners]
                 reason = (
                     "Only one reference can have Controller set to true. "
                     f'Found "true" in references for {controller} and {current}'
@@ -210,11 +210,11 @@ def _validate_owner(owner: JsonObject, path: str) -> list[FieldError]:
     if (api_version, owner.get("kind")) in _BANNED_OWNERS:
         group, _, version = api_version.rpartition("/")
         reason = f"{group}/{version}, Kind={owner['kind']} is disallowed from being an owner"
-        errors.append(invalid_value(path, _format_owner(owner), reason))
+        errors.append(invalid_value(path, _normalize_owner_reference(owner), reason))
     return errors
 
 
-def _format_owner(owner: JsonObject) -> JsonObject:
+def _normalize_owner_reference(owner: JsonObject) -> JsonObject:
     """Return a copy of an owner reference with its fields in Go's order and missing required fields set to ""."""
     return {
         key: owner.get(key, "") for key in _OWNER_KEYS if key in owner or key in ("apiVersion", "kind", "name", "uid")
@@ -273,7 +273,7 @@ def validate_metadata_update(
     unchanged = list(map(new.get, _CHECKED_FIELDS)) == list(map(old.get, _CHECKED_FIELDS))
     if unchanged and new.get("generation", 0) >= old.get("generation", 0):
         return []
-    update_errors = _validate_changed(new, old, path)
+    update_errors = _validate_metadata_changes(new, old, path)
     if resource_type is None:
         return update_errors
     finalizers = new.get("finalizers") or ()
@@ -320,7 +320,7 @@ def drop_duplicate_owners(metadata: JsonObject) -> list[str]:
     ]
 
 
-def _validate_changed(new: JsonObject, old: JsonObject, path: str) -> list[FieldError]:
+def _validate_metadata_changes(new: JsonObject, old: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if "deletionTimestamp" in old:
         errors += _validate_no_new_finalizers(new, old, path)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.authorization import MASTERS_GROUP, Attributes
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
-from kube32_sim.apimachinery.groupkinds import split_version
+from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
@@ -61,7 +61,7 @@ def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: Write
 
 def _resolve_param_kind(kind: JsonObject, cluster: ObjectReader) -> Attributes:
     """Return the authorization attributes for a paramKind. The resource is `*` if the kind is unknown."""
-    group, version = split_version(kind["apiVersion"])
+    group, version = split_api_version(kind["apiVersion"])
     resource_type = _builtin_resources().by_kind(group, version, kind["kind"])
     plural = resource_type.plural if resource_type is not None else _find_custom_plural(group, kind["kind"], cluster)
     return Attributes("", group, version, plural)

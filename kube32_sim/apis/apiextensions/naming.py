@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from kube32_sim.apimachinery.errors import aggregate
+from kube32_sim.apimachinery.errors import format_aggregate
 from kube32_sim.apimachinery.meta import conditions_of
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -95,7 +95,7 @@ def _accept_names(
         used = taken.kinds if (field, reason) in _KIND_NAMES else taken.resources
         clashes = [f'"{name}" is already in use' for name in _new_names(field, requested, accepted) if name in used]
         if clashes:
-            conflict = reason, aggregate(clashes)
+            conflict = reason, format_aggregate(clashes)
         else:
             names[field] = requested.get(field, "")
     return {field: value for field, value in names.items() if value or field in ("plural", "kind")}, conflict

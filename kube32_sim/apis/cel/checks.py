@@ -90,7 +90,7 @@ def _format_type(kind: Type) -> str:
 
 def _decode_positions(tree: Tree) -> dict[int, int]:
     """Return the character offset of each expression, by expression ID."""
-    return {entry.number(1): entry.number(2) for entry in (read(raw) for raw in read(tree.source_info).raws(4))}
+    return {entry.number(1): entry.number(2) for entry in (read(raw) for raw in read(tree.source_info).raw_values(4))}
 
 
 def _format_error(source: str, position: int, reason: str) -> str:

@@ -167,7 +167,7 @@ def _decode_reference(message: Message) -> Reference:
 @lru_cache(maxsize=256)
 def _decode_type(serialized: bytes) -> Type:
     message = read(serialized)
-    for number in message.present():
+    for number in message.field_numbers():
         reader = _TYPE_DECODERS.get(number)
         if reader is not None:
             return reader(message, number)
@@ -200,7 +200,7 @@ def _parametrized_decoder(kind: str, *numbers: int) -> Callable[[Message, int], 
 
 def _decode_opaque(message: Message, number: int) -> Type:
     inner = read(message.raw(number))
-    return Type("opaque", tuple(map(_decode_type, inner.raws(2))), inner.text(1))
+    return Type("opaque", tuple(map(_decode_type, inner.raw_values(2))), inner.text(1))
 
 
 _TYPE_DECODERS: dict[int, Callable[[Message, int], Type]] = {
@@ -221,7 +221,7 @@ _TYPE_DECODERS: dict[int, Callable[[Message, int], Type]] = {
 
 
 def _decode_expr(message: Message) -> Expr:
-    for number in message.present():
+    for number in message.field_numbers():
         reader = _EXPR_DECODERS.get(number)
         if reader is not None:
             return reader(message.number(2), read(message.raw(number)))
@@ -229,7 +229,7 @@ def _decode_expr(message: Message) -> Expr:
 
 
 def _decode_constant(id_: int, message: Message) -> Expr:
-    for number in message.present():
+    for number in message.field_numbers():
         if 0 < number < len(_CONSTANT_KINDS):
             kind = _CONSTANT_KINDS[number]
             return Constant(id_, kind, _decode_constant_value(kind, message, number))

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.authorization import NO_OPINION, Attributes, Decision, ResolvedRules, SubjectRules
-from kube32_sim.apimachinery.errors import aggregate, go_value
+from kube32_sim.apimachinery.errors import format_aggregate, go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
 from kube32_sim.apimachinery.util.offload import on_event_loop
@@ -229,7 +229,7 @@ class RbacAuthorizer:
         decision = grants.decide(attributes)
         if decision is not None:
             return decision
-        return Decision(False, f"RBAC: {aggregate(grants.errors)}") if grants.errors else NO_OPINION
+        return Decision(False, f"RBAC: {format_aggregate(grants.errors)}") if grants.errors else NO_OPINION
 
     def _build_index(self, user: User, namespace: str) -> GrantIndex:
         """Index a user's rules. A role granted by several bindings is attributed to the first."""
@@ -281,7 +281,7 @@ class RbacAuthorizer:
                     resource.append(_pick_fields(rule, "verbs", "apiGroups", "resources", "resourceNames"))
                 if rule.get("nonResourceURLs"):
                     path.append(_pick_fields(rule, "verbs", "nonResourceURLs"))
-        return SubjectRules(resource, path, False, aggregate(errors))
+        return SubjectRules(resource, path, False, format_aggregate(errors))
 
 
 def _pick_fields(rule: JsonObject, *names: str) -> JsonObject:

@@ -13,7 +13,7 @@ from typing import Protocol
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import MASTERS_GROUP, Attributes, Authorizer
-from kube32_sim.apimachinery.errors import ApiError, aggregate, go_list, go_value
+from kube32_sim.apimachinery.errors import ApiError, format_aggregate, go_list, go_value
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
@@ -234,5 +234,5 @@ def _confirm_no_escalation(
         "not currently held:\n" + "\n".join(describe_rules(missing))
     )
     if resolution_errors:
-        text += f"; resolution errors: [{aggregate(resolution_errors)}]"
+        text += f"; resolution errors: [{format_aggregate(resolution_errors)}]"
     raise errors.forbidden(GROUP, plural, name_of(obj), text)

@@ -152,7 +152,7 @@ class RequestMatcher(NamedTuple):
     namespaces: LabelSelector
     objects: LabelSelector
 
-    def match_type(
+    def find_matching_type(
         self, request: AdmissionAttributes, equivalents: EquivalentResourceMapper, cluster: ObjectReader
     ) -> ResourceType | None:
         """Return the resource type (requested or equivalent) under which the request matches, or None.
@@ -190,15 +190,19 @@ class RequestMatcher(NamedTuple):
         return next((other for rule in rules for other in others if rule.matches(request, other)), None)
 
     def _selects_object(self, request: AdmissionAttributes) -> bool:
-        return self.objects.matches_all or _selects(self.objects, request.obj) or _selects(self.objects, request.old)
+        return (
+            self.objects.matches_all
+            or _selector_matches(self.objects, request.obj)
+            or _selector_matches(self.objects, request.old)
+        )
 
     def _selects_namespace(self, request: AdmissionAttributes, cluster: ObjectReader) -> bool:
         is_namespace = request.resource_type.group_resource == NAMESPACES
         if self.namespaces.matches_all or not (is_namespace or request.namespace):
             return True
         if is_namespace and not request.subresource and request.operation in ("CREATE", "UPDATE"):
-            return _selects(self.namespaces, request.obj)
-        return _selects(self.namespaces, get_namespace(request, cluster))
+            return _selector_matches(self.namespaces, request.obj)
+        return _selector_matches(self.namespaces, get_namespace(request, cluster))
 
 
 def namespace_name(request: AdmissionAttributes) -> str:
@@ -215,7 +219,7 @@ def get_namespace(request: AdmissionAttributes, cluster: ObjectReader) -> JsonOb
     return namespace
 
 
-def _selects(selector: LabelSelector, obj: JsonObject | None) -> bool:
+def _selector_matches(selector: LabelSelector, obj: JsonObject | None) -> bool:
     """Return whether the selector matches. Objects without metadata, such as connect options, never do."""
     if obj is None or "metadata" not in obj:
         return False

@@ -77,7 +77,7 @@ class AdmissionRequest:
             content = conversion.convert_by_webhook(obj, self.resource_type, object_type)
         return {"kind": object_type.kind, "apiVersion": object_type.api_version, **content}
 
-    def change(self, mutated: JsonObject, resource_type: ResourceType | None = None) -> bool:
+    def replace_object(self, mutated: JsonObject, resource_type: ResourceType | None = None) -> bool:
         """Replace `obj` with a mutated versioned object, and return whether it changed.
 
         The object is decoded and defaulted, and unknown fields are dropped. As in upstream, an object that cannot be

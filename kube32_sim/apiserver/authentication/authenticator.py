@@ -29,19 +29,19 @@ _VALID_QUOTING = re.compile(r'(?: *+(?:"(?:[^"]|"")*+"|[^",]*+)(?:,|$))*+')
 _CONTROL_CATEGORIES = ("Cc", "Zl", "Zp")  # Unicode control characters and line separators
 
 
-class LineError(ValueError):
+class MalformedLineError(ValueError):
     """A line of a token file is malformed. The message starts with the line number."""
 
 
 def parse_records(text: str) -> Iterator[tuple[int, list[str]]]:
-    """Yield the number and fields of each line that is not blank or a `#` comment. Raise LineError if malformed."""
+    """Yield the number and fields of each line that is not blank or a `#` comment. May raise MalformedLineError."""
     for number, line in enumerate(text.replace("\r\n", "\n").split("\n"), 1):
         if not line.strip() or line.lstrip().startswith("#"):
             continue
         try:
             yield number, _split_fields(line)
         except (csv.Error, ValueError) as error:
-            raise LineError(f"line {number}: {error}") from None
+            raise MalformedLineError(f"line {number}: {error}") from None
 
 
 def _split_fields(line: str) -> list[str]:
@@ -86,7 +86,7 @@ def read_tokens(path: Path) -> dict[bytes, User]:
                     path, number,
                 )  # fmt: skip
             tokens[token] = user
-    except LineError as error:
+    except MalformedLineError as error:
         raise TokenFileError(f"--token-file {path}, {error}") from error
     if not tokens:
         raise TokenFileError(f"--token-file {path}: the file contains no tokens")
@@ -110,10 +110,10 @@ def select_kubeconfig_token(tokens: Mapping[bytes, User], options: ServeOptions)
 
 
 def _parse_record(record: Sequence[str], number: int) -> tuple[bytes, User]:
-    """Convert a line's fields to a token and a user, or raise LineError."""
+    """Convert a line's fields to a token and a user, or raise MalformedLineError."""
     token, name, uid, *rest = [*map(str.strip, record), "", ""]
     if len(record) < 3 or not token or not name:
-        raise LineError(f'line {number}: expected token,user,uid[,"group1,group2"]')
+        raise MalformedLineError(f'line {number}: expected token,user,uid[,"group1,group2"]')
     groups = tuple(group.strip() for group in rest[0].split(",") if group.strip())
     return token.encode(), User(name, uid, (*groups, "system:authenticated"))
 

@@ -46,7 +46,7 @@ class ImpersonatedUser(NamedTuple):
     node: str
 
     @property
-    def only_name(self) -> bool:
+    def has_only_name(self) -> bool:
         return not (self.user.uid or self.user.groups or self.user.extra)
 
 
@@ -93,12 +93,12 @@ def _sanitize_header(header: str) -> str:
 
 def _candidate_modes(user: User, impersonated: ImpersonatedUser) -> Iterator[str]:
     if impersonated.node:
-        if impersonated.only_name:
+        if impersonated.has_only_name:
             if _split_service_account(user.name) and list(user.extra.get(NODE_NAME_KEY, ())) == [impersonated.node]:
                 yield "associated-node"
             yield "arbitrary-node"
     elif impersonated.account:
-        if impersonated.only_name:
+        if impersonated.has_only_name:
             yield "serviceaccount"
     elif MASTERS_GROUP not in impersonated.user.groups and "" not in impersonated.user.groups:
         yield "user-info"

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.redaction import is_sensitive, redact_message
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation as strictness
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_error, decode_value
+from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value, undecodable_body_error
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom
 
@@ -21,20 +21,20 @@ def _parse(data: bytes) -> tuple[Any, list[str]]:
     try:
         if data.lstrip().startswith(b"{"):
             value = jsontext.loads(data)
-            if not jsontext.may_have_duplicate_keys(data, jsontext.check_limits(value)):
+            if not jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value)):
                 return value, []
     except jsontext.JsonError as error:
         if str(error) == jsontext.MAX_DEPTH_MSG:
-            raise _parse_error(error) from None
+            raise _malformed_body_error(error) from None
     try:
         value, duplicates = yamltext.loads(data)
-        jsontext.check_limits(value)
+        jsontext.encode_within_limits(value)
     except (yamltext.YamlError, jsontext.JsonError) as error:
-        raise _parse_error(error) from None
+        raise _malformed_body_error(error) from None
     return value, duplicates
 
 
-def _parse_error(error: Exception) -> errors.ApiError:
+def _malformed_body_error(error: Exception) -> errors.ApiError:
     prefix = "error converting YAML to JSON: " if str(error).startswith("yaml: ") else ""
     return errors.bad_request(f"error decoding YAML: {prefix}{error}")
 
@@ -88,7 +88,9 @@ class ApplyConfiguration:
                 obj, resource_type.schema, lenient=resource_type.lenient, warnings=self.warnings
             )
         except DecodeError as error:
-            raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
+            raise undecodable_body_error(
+                resource_type.kind, resource_type.version, resource_type.kind, str(error)
+            ) from None
         for path in unknown:
             if path.endswith(leniency.SD_SOURCE):  # Shapes always declare this field.
                 raise errors.bad_request(f"failed to create typed patch object: .{path}: field not declared in schema")

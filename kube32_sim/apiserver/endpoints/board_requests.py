@@ -30,7 +30,7 @@ _MAX_WARNING_BYTES = 512  # half of the buffer into which a board reads the resp
 _JSON_PATCH_TARGETS = frozenset((("Node", ""), ("Node", "status"), ("Pod", "status")))
 
 
-def patch_content_type(context: RequestContext) -> str:
+def get_patch_content_type(context: RequestContext) -> str:
     """Return the effective media type of a PATCH request.
 
     Boards label their merge patches of Nodes and Pod status as `application/json`. For lenient resource types, such
@@ -43,7 +43,7 @@ def patch_content_type(context: RequestContext) -> str:
     return content_type
 
 
-def route_patch(registry: Registry, request: WriteRequest, data: bytes) -> WriteRequest:
+def route_node_status_patch(registry: Registry, request: WriteRequest, data: bytes) -> WriteRequest:
     """Return the request, adjusted so that a Node patch that contains `status` also writes the status.
 
     Other requests are returned unchanged.
@@ -132,14 +132,14 @@ async def _record_event(registry: Registry, request: WriteRequest, event: JsonOb
         if error.reason != "AlreadyExists":
             raise
 
-    def count(old: JsonObject) -> JsonObject:
+    def increment_count(old: JsonObject) -> JsonObject:
         total = min(old.get("count", 1) + 1, 2**31 - 1)
         return deepcopy(old) | {"count": total, "lastTimestamp": now, "involvedObject": involved}
 
-    return replace(await registry.patch(request._replace(name=name), count), created=True)
+    return replace(await registry.patch(request._replace(name=name), increment_count), created=True)
 
 
-async def upload(registry: Registry, context: RequestContext) -> web.Response:
+async def handle_upload(registry: Registry, context: RequestContext) -> web.Response:
     """Store the log lines of a pod or the metrics of a node."""
     if "dryRun" in context.query:
         raise errors.bad_request("dryRun is not supported for uploads")

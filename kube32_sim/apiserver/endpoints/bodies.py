@@ -15,7 +15,12 @@ from kube32_sim.apimachinery.redaction import REDACTED, is_sensitive, redact_mes
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.serializer import field_validation as strictness
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.serializer.decode import DecodeError, InexactNumberError, decode_error, decode_value
+from kube32_sim.apimachinery.serializer.decode import (
+    DecodeError,
+    InexactNumberError,
+    decode_value,
+    undecodable_body_error,
+)
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom
@@ -62,9 +67,9 @@ def decode_body(
         ApiError: The body is malformed, has the wrong type, or fails strict validation.
     """
     try:
-        body = _read(data, media, (resource_type.api_version, resource_type.kind))
+        body = _parse_body(data, media, (resource_type.api_version, resource_type.kind))
     except _UnreadableBodyError as error:
-        raise _unrecognized_error(data, resource_type, str(error)) from None
+        raise _unrecognized_body_error(data, resource_type, str(error)) from None
     try:
         _check_type(body, resource_type)
     except ApiError as error:
@@ -76,7 +81,7 @@ def decode_body(
         return obj, body.warnings
     strict_errors = _collect_strict_errors(body, unknown)
     if strict_errors and field_validation == strictness.STRICT:
-        raise decode_error(
+        raise undecodable_body_error(
             resource_type.kind, resource_type.version, resource_type.kind, strictness.format_strict_error(strict_errors)
         )
     return obj, strict_errors + body.warnings
@@ -88,7 +93,7 @@ def decode_untyped(data: bytes, media: str, expected: tuple[str, str] = ("v1", "
     `expected` is the (apiVersion, kind) to assume if a protobuf body does not specify its type.
     """
     try:
-        body = _read(data, media, expected)
+        body = _parse_body(data, media, expected)
     except _UnreadableBodyError as error:
         raise bad_request(str(error)) from None
     type_meta = {"apiVersion": body.api_version, "kind": body.kind}
@@ -96,7 +101,7 @@ def decode_untyped(data: bytes, media: str, expected: tuple[str, str] = ("v1", "
 
 
 @dataclass(slots=True)
-class _Body:
+class _ParsedBody:
     """A parsed body. `may_have_duplicates` applies to JSON, and `duplicate_keys` to YAML."""
 
     data: bytes
@@ -113,7 +118,7 @@ class _UnreadableBodyError(ValueError):
     """The body cannot be parsed as an API object. The message matches upstream's."""
 
 
-def _read(data: bytes, media: str, type_meta: tuple[str, str]) -> _Body:
+def _parse_body(data: bytes, media: str, type_meta: tuple[str, str]) -> _ParsedBody:
     """Parse a body. `type_meta` is the (apiVersion, kind) that the request path implies."""
     if media == "protobuf":
         return _read_protobuf(data, type_meta)
@@ -126,32 +131,32 @@ def _read(data: bytes, media: str, type_meta: tuple[str, str]) -> _Body:
     return body
 
 
-def _read_json(data: bytes) -> _Body:
+def _read_json(data: bytes) -> _ParsedBody:
     value = jsontext.loads(data)
-    may_repeat = jsontext.may_have_duplicate_keys(data, jsontext.check_limits(value))
+    may_repeat = jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value))
     if may_repeat:
         value = jsontext.loads_exact(data)
-    return _Body(data, _require_object(value), exact=may_repeat, may_have_duplicates=may_repeat)
+    return _ParsedBody(data, _require_object(value), exact=may_repeat, may_have_duplicates=may_repeat)
 
 
-def _read_yaml(data: bytes) -> _Body:
+def _read_yaml(data: bytes) -> _ParsedBody:
     from kube32_sim.apimachinery.serializer import yamltext
 
     try:
         value, duplicates = yamltext.loads(data)
     except yamltext.YamlError as error:
         raise _UnreadableBodyError(str(error)) from None
-    jsontext.check_limits(value)
-    return _Body(data, _require_object(value), exact=True, duplicate_keys=duplicates)
+    jsontext.encode_within_limits(value)
+    return _ParsedBody(data, _require_object(value), exact=True, duplicate_keys=duplicates)
 
 
-def _read_protobuf(data: bytes, type_meta: tuple[str, str]) -> _Body:
+def _read_protobuf(data: bytes, type_meta: tuple[str, str]) -> _ParsedBody:
     from kube32_sim.apimachinery.serializer import protobuf
 
     api_version, kind, value = protobuf.decode(data, type_meta)
     value.pop("apiVersion", None)
     value.pop("kind", None)
-    return _Body(data, value, api_version, kind, exact=True)
+    return _ParsedBody(data, value, api_version, kind, exact=True)
 
 
 def _require_object(value: Any) -> JsonObject:
@@ -172,8 +177,8 @@ def _pop_type_field(value: JsonObject, name: str) -> str:
     )
 
 
-def _unrecognized_error(data: bytes, resource_type: ResourceType, reason: str) -> ApiError:
-    summary = _summarize(data)
+def _unrecognized_body_error(data: bytes, resource_type: ResourceType, reason: str) -> ApiError:
+    summary = _summarize_body(data)
     if is_sensitive(resource_type):
         reason, summary = redact_message(reason), REDACTED
     return bad_request(
@@ -181,7 +186,7 @@ def _unrecognized_error(data: bytes, resource_type: ResourceType, reason: str) -
     )
 
 
-def _summarize(data: bytes) -> str:
+def _summarize_body(data: bytes) -> str:
     """Return the start of a body for an error message: as text if it looks like JSON, otherwise in hex."""
     if not data:
         return "<empty>"
@@ -190,7 +195,7 @@ def _summarize(data: bytes) -> str:
     return f"{text} ..." if len(data) > _MAX_SUMMARY_BYTES else text
 
 
-def _check_type(body: _Body, resource_type: ResourceType) -> None:
+def _check_type(body: _ParsedBody, resource_type: ResourceType) -> None:
     """Reject a body whose kind or apiVersion conflicts with the request path.
 
     Built-in resources may omit both fields, but custom resources must set them.
@@ -203,12 +208,12 @@ def _check_type(body: _Body, resource_type: ResourceType) -> None:
     if not resource_type.unstructured:
         reason = groupkinds.kind_mismatch_message(api_version, kind, resource_type.group, resource_type.kind)
         if reason is not None:
-            raise decode_error(kind, api_version, resource_type.kind, reason)
+            raise undecodable_body_error(kind, api_version, resource_type.kind, reason)
     if api_version != resource_type.api_version and resource_type.kind not in _ANY_VERSION_KINDS:
         raise groupkinds.version_mismatch_error(api_version, resource_type.api_version)
 
 
-def _find_unknown_fields(body: _Body, resource_type: ResourceType) -> list[str]:
+def _find_unknown_fields(body: _ParsedBody, resource_type: ResourceType) -> list[str]:
     """Return the unknown-field warnings that upstream adds when it rejects a custom resource's version."""
     if resource_type.custom is None or not body.kind or body.api_version in ("", resource_type.api_version):
         return []
@@ -216,23 +221,23 @@ def _find_unknown_fields(body: _Body, resource_type: ResourceType) -> list[str]:
     if not body.api_version.startswith(f"{resource_type.group}/"):
         return []
     if other is None:
-        return [strictness.unknown_field(name) for name in sorted(body.value) if name != "metadata"]
+        return [strictness.format_unknown_field(name) for name in sorted(body.value) if name != "metadata"]
     try:
-        return [strictness.unknown_field(path) for path in other.prune(body.value)[1]]
+        return [strictness.format_unknown_field(path) for path in other.prune(body.value)[1]]
     except DecodeError:
         return []
 
 
-def _require_type_meta(body: _Body, resource_type: ResourceType) -> None:
+def _require_type_meta(body: _ParsedBody, resource_type: ResourceType) -> None:
     """Require the explicit apiVersion and kind that a custom resource must have."""
     if not body.kind:
         text = body.data.decode("utf-8", "replace")
-        raise _unrecognized_error(body.data, resource_type, f"Object 'Kind' is missing in '{text}'")
+        raise _unrecognized_body_error(body.data, resource_type, f"Object 'Kind' is missing in '{text}'")
     if not body.api_version:
         raise groupkinds.version_mismatch_error("", resource_type.api_version)
 
 
-def _decode(body: _Body, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
+def _decode(body: _ParsedBody, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
     if not resource_type.schema:
         return decode_custom(body.value, body.kind, resource_type)
     try:
@@ -250,10 +255,12 @@ def _decode(body: _Body, resource_type: ResourceType) -> tuple[JsonObject, list[
         body.exact = True
         return _decode(body, resource_type)
     except DecodeError as error:
-        raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
+        raise undecodable_body_error(
+            resource_type.kind, resource_type.version, resource_type.kind, str(error)
+        ) from None
 
 
-def _collect_strict_errors(body: _Body, unknown: list[str]) -> list[str]:
+def _collect_strict_errors(body: _ParsedBody, unknown: list[str]) -> list[str]:
     if body.may_have_duplicates:
         return strictness.find_strict_errors(body.data, unknown)
-    return [*body.duplicate_keys, *map(strictness.unknown_field, unknown)][: strictness.MAX_STRICT_ERRORS]
+    return [*body.duplicate_keys, *map(strictness.format_unknown_field, unknown)][: strictness.MAX_STRICT_ERRORS]

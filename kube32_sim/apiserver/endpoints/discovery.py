@@ -42,7 +42,7 @@ def build_version_info() -> JsonObject:
     }
 
 
-def groups_in_order(table: ResourceTable) -> dict[str, list[str]]:
+def sorted_group_versions(table: ResourceTable) -> dict[str, list[str]]:
     """Map each group to its versions, preferred first. Built-in groups sort by priority, then others by name."""
     groups = table.groups()
     builtin = [group for group in GROUP_ORDER if group in groups]
@@ -68,13 +68,13 @@ def _build_group(group: str, versions: list[str]) -> JsonObject:
 
 def build_group_list(table: ResourceTable) -> JsonObject:
     """Build the APIGroupList for `/apis`."""
-    groups = [_build_group(group, versions) for group, versions in groups_in_order(table).items() if group]
+    groups = [_build_group(group, versions) for group, versions in sorted_group_versions(table).items() if group]
     return {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}
 
 
 def build_api_group(table: ResourceTable, group: str) -> JsonObject:
     """Build the APIGroup for `/apis/GROUP`, or raise a 404 ApiError."""
-    versions = groups_in_order(table).get(group)
+    versions = sorted_group_versions(table).get(group)
     if not versions:
         raise path_not_found()
     return {"kind": "APIGroup", "apiVersion": "v1", **_build_group(group, versions)}
@@ -168,7 +168,7 @@ def build_aggregated_discovery(table: ResourceTable, *, core: bool, read_only: G
                 for name in versions
             ],
         }
-        for group, versions in groups_in_order(table).items()
+        for group, versions in sorted_group_versions(table).items()
         if core == (not group)
     ]
     return {"kind": "APIGroupDiscoveryList", "apiVersion": "apidiscovery.k8s.io/v2", "metadata": {}, "items": items}
@@ -208,7 +208,7 @@ def _build_aggregated_resource(resource_type: ResourceType, read_only: GroupReso
 def build_root_paths(table: ResourceTable, extra_paths: Iterable[str]) -> JsonObject:
     """Build the path index served at `/` from the API groups and `extra_paths`."""
     paths = ["/apis/", *extra_paths]
-    for group, versions in groups_in_order(table).items():
+    for group, versions in sorted_group_versions(table).items():
         base = f"/apis/{group}" if group else "/api"
         paths += [base, *(f"{base}/{version}" for version in versions)]
     return {"paths": sorted({"/apis", *paths})}
@@ -249,13 +249,13 @@ class DiscoveryHandler:
         key = (info.prefix, info.group, info.version, accepted.version if accepted.form == "discovery" else "")
         document = self._documents.get(key)
         if document is None:
-            document = encode(self._compute(*key))
+            document = encode(self._build_document(*key))
         if info.verb != "get":
             raise method_not_allowed()
         self._documents[key] = document
         return document
 
-    def _compute(self, prefix: str, group: str, version: str, aggregated_version: str) -> JsonObject:
+    def _build_document(self, prefix: str, group: str, version: str, aggregated_version: str) -> JsonObject:
         if aggregated_version and not group and not version:
             core = prefix == "api"
             return build_aggregated_discovery(self._table, core=core, read_only=self._read_only)

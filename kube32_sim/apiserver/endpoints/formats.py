@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis import conversion
-from kube32_sim.apiserver.endpoints.responses import LazyList, protobuf_frame
+from kube32_sim.apiserver.endpoints.responses import LazyList, encode_protobuf_frame
 from kube32_sim.apiserver.registry.field_manager import new_empty_object
 from kube32_sim.apiserver.registry.lists import Page
 from kube32_sim.storage.objects import StoredObject
@@ -123,11 +123,11 @@ class JsonFormat:
         return orjson.dumps(self._codec.to_versioned(resource_type, obj))
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes:
-        return b",".join(self.parts(resource_type, page))
+        return b",".join(self.encode_list_parts(resource_type, page))
 
-    def parts(self, resource_type: ResourceType, page: Page) -> list[bytes]:
+    def encode_list_parts(self, resource_type: ResourceType, page: Page) -> list[bytes]:
         """Encode a list as fragments that must be joined with commas."""
-        meta = tables.list_meta(str(page.revision), page.continue_token, page.remaining)
+        meta = tables.encode_list_meta(str(page.revision), page.continue_token, page.remaining)
         if resource_type.unstructured and not page.continue_token:
             meta = b'{"continue":"",' + meta[1:]  # Go omits an empty `continue` only in typed lists
         type_meta = _type_meta_prefix(resource_type.list_kind, resource_type.api_version)
@@ -163,14 +163,16 @@ class MetadataFormat:
         self._version = version
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
-        return tables.partial_object(stored.metadata_raw(), self._version)
+        return tables.encode_partial_object(stored.metadata_raw(), self._version)
 
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
-        return tables.partial_object(orjson.dumps(obj["metadata"]), self._version)
+        return tables.encode_partial_object(orjson.dumps(obj["metadata"]), self._version)
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes:
         metadatas = [stored.metadata_raw() for stored in page.items]
-        return tables.partial_list(metadatas, str(page.revision), page.continue_token, page.remaining, self._version)
+        return tables.encode_partial_list(
+            metadatas, str(page.revision), page.continue_token, page.remaining, self._version
+        )
 
     def items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         return (self.encode_object(resource_type, stored) for stored in page.items)
@@ -179,7 +181,7 @@ class MetadataFormat:
         return self.encode_object(resource_type, stored)
 
     def encode_bookmark(self, resource_type: ResourceType, metadata: JsonObject) -> bytes:
-        return tables.partial_object(orjson.dumps(metadata), self._version)
+        return tables.encode_partial_object(orjson.dumps(metadata), self._version)
 
 
 class TableFormat:
@@ -205,7 +207,7 @@ class TableFormat:
         cached = stored.table_row
         if cached is not None and cached[0] is resource_type:
             return cached[1]  # type: ignore[no-any-return]
-        template = tables.row_template(self._get_columns(resource_type), stored.object())
+        template = tables.build_row_template(self._get_columns(resource_type), stored.object())
         stored.table_row = (resource_type, template)
         return template
 
@@ -215,7 +217,7 @@ class TableFormat:
         return self._codec.encode_object(resource_type, stored) if self._include == "Object" else b""
 
     def _encode_table(self, resource_type: ResourceType, stored: StoredObject, columns: tables.Columns | None) -> bytes:
-        return tables.table_object(
+        return tables.encode_single_row_table(
             self._get_row_template(resource_type, stored),
             self._embedded_object(resource_type, stored),
             columns,
@@ -233,8 +235,8 @@ class TableFormat:
         embedded = orjson.dumps(
             obj["metadata"] if self._include == "Metadata" else self._codec.to_versioned(resource_type, obj)
         )
-        template, revision = tables.row_template(columns, obj), obj["metadata"].get("resourceVersion", "")
-        return tables.table_object(
+        template, revision = tables.build_row_template(columns, obj), obj["metadata"].get("resourceVersion", "")
+        return tables.encode_single_row_table(
             template, embedded, columns, revision, self._include, self._clock.now(), self._version
         )
 
@@ -243,7 +245,7 @@ class TableFormat:
             (self._get_row_template(resource_type, stored), self._embedded_object(resource_type, stored))
             for stored in page.items
         ]
-        return tables.table_list(
+        return tables.encode_table(
             rows,
             self._get_columns(resource_type),
             str(page.revision),
@@ -261,7 +263,7 @@ class TableFormat:
                 self._get_row_template(resource_type, stored),
                 self._embedded_object(resource_type, stored),
             )
-            yield tables.table_row(template, embedded, self._include, now, self._version)
+            yield tables.encode_table_row(template, embedded, self._include, now, self._version)
 
     def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
         return self._encode_table(resource_type, stored, self._get_columns(resource_type) if first else None)
@@ -270,8 +272,10 @@ class TableFormat:
         columns = self._get_columns(resource_type)
         bookmark = _build_bookmark_object(resource_type, metadata)
         embedded = orjson.dumps(metadata if self._include == "Metadata" else bookmark)
-        template, revision = tables.row_template(columns, bookmark), metadata["resourceVersion"]
-        return tables.table_object(template, embedded, None, revision, self._include, self._clock.now(), self._version)
+        template, revision = tables.build_row_template(columns, bookmark), metadata["resourceVersion"]
+        return tables.encode_single_row_table(
+            template, embedded, None, revision, self._include, self._clock.now(), self._version
+        )
 
 
 class WatchEncoder:
@@ -288,15 +292,15 @@ class WatchEncoder:
         self._resource_type = resource_type
         self._format = response_format
         self._chunked = chunked
-        self.frame = protobuf_frame if protobuf else json_frame
+        self.frame = encode_protobuf_frame if protobuf else encode_json_frame
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
         return self.frame(kind, self._format.encode_event(self._resource_type, kind, stored, first=False))
 
-    def first(self, kind: str, stored: StoredObject) -> bytes:
+    def encode_first(self, kind: str, stored: StoredObject) -> bytes:
         return self.frame(kind, self._format.encode_event(self._resource_type, kind, stored, first=True))
 
-    def bookmark(self, metadata: JsonObject) -> bytes:
+    def encode_bookmark(self, metadata: JsonObject) -> bytes:
         return self.frame("BOOKMARK", self._format.encode_bookmark(self._resource_type, metadata))
 
     def mark_caught_up(self, sent_events: bool) -> None:
@@ -334,7 +338,7 @@ def create_watch_encoder(
     )
 
 
-def json_frame(kind: str, obj: bytes) -> bytes:
+def encode_json_frame(kind: str, obj: bytes) -> bytes:
     return b'{"type":"%b","object":%b}\n' % (kind.encode(), obj)
 
 

@@ -59,18 +59,18 @@ class Kube32Handler:
         if context.info.name not in ("", "image"):
             raise errors.path_not_found()
         if verb == "get":
-            return build_response(self._download(query), 200, "application/octet-stream")
+            return build_response(self._download_firmware(query), 200, "application/octet-stream")
         if verb != "list":
             if "dryRun" in query:
                 raise errors.bad_request("dryRun is not supported for firmware")
             data = await read_body(context.request)
             async with self._firmware_lock:
-                await (self._upload(query, data) if verb == "update" else self._discard())
-        status = self._get_status() | {"slot": self._find_passive_slot(), "slotSize": SLOT_BYTES}
+                await (self._upload_firmware(query, data) if verb == "update" else self._discard_firmware())
+        status = self._get_firmware_status() | {"slot": self._find_passive_slot(), "slotSize": SLOT_BYTES}
         image = {"kind": "FirmwareImage", "apiVersion": API_VERSION, "metadata": {"name": "staged"}, "status": status}
         return build_response(orjson.dumps(image))
 
-    def _get_status(self) -> JsonObject:
+    def _get_firmware_status(self) -> JsonObject:
         return {**_EMPTY, **(self._registry.lookup.get(BLOBS, "", FIRMWARE_BLOB) or {}).get("status", {})}
 
     def _find_passive_slot(self) -> str:
@@ -79,49 +79,53 @@ class Kube32Handler:
         )
         return "ota_0" if any(annotations_of(node).get(FIRMWARE_SLOT) == "ota_1" for node in nodes) else "ota_1"
 
-    def _read(self, start: int, end: int) -> bytes:
+    def _read_firmware(self, start: int, end: int) -> bytes:
         first = start - start % PART_BYTES
         data = b"".join(self._blobs.read(_part_name(offset)) for offset in range(first, end, PART_BYTES))
         return data[start - first : end - first]
 
-    def _download(self, query: Query) -> bytes:
-        digest, offset, status = _parse_digest(query), _parse_bytes(query, "offset"), self._get_status()
-        length = _parse_bytes(query, "length") if "length" in query else MAX_RANGE_BYTES
+    def _download_firmware(self, query: Query) -> bytes:
+        digest, offset, status = _parse_digest(query), _parse_byte_count(query, "offset"), self._get_firmware_status()
+        length = _parse_byte_count(query, "length") if "length" in query else MAX_RANGE_BYTES
         if (status["phase"], status["sha256"]) != ("Staged", digest):
             raise ApiError(409, "Conflict", f"firmware image {digest} is not staged; upload it first")
         if offset >= status["size"]:
             raise ApiError(
                 416, "RequestedRangeNotSatisfiable", f"offset must be less than {status['size']}, the image size"
             )
-        return self._read(offset, offset + min(length, MAX_RANGE_BYTES))
+        return self._read_firmware(offset, offset + min(length, MAX_RANGE_BYTES))
 
-    async def _upload(self, query: Query, data: bytes) -> None:
+    async def _upload_firmware(self, query: Query, data: bytes) -> None:
         """Append an uploaded byte range to the firmware image.
 
         Offset 0 starts a new image. The image's digest is verified when the last range arrives.
         """
-        digest, offset, size = _parse_digest(query), _parse_bytes(query, "offset"), _parse_bytes(query, "size")
+        digest, offset, size = (
+            _parse_digest(query),
+            _parse_byte_count(query, "offset"),
+            _parse_byte_count(query, "size"),
+        )
         if not 0 < size <= SLOT_BYTES:
             raise errors.too_large(f"size must be between 1 and {SLOT_BYTES} bytes, the size of a firmware slot")
         if offset + len(data) > size:
             raise errors.bad_request(f"offset {offset} plus {len(data)} bytes of data exceeds size {size}")
         status: JsonObject = {"phase": "Receiving", "sha256": digest, "size": size}
-        current = self._get_status()
+        current = self._get_firmware_status()
         expected = current["received"] if status.items() <= current.items() else 0
         if offset == 0:
-            await self._discard()
+            await self._discard_firmware()
         elif offset != expected:
             raise ApiError(409, "Conflict", f"unexpected offset; resume the upload at offset {expected}")
         status["received"] = offset + len(data)
         if status["received"] == size:
-            status |= await self._verify(self._read(0, offset) + data, status)
+            status |= await self._verify_firmware(self._read_firmware(0, offset) + data, status)
         first = offset - offset % PART_BYTES
-        data = self._read(first, offset) + data
+        data = self._read_firmware(first, offset) + data
         for start in range(0, len(data), PART_BYTES):
             await self._blobs.write(_part_name(first + start), data[start : start + PART_BYTES])
         await self._blobs.write(FIRMWARE_BLOB, **status)
 
-    async def _verify(self, image: bytes, status: JsonObject) -> JsonObject:
+    async def _verify_firmware(self, image: bytes, status: JsonObject) -> JsonObject:
         """Verify the digest of a fully uploaded firmware image and return the status fields to set.
 
         On a mismatch, delete the image, set its phase to Failed and raise a 422 ApiError.
@@ -134,7 +138,7 @@ class Kube32Handler:
         version = _VERSION.search(image)
         return {"phase": "Staged", **({"version": version[1].decode()} if version else {})}
 
-    async def _discard(self) -> None:
+    async def _discard_firmware(self) -> None:
         for rollout in filter(is_rollout_active, self._registry.lookup.list((GROUP, "firmwarerollouts"))):
             message = f"FirmwareRollout {name_of(rollout)} is in progress; wait for it to finish, or delete it"
             raise ApiError(409, "Conflict", message)
@@ -155,7 +159,7 @@ def _parse_digest(query: Query) -> str:
     return digest
 
 
-def _parse_bytes(query: Query, name: str) -> int:
+def _parse_byte_count(query: Query, name: str) -> int:
     if not re.fullmatch("[0-9]{1,18}", text := query.get(name, ("",))[0]):
         raise errors.bad_request(f"the {name} parameter must be a non-negative integer of at most 18 digits")
     return int(text)

@@ -67,7 +67,7 @@ async def send_list(
     pretty = accepted.encoding == "json" and wants_pretty(request)
     eager = len(page.items) <= MAX_EAGER_ITEMS
     if eager and isinstance(response_format, JsonFormat) and accepted.encoding == "json":
-        parts = response_format.parts(resource_type, page)
+        parts = response_format.encode_list_parts(resource_type, page)
         if joined_size(parts) < STREAMING_THRESHOLD:
             return build_response(b",".join(parts))
         if not pretty and not accepts_gzip(request):
@@ -134,12 +134,12 @@ def _take_chunk(fragments: Iterator[bytes]) -> bytes:
 
 async def _encode_protobuf_chunks(lazy_list: LazyList, item_size: int) -> AsyncIterator[bytes]:
     """Yield a list as protobuf. All items are encoded first because the message starts with its length."""
-    from kube32_sim.apimachinery.serializer.protobuf.list_encoder import ListWriter
+    from kube32_sim.apimachinery.serializer.protobuf.list_encoder import ListEncoder
 
-    writer = ListWriter(orjson.loads(lazy_list.head))
+    writer = ListEncoder(orjson.loads(lazy_list.head))
     fragments = (writer.encode_item(orjson.loads(item)) for item in lazy_list.items)
     items = [chunk async for chunk in _coalesce_chunks(fragments, item_size)]
-    before, after = writer.framing(sum(map(len, items)))
+    before, after = writer.build_framing(sum(map(len, items)))
     yield before
     for chunk in items:
         yield chunk

@@ -99,7 +99,7 @@ class NonResourceHandler:
         if info.kind == "discovery":
             return self._handle_discovery(info, accept, if_none_match)
         if info.kind == "openapi":
-            return self._openapi_document(self._openapi.handle(info, query, accept, if_none_match))
+            return self._build_openapi_response(self._openapi.handle(info, query, accept, if_none_match))
         if info.kind == "version":
             negotiation.check_route_accept(accept, negotiation.JSON)
             return NonResourceResponse(orjson.dumps(discovery.build_version_info(), option=orjson.OPT_INDENT_2))
@@ -119,7 +119,7 @@ class NonResourceHandler:
 
         return OpenAPIHandler(self._table, self._definitions)
 
-    def _openapi_document(self, response: OpenAPIResponse) -> NonResourceResponse:
+    def _build_openapi_response(self, response: OpenAPIResponse) -> NonResourceResponse:
         headers = response.headers
         if response.immutable:
             headers = {**headers, "Expires": formatdate(self._real_clock.now() + _YEAR, usegmt=True)}

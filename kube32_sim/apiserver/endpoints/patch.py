@@ -10,7 +10,7 @@ from kube32_sim.apimachinery import errors, groupkinds
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.meta import get_nested, managed_fields_of, without_managed_fields
-from kube32_sim.apimachinery.patch import apply_json_patch, apply_merge_patch, apply_strategic
+from kube32_sim.apimachinery.patch import apply_json_patch, apply_merge_patch, apply_strategic_merge_patch
 from kube32_sim.apimachinery.patch.json import find_unknown_members, has_copy_or_move
 from kube32_sim.apimachinery.redaction import REDACTED, is_sensitive, redact_message, redact_patch_error
 from kube32_sim.apimachinery.resources import ResourceType
@@ -86,7 +86,7 @@ class Patcher:
         else:
             obj, unknown = self._decode(touched, error_context, warnings)
         obj |= untouched
-        strict_errors = [*parse_errors, *map(strictness.unknown_field, unknown)]
+        strict_errors = [*parse_errors, *map(strictness.format_unknown_field, unknown)]
         if field_validation == strictness.IGNORE or not strict_errors:
             return obj, warnings
         if field_validation == strictness.STRICT:
@@ -97,7 +97,7 @@ class Patcher:
         """Return the parsed patch, and messages about duplicate keys and unknown JSON Patch fields."""
         try:
             patch = jsontext.loads(self.data)
-            encoded = jsontext.check_limits(patch)
+            encoded = jsontext.encode_within_limits(patch)
         except jsontext.JsonError as error:
             raise errors.bad_request(
                 str(error) if self.kind == "strategic" else f"error decoding patch: {error}"
@@ -116,7 +116,7 @@ class Patcher:
         elif self.kind == "merge":
             patched = apply_merge_patch(document, _drop_nulls_in_lists(patch) if b"null" in self.data else patch)
         else:
-            patched = apply_strategic(document, patch, self._resource_type.schema)
+            patched = apply_strategic_merge_patch(document, patch, self._resource_type.schema)
         if not isinstance(patched, dict):
             raise errors.bad_request("the patched document is not an object")
         return patched
@@ -126,7 +126,7 @@ class Patcher:
     ) -> tuple[JsonObject, list[str]]:
         resource_type = self._resource_type
         try:
-            jsontext.check_limits(patched)
+            jsontext.encode_within_limits(patched)
             if not resource_type.schema:
                 return coerce_custom(patched, error_context.kind_of(resource_type), resource_type)
             self._check_type(error_context)

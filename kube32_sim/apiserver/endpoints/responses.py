@@ -60,7 +60,7 @@ def to_protobuf(obj: JsonObject) -> bytes:
     return protobuf.encode(obj.get("apiVersion", ""), obj["kind"], obj)
 
 
-def protobuf_frame(kind: str, obj: bytes) -> bytes:
+def encode_protobuf_frame(kind: str, obj: bytes) -> bytes:
     """Encode a watch event as protobuf, given the JSON of its object."""
     from kube32_sim.apimachinery.serializer import protobuf
 
@@ -176,7 +176,7 @@ def warning_header(text: str) -> tuple[str, str]:
     return hdrs.WARNING, f'299 - "{clean}"'
 
 
-def status_body(error: ApiError) -> bytes:
+def encode_status(error: ApiError) -> bytes:
     """Serialize an error as a compact JSON Status with a final newline."""
     return orjson.dumps(error.status(), option=orjson.OPT_APPEND_NEWLINE)
 

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
-from kube32_sim.apimachinery.tables import parse_include
+from kube32_sim.apimachinery.tables import parse_include_policy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
 from kube32_sim.apis.printers import columns_for
@@ -81,8 +81,8 @@ class ResourceHandler:
 
     async def __call__(self, context: RequestContext, accept: str) -> web.StreamResponse:
         await self._registry.clock.wait_until_idle()
-        if paths.is_upload(context.resource_type, context.info):
-            return await board_requests.upload(self._registry, context)
+        if paths.is_board_upload(context.resource_type, context.info):
+            return await board_requests.handle_upload(self._registry, context)
         if context.resource_type.unlisted or context.info.subresource in ("activate", "data"):
             return await self._kube32_handler(context)
         if context.resource_type.custom is not None and context.info.verb == "patch":
@@ -140,7 +140,7 @@ class ResourceHandler:
         if accepted.form == "object":
             return self._json
         if accepted.form == "table":
-            include = parse_include((context.query.get("includeObject") or ("",))[0])
+            include = parse_include_policy((context.query.get("includeObject") or ("",))[0])
             return TableFormat(self._codec, self._registry.clock, include, accepted.version)
         negotiation.check_transform(accepted, context.resource_type, is_list=is_list)
         return MetadataFormat(accepted.version)
@@ -174,7 +174,7 @@ class ResourceHandler:
 
     async def _wait_for_revision(self, version: int | None) -> None:
         if version is not None and not await self._registry.store.wait_for_revision(version):
-            raise errors.timeout_rv_too_large(version, self._registry.store.revision)
+            raise errors.resource_version_too_large(version, self._registry.store.revision)
 
     async def _get(self, context: RequestContext) -> web.StreamResponse:
         await self._wait_for_revision(options.parse_get_options(context.query))
@@ -246,14 +246,14 @@ class ResourceHandler:
             watch_options,
             protobuf,
         )
-        context.stream_headers["Content-Type"] = negotiation.stream_type(context.accepted)
+        context.stream_headers["Content-Type"] = negotiation.watch_content_type(context.accepted)
         response = web.StreamResponse(headers=context.build_stream_headers())
         if context.request.version >= HttpVersion11:
             response.enable_chunked_encoding()
         try:
             await stream.run(response, self.streams)
         except CompactedError as error:
-            return EncodedResponse(body=stream.encode_expired(error), headers=context.stream_headers)
+            return EncodedResponse(body=stream.encode_expired_event(error), headers=context.stream_headers)
         return response
 
     async def _decode_body(
@@ -310,7 +310,7 @@ class ResourceHandler:
             return self._respond_with_result(context, result)
         warnings, request = context.warnings, context.to_write_request(opts)
         if context.resource_type.lenient:
-            request = board_requests.route_patch(self._registry, request, patcher.data)
+            request = board_requests.route_node_status_patch(self._registry, request, patcher.data)
 
         def apply_patch(current: JsonObject) -> JsonObject:
             versioned = self._codec.to_versioned(context.resource_type, current)
@@ -341,7 +341,7 @@ class ResourceHandler:
         self, context: RequestContext, resource_type: ResourceType
     ) -> tuple[bodies.Patcher | ApplyConfiguration, options.WriteOptions]:
         data = await read_body(context.request)
-        patcher = bodies.create_patcher(data, board_requests.patch_content_type(context), resource_type)
+        patcher = bodies.create_patcher(data, board_requests.get_patch_content_type(context), resource_type)
         # A few copy operations can produce a large object.
         context.input_size = LARGE_INPUT_BYTES if patcher.kind == "json" and b'"copy"' in data else len(data)
         if patcher.kind != "apply":
@@ -349,7 +349,7 @@ class ResourceHandler:
         opts = options.parse_patch_options(context.query, apply=True)
         return await run_step(ApplyConfiguration, data, resource_type, opts.field_validation, size=len(data)), opts
 
-    async def _delete_options(self, context: RequestContext) -> options.DeleteOptions:
+    async def _read_delete_options(self, context: RequestContext) -> options.DeleteOptions:
         data = await read_body(context.request)
         if not data:
             return options.parse_delete_options(context.query)
@@ -359,7 +359,7 @@ class ResourceHandler:
         )
 
     async def _delete(self, context: RequestContext) -> web.StreamResponse:
-        opts = await self._delete_options(context)
+        opts = await self._read_delete_options(context)
         context.warnings.extend(self._registry.deletion_warnings(context.resource_type, opts))  # sent even on failure
         backend = self._registry if context.resource_type.stored else self._registry.virtual
         result = await backend.delete(context.to_write_request(), opts)
@@ -375,7 +375,7 @@ class ResourceHandler:
     async def _delete_collection(self, context: RequestContext) -> web.StreamResponse:
         resource_type = context.resource_type
         list_options = options.parse_list_options(context.query, resource_type)
-        opts = await self._delete_options(context)
+        opts = await self._read_delete_options(context)
         response_format = self._select_format(context, is_list=True)
         selection = build_selection(resource_type, context.info.namespace, list_options.labels, list_options.fields)
         page = list_page(
@@ -395,11 +395,11 @@ class ResourceHandler:
         name, verb = context.info.subresource, context.info.verb
         if name == "log":
             negotiation.check_log_accept(accept)
-            return await self._log(context)
+            return await self._handle_log(context)
         if name in ("exec", "attach", "portforward", "proxy"):
             container = (context.query.get("container") or ("",))[0]
             await connections.admit(self._registry, context.to_write_request(), context.query)
-            raise await connections.connect_error(self._registry, context.to_write_request(), container)
+            raise await connections.build_connect_error(self._registry, context.to_write_request(), container)
         context.accepted = negotiation.negotiate(accept, context.resource_type, table=name in ("status", "scale"))
         if name == "scale":
             return await self._handle_scale(context)
@@ -407,7 +407,7 @@ class ResourceHandler:
             return await self._post_subresource(context, context.subresource)
         return await self._verbs[verb](context)
 
-    async def _log(self, context: RequestContext) -> web.StreamResponse:
+    async def _handle_log(self, context: RequestContext) -> web.StreamResponse:
         request = context.to_write_request()
         opts = options.parse_log_options(context.query, context.info.name)
         log = logs.read(self._registry, request, opts)

@@ -210,7 +210,7 @@ class WatchStream:
                 self._converter = WatchConverter(self._store, self._resource_type, self._selection, since)
                 initial_events = list(filter(None, [await self._converter.convert(*event) for event in initial_events]))
             await response.prepare(self._request)
-            await self._catch_up(response, initial_events)
+            await self._send_initial_events(response, initial_events)
             await self._done
             self._watcher.stop()  # write_eof can block, and no event may be written after it
             await response.write_eof()
@@ -257,7 +257,7 @@ class WatchStream:
         if transport is not None and (not self._live or _is_write_buffer_full(transport)):
             transport.abort()
 
-    def encode_expired(self, error: CompactedError) -> bytes:
+    def encode_expired_event(self, error: CompactedError) -> bytes:
         """Encode the ERROR event for a watch whose starting revision has been compacted."""
         return self._encoder.frame(
             "ERROR", orjson.dumps(errors.resource_version_too_old(error.requested, error.oldest).status())
@@ -277,11 +277,13 @@ class WatchStream:
         transitions = (self._selection.transition(event) for event in events if event.revision <= revision)
         return [step for step in transitions if step is not None]
 
-    async def _catch_up(self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]) -> None:
+    async def _send_initial_events(
+        self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]
+    ) -> None:
         self._encoder.mark_caught_up(bool(initial_events))
         batch, size, first = [], 0, True
         for kind, stored in initial_events:
-            data = self._encoder.first(kind, stored) if first else self._encoder.encode(kind, stored)
+            data = self._encoder.encode_first(kind, stored) if first else self._encoder.encode(kind, stored)
             first = False
             batch.append(data)
             size += len(data)
@@ -294,7 +296,7 @@ class WatchStream:
         if batch:
             await self._write(response, b"".join(batch))
         timeout = self._options.timeout
-        self._call_later(timeout, self._time_out)
+        self._call_later(timeout, self._on_timeout)
         if self._options.bookmarks:
             self._schedule_bookmark(timeout - LAST_BOOKMARK_SECONDS)
         self._live = True
@@ -341,9 +343,9 @@ class WatchStream:
         metadata: dict[str, object] = {"resourceVersion": str(revision)}
         if annotations:
             metadata["annotations"] = annotations
-        return self._encoder.bookmark(metadata)
+        return self._encoder.encode_bookmark(metadata)
 
-    def _bookmark_now(self) -> None:
+    def _send_current_bookmark(self) -> None:
         self._broadcaster.flush()  # pending events must precede the bookmark that covers them
         if not self._unconverted:
             self._deliver(self._encoder.join([self._encode_bookmark(self._broadcaster.position)]))
@@ -352,19 +354,19 @@ class WatchStream:
         """Schedule the next periodic bookmark. The last one is due in `remaining` seconds."""
         if remaining > 0:
             delay = min(self._bookmark_seconds, remaining)
-            self._call_later(delay, partial(self._send_bookmark, remaining - delay))
+            self._call_later(delay, partial(self._on_bookmark_timer, remaining - delay))
 
-    def _send_bookmark(self, remaining: float) -> None:
-        self._bookmark_now()
+    def _on_bookmark_timer(self, remaining: float) -> None:
+        self._send_current_bookmark()
         self._timers.pop()
         self._schedule_bookmark(remaining)
 
     def _call_later(self, seconds: float, callback: Callable[[], None]) -> None:
         self._timers.append(self._real_clock.call_at(self._real_clock.now() + seconds, callback))
 
-    def _time_out(self) -> None:
+    def _on_timeout(self) -> None:
         if self._options.bookmarks:
-            self._bookmark_now()
+            self._send_current_bookmark()
         self.end()
 
 

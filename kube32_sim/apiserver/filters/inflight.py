@@ -145,9 +145,9 @@ class DeadlineTracker:
 
     def _schedule_check(self, loop: asyncio.AbstractEventLoop) -> None:
         self._check_scheduled = True
-        loop.call_later(min(CHECK_INTERVAL, self.seconds / 4), self._check)
+        loop.call_later(min(CHECK_INTERVAL, self.seconds / 4), self._expire_overdue_requests)
 
-    def _check(self) -> None:
+    def _expire_overdue_requests(self) -> None:
         self._check_scheduled = False
         loop = asyncio.get_running_loop()
         now = loop.time()

@@ -48,7 +48,7 @@ class OriginFilter:
         name = parse_host(host)
         if not name or not (name in self._names or self._is_own_address(name)):
             hint = f"start the server with --allowed-host {name}" if name else "use the server's address"
-            raise _forbidden_error(f"host {_format_header(host)} is not allowed: {hint}")
+            raise _forbidden_error(f"host {_quote_header_value(host)} is not allowed: {hint}")
         if len(self._accepted_hosts) < MAX_CACHED_HOSTS:
             self._accepted_hosts.add(host)
 
@@ -67,7 +67,7 @@ class OriginFilter:
             return
         if not origin and _is_navigation(request):
             return
-        source = f" (origin {_format_header(origin)})" if origin else ""
+        source = f" (origin {_quote_header_value(origin)})" if origin else ""
         name = "" if site or PREFLIGHT_HEADER in headers else _origin_host(origin)
         if name in self._names or self._is_own_address(name):
             name = ""  # another local program's page, so do not suggest --allowed-host
@@ -94,7 +94,7 @@ def _parse_authority(target: str) -> str:
     except ValueError:
         parts = urlsplit("")
     if parts.scheme not in ("http", "https"):
-        raise bad_request(f"the request target {_format_header(target)} is neither a path nor a URL")
+        raise bad_request(f"the request target {_quote_header_value(target)} is neither a path nor a URL")
     return parts.netloc.rpartition("@")[2]
 
 
@@ -109,7 +109,7 @@ def _origin_host(origin: str) -> str:
     return parse_host(origin.partition("://")[2])
 
 
-def _format_header(text: str) -> str:
+def _quote_header_value(text: str) -> str:
     """Truncate and quote client-supplied text for an error message."""
     plain = text[:_MAX_ECHO_LENGTH].encode("ascii", "replace").decode()
     return f'"{plain}"'

@@ -221,13 +221,13 @@ class ComputedEndpoints:
         service_state = self._services.get(key)
         if service_state is None:
             self._service_uids.pop(key, None)
-            await self._drop(ENDPOINTS, key)
+            await self._delete_object(ENDPOINTS, key)
             return
         uid = service_state.service["metadata"]["uid"]
         if self._service_uids.get(key, uid) != uid:  # the Service was recreated, so recreate its Endpoints
-            await self._drop(ENDPOINTS, key)
+            await self._delete_object(ENDPOINTS, key)
         self._service_uids[key] = uid
-        await self._put(
+        await self._store_object(
             service_state, ENDPOINTS, key, build_endpoints(service_state.service, self._load_entries(service_state))
         )
 
@@ -242,7 +242,7 @@ class ComputedEndpoints:
         slices = self._build_slices(service_state) if service_state else []
         desired = {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in slices}
         for stale in (old_key for old_key in existing if old_key not in desired):
-            await self._drop(SLICES, stale)
+            await self._delete_object(SLICES, stale)
         self._slices[key] = set(desired)
         if not desired:
             del self._slices[key]
@@ -250,8 +250,8 @@ class ComputedEndpoints:
             for slice_key, obj in desired.items():
                 stored = self._store.get(SLICES, slice_key)
                 if stored is not None and service_state.service["metadata"]["uid"] not in stored.owners:
-                    await self._drop(SLICES, slice_key)
-                await self._put(service_state, SLICES, slice_key, obj)
+                    await self._delete_object(SLICES, slice_key)
+                await self._store_object(service_state, SLICES, slice_key, obj)
 
     def _build_slices(self, state: ServiceState) -> list[JsonObject]:
         entries = self._load_entries(state)
@@ -269,12 +269,14 @@ class ComputedEndpoints:
         finally:
             self._writing = False
 
-    async def _drop(self, group_resource: GroupResource, key: str) -> None:
+    async def _delete_object(self, group_resource: GroupResource, key: str) -> None:
         if self._store.get(group_resource, key) is not None:
             with suppress(KeyNotFoundError), self._mark_own_writes():
                 await self._store.delete(group_resource, key, lambda _: None)
 
-    async def _put(self, service_state: ServiceState, group_resource: GroupResource, key: str, obj: JsonObject) -> None:
+    async def _store_object(
+        self, service_state: ServiceState, group_resource: GroupResource, key: str, obj: JsonObject
+    ) -> None:
         metadata = obj["metadata"]
         # Use the Service's timestamp so that the result does not depend on when it was first read.
         metadata["creationTimestamp"] = service_state.service["metadata"]["creationTimestamp"]

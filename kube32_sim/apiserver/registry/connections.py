@@ -11,7 +11,7 @@ from kube32_sim.apis.sim.annotations import RUN_SECONDS
 from kube32_sim.apiserver.admission.request import CONNECT
 from kube32_sim.apiserver.endpoints.bodies import build_body_type
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.logs import check_node, resolve_container
+from kube32_sim.apiserver.registry.logs import check_node_exists, resolve_container
 from kube32_sim.apiserver.registry.registry import Registry
 
 _FLAGS = ("stdin", "stdout", "stderr", "tty")
@@ -48,7 +48,7 @@ def _parse_port(text: str) -> int:
     raise errors.bad_request(f"cannot convert to []int32: strconv.ParseUint: parsing {errors.go_value(text)}: {reason}")
 
 
-async def connect_error(registry: Registry, request: WriteRequest, container: str = "") -> errors.ApiError:
+async def build_connect_error(registry: Registry, request: WriteRequest, container: str = "") -> errors.ApiError:
     """Validate an exec, attach, portforward or proxy request and return the 501 error that rejects it.
 
     Raises:
@@ -81,7 +81,7 @@ def _check_pod(registry: Registry, pod: JsonObject, request: WriteRequest, conta
         resolve_container(pod, request.name, container)
     if not pod["spec"].get("nodeName"):
         raise errors.bad_request(f"pod {request.name} does not have a host assigned")
-    check_node(registry, pod)
+    check_node_exists(registry, pod)
 
 
 def _is_reachable(pod: JsonObject) -> bool:

@@ -332,7 +332,7 @@ class CRDController:
             served.type.terminating = True
             remaining = await self._delete_objects(served.resource_types[0])
             if remaining:
-                await self._wait_for_objects(stored, served)
+                await self._defer_finalizer_removal(stored, served)
                 return
         await self._remove_finalizer(stored.name)
 
@@ -352,7 +352,7 @@ class CRDController:
                     )
         return self._store.count(resource_type.group_resource)
 
-    async def _wait_for_objects(self, stored: StoredObject, served: _CRDInfo) -> None:
+    async def _defer_finalizer_removal(self, stored: StoredObject, served: _CRDInfo) -> None:
         condition = "True", "InstanceDeletionInProgress", "CustomResource deletion is in progress"
         now = self._registry.clock.timestamp()
         if served.unwatch is None:

@@ -50,12 +50,12 @@ async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject)
         await _consume_budget(registry, request, pod, options.dry_run)
     if not options.dry_run:
         options = await _mark_disruption_target(registry, request, options)
-        if registry.moves_evicted_pods and await _request_move(registry, request, pod):
+        if registry.moves_evicted_pods and await _request_migration(registry, request, pod):
             return
     await registry.delete(request, options)
 
 
-async def _request_move(registry: Registry, request: WriteRequest, pod: JsonObject) -> bool:
+async def _request_migration(registry: Registry, request: WriteRequest, pod: JsonObject) -> bool:
     """Request the migration of a running Wasm pod by creating a Checkpoint.
 
     Return True if the Checkpoint was created or already exists, or False if the pod must be deleted instead.

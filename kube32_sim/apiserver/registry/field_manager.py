@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.managedfields.apply import (
     ApplyConflictError,
     apply_config,
     conflict_error,
-    exclude_allowed,
+    exclude_allowed_conflicts,
 )
 from kube32_sim.apimachinery.managedfields.compare import child_shape, collect_fields, compare_values, to_field_set
 from kube32_sim.apimachinery.managedfields.entries import (
@@ -27,9 +27,9 @@ from kube32_sim.apimachinery.managedfields.entries import (
     Manager,
     VersionedSet,
     decode_managed_fields,
-    drop_empty,
+    drop_empty_managers,
     encode_managed_fields,
-    is_reset,
+    is_reset_request,
     sort_fields,
 )
 from kube32_sim.apimachinery.managedfields.fieldset import (
@@ -38,12 +38,12 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     FieldSet,
     Path,
     difference,
-    field,
+    field_element,
     from_path,
-    has,
-    sort_set,
+    has_path,
+    sort_field_set,
 )
-from kube32_sim.apimachinery.managedfields.shapes import LEAF, Shape, custom_shape, shape_of_definition
+from kube32_sim.apimachinery.managedfields.shapes import LEAF, Shape, schemaless_resource_shape, shape_of_definition
 from kube32_sim.apimachinery.managedfields.update import ManagedWrite, reconcile_with_schema, track_create, track_update
 from kube32_sim.apimachinery.managedfields.validation import validate_value
 from kube32_sim.apimachinery.meta import managed_fields_of, without_managed_fields
@@ -64,7 +64,7 @@ SCALE_SUBRESOURCE = "scale"
 
 def to_field_path(names: Path) -> Path:
     """Convert a sequence of field names to a FieldsV1 path."""
-    return tuple(map(field, names))
+    return tuple(map(field_element, names))
 
 
 _SCALE_REPLICAS = to_field_path(("spec", "replicas"))
@@ -74,23 +74,23 @@ class ScaleVersionConverter:
     """No-op version converter for Scale, which has only one version."""
 
     def shape(self, version: str) -> Shape | None:
-        return scale_shape() if version == SCALE_VERSION else None
+        return get_scale_shape() if version == SCALE_VERSION else None
 
     def convert(self, obj: JsonObject, source: str, target: str) -> JsonObject:
         return obj
 
 
-def scale_shape() -> Shape:
+def get_scale_shape() -> Shape:
     return shape_of_definition("io.k8s.api.autoscaling.v1.Scale")
 
 
-def to_subresource(owners: ManagedFields, path: Path) -> ManagedFields:
+def to_scale_owners(owners: ManagedFields, path: Path) -> ManagedFields:
     """Map the owners of the parent's replicas field at `path` to owners of the Scale's replicas field."""
     replicas = from_path(_SCALE_REPLICAS)
     return {
         _to_scale_manager(manager): VersionedSet(replicas, SCALE_VERSION, ownership.time)
         for manager, ownership in owners.items()
-        if has(ownership.fields, path)
+        if has_path(ownership.fields, path)
     }
 
 
@@ -98,31 +98,33 @@ def _to_scale_manager(manager: Manager) -> Manager:
     return manager._replace(version=manager.version and SCALE_VERSION)
 
 
-def to_parent(owners: ManagedFields, scale_owners: ManagedFields, version: str, path: Path) -> ManagedFields:
+def to_parent_owners(owners: ManagedFields, scale_owners: ManagedFields, version: str, path: Path) -> ManagedFields:
     """Merge a Scale's owners back into those of its parent, whose replicas field is at `path`."""
     replicas = from_path(path)
     merged: ManagedFields = {}
     # As upstream, an applier keeps the replicas while it owns any field of the Scale. Only updaters have a version.
     new = {
-        owner: owned for owner, owned in scale_owners.items() if not owner.version or has(owned.fields, _SCALE_REPLICAS)
+        owner: owned
+        for owner, owned in scale_owners.items()
+        if not owner.version or has_path(owned.fields, _SCALE_REPLICAS)
     }
     for manager, ownership in owners.items():
-        if has(ownership.fields, path) and new.pop(_to_scale_manager(manager), None) is None:
+        if has_path(ownership.fields, path) and new.pop(_to_scale_manager(manager), None) is None:
             merged[manager] = ownership._replace(fields=difference(ownership.fields, replicas))
         else:
             merged[manager] = ownership
     for manager in new:
-        if not has(new[manager].fields, _SCALE_REPLICAS):
+        if not has_path(new[manager].fields, _SCALE_REPLICAS):
             continue  # this manager owns only other fields of the Scale
         manager_version = manager.version and version
         merged[Manager(manager.name, manager.operation, manager_version, manager.subresource)] = VersionedSet(
             replicas, version
         )
-    return drop_empty(merged)
+    return drop_empty_managers(merged)
 
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-_METADATA = field("metadata")
+_METADATA = field_element("metadata")
 _LABEL_SELECTOR = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector"
 KUBECTL_MANAGER = "kubectl"  # may take over the fields set by client-side apply without a conflict
 UNKNOWN_MANAGER = "unknown"
@@ -178,18 +180,18 @@ class TableVersionConverter:
 def get_resource_shape(resource_type: ResourceType) -> Shape:
     if resource_type.custom is not None:
         return resource_type.custom.shape()
-    return shape_of_definition(resource_type.schema) if resource_type.schema else custom_shape()
+    return shape_of_definition(resource_type.schema) if resource_type.schema else schemaless_resource_shape()
 
 
 @cache
 def _encode_empty_object(key: str) -> bytes:
     obj = decode_value({}, key)[0] if key else {"metadata": {}}
     if key:
-        _add_empty_collections(obj, schema.definition(key))
+        _add_null_collections(obj, schema.definition(key))
     return orjson.dumps(obj)
 
 
-def _add_empty_collections(obj: JsonObject, definition: JsonObject) -> None:
+def _add_null_collections(obj: JsonObject, definition: JsonObject) -> None:
     """Recursively set missing required lists, maps and label selectors to null, as Go serializes them."""
     properties = definition.get("properties", {})
     for name in definition.get("required", ()):
@@ -200,7 +202,7 @@ def _add_empty_collections(obj: JsonObject, definition: JsonObject) -> None:
             obj.setdefault(name, None)
     for name, value in obj.items():
         if isinstance(value, dict):
-            _add_empty_collections(value, schema.resolve_ref(properties.get(name, {})))
+            _add_null_collections(value, schema.resolve_ref(properties.get(name, {})))
 
 
 def new_empty_object(resource_type: ResourceType) -> JsonObject:
@@ -217,38 +219,42 @@ def _shared_empty_object(key: str) -> JsonObject:
 
 
 @lru_cache(maxsize=FIELD_SET_CACHE_SIZE)
-def _value_field_set(key: str, name: str, raw: bytes) -> FieldSet | None:
+def _field_set_for_value(key: str, name: str, raw: bytes) -> FieldSet | None:
     """Return the fields that a new object sets under one top-level field, or None if it sets none."""
     empty = _shared_empty_object(key)
     before = {name: empty[name]} if name in empty else {}
     changed, _ = compare_values(shape_of_definition(key), before, {name: orjson.loads(raw)})
-    children = changed.get(field(name))
-    return None if children is None else sort_set(children)
+    children = changed.get(field_element(name))
+    return None if children is None else sort_field_set(children)
 
 
 @lru_cache(maxsize=FIELD_SET_CACHE_SIZE)
-def _map_field_set(names: tuple[str, ...]) -> FieldSet:
-    return sort_set({MEMBER: EMPTY_SET, **{field(name): EMPTY_SET for name in names}})
+def _field_set_for_keys(names: tuple[str, ...]) -> FieldSet:
+    return sort_field_set({MEMBER: EMPTY_SET, **{field_element(name): EMPTY_SET for name in names}})
 
 
 def _build_metadata_field_set(metadata: JsonObject) -> FieldSet:
     """Return the fields set in a new object's metadata, excluding those that the server manages."""
     field_set: FieldSet = {}
     for name in sorted(metadata.keys() - update.SERVER_SET_METADATA):
-        value, element = metadata[name], field(name)
+        value, element = metadata[name], field_element(name)
         if value.__class__ is str:
             field_set[element] = EMPTY_SET
         elif value and name in ("labels", "annotations"):
-            field_set[element] = _map_field_set(tuple(value))
+            field_set[element] = _field_set_for_keys(tuple(value))
         else:
-            field_set[element] = sort_set(collect_fields(child_shape(shape_of_definition(OBJECT_META), name), value))
+            field_set[element] = sort_field_set(
+                collect_fields(child_shape(shape_of_definition(OBJECT_META), name), value)
+            )
     return field_set
 
 
 def _new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> FieldSet:
     """Return all fields that a new object sets. Subtrees are cached, since many objects share a template."""
     if not resource_type.schema:
-        return sort_set(compare_values(get_resource_shape(resource_type), new_empty_object(resource_type), obj)[0])
+        return sort_field_set(
+            compare_values(get_resource_shape(resource_type), new_empty_object(resource_type), obj)[0]
+        )
     field_set: FieldSet = {}
     fields, empty = shape_of_definition(resource_type.schema).fields, _shared_empty_object(resource_type.schema)
     for name in sorted(obj):
@@ -262,10 +268,10 @@ def _new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> Field
                 field_set[fields[name][0]] = EMPTY_SET
             continue
         raw = orjson.dumps(value)
-        compute = _value_field_set if len(raw) < MAX_CACHED_FIELD_BYTES else _value_field_set.__wrapped__
+        compute = _field_set_for_value if len(raw) < MAX_CACHED_FIELD_BYTES else _field_set_for_value.__wrapped__
         children = compute(resource_type.schema, name, raw)
         if children is not None:
-            field_set[field(name)] = children
+            field_set[field_element(name)] = children
     return field_set
 
 
@@ -332,7 +338,7 @@ class FieldManager:
         submitted = obj["metadata"].pop("managedFields", None)
         resource_type = writer.resource_type
         versioned = conversion.from_storage_version(resource_type, obj)
-        owners = {} if not submitted or is_reset(submitted) else self._decode_owners(resource_type, submitted)
+        owners = {} if not submitted or is_reset_request(submitted) else self._decode_owners(resource_type, submitted)
         write = self._build_write(writer)
         _set_managed_fields(
             obj,
@@ -347,7 +353,7 @@ class FieldManager:
         stored_entries = old["metadata"].get("managedFields")
         resource_type, owners = writer.resource_type, None
         if not writer.subresource and submitted is not None and submitted != stored_entries:
-            if is_reset(submitted):
+            if is_reset_request(submitted):
                 return
             owners = self._decode_owners(resource_type, submitted)
         if not owners:
@@ -397,11 +403,12 @@ class FieldManager:
     def update_scale(self, writer: ManagerInfo, obj: JsonObject, before: JsonObject, after: JsonObject) -> None:
         """Set an object's managedFields in place for an update of its Scale from `before` to `after`."""
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
-        if scale_owners := to_subresource(owners, _replicas_field_path(writer)):
+        if scale_owners := to_scale_owners(owners, _replicas_field_path(writer)):
             write = _build_scale_write(writer)
             new_owners = track_update(write, scale_owners, before, after)
             _set_managed_fields(
-                obj, to_parent(owners, new_owners, writer.resource_type.api_version, _replicas_field_path(writer))
+                obj,
+                to_parent_owners(owners, new_owners, writer.resource_type.api_version, _replicas_field_path(writer)),
             )
 
     def apply_scale(
@@ -412,11 +419,11 @@ class FieldManager:
         write = _build_scale_write(writer)
         _validate_configuration(write.shape, SCALE_VERSION, "Scale", config)
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
-        scale_owners = to_subresource(owners, path) or track_update(
+        scale_owners = to_scale_owners(owners, path) or track_update(
             replace(write, manager=BEFORE_FIRST_APPLY), {}, {"spec": {}}, {"spec": before["spec"]}
         )
         merged, new_owners = self._apply(write, scale_owners, before, config, force=force)
-        _set_managed_fields(obj, to_parent(owners, new_owners, writer.resource_type.api_version, path))
+        _set_managed_fields(obj, to_parent_owners(owners, new_owners, writer.resource_type.api_version, path))
         return before if merged is None else merged
 
     def _apply(
@@ -427,7 +434,7 @@ class FieldManager:
         except ApplyConflictError as conflict:
             if write.manager != KUBECTL_MANAGER:
                 raise conflict_error(conflict.conflicts) from None
-            remaining = exclude_allowed(conflict.conflicts, _find_last_applied_fields(write, live))
+            remaining = exclude_allowed_conflicts(conflict.conflicts, _find_last_applied_fields(write, live))
             if remaining:
                 raise conflict_error(remaining) from None
         return apply_config(write, owners, live, config, force=True)
@@ -443,7 +450,7 @@ def _build_scale_write(writer: ManagerInfo) -> ManagedWrite:
         SCALE_SUBRESOURCE,
         writer.now,
         SCALE_VERSION,
-        scale_shape(),
+        get_scale_shape(),
         update.FieldFilter(update.STRIPPED_FIELDS),
         ScaleVersionConverter(),
     )

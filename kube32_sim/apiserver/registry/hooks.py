@@ -50,7 +50,7 @@ class WriteObserver(Protocol):
     def after_create(self, request: WriteRequest, stored: StoredObject) -> None:
         """Handle the creation of an object."""
 
-    def changed(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
+    def after_change(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
         """Handle an update or deletion. `removed` is true if the object is no longer stored."""
 
 
@@ -204,9 +204,9 @@ class WriteHooks:
             with suppress(KeyNotFoundError):
                 await store.update(quota.QUOTAS, resource_quota.key, add_usage)
 
-    def changed(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
+    def after_change(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
         for observer in self._observers:
-            observer.changed(request, change, removed=removed)
+            observer.after_change(request, change, removed=removed)
 
     async def after_write(self, resource_type: ResourceType, stored: StoredObject) -> None:
         hook = self._post_write_hooks.get(resource_type.group_resource)

@@ -79,7 +79,7 @@ def precondition_failed(request: WriteRequest, field: str, expected: str, actual
     return errors.conflict(resource_type.group, resource_type.plural, request.name, reason)
 
 
-def check_unversioned(request: WriteRequest, metadata: JsonObject) -> None:
+def ensure_no_resource_version(request: WriteRequest, metadata: JsonObject) -> None:
     """Remove a new object's resourceVersion, and raise a 400 if it was a nonzero uint64.
 
     Dry runs are left unchanged, because upstream performs this check in the storage layer.

@@ -74,7 +74,7 @@ class BlobStore:
             await self._store.delete(BLOBS, name, lambda current: None)
 
 
-class InlineImages:
+class InlineImageExtractor:
     """Handler that moves Wasm modules embedded in annotations into Blobs when an object is written.
 
     The registry calls `extract` before admission, and `persist` once the write is accepted.
@@ -98,19 +98,22 @@ class InlineImages:
             if not isinstance(annotations, dict):  # An apply configuration has not been decoded yet.
                 continue
             if isinstance(annotations.get(WASM_BASE64), str) and (text := annotations.pop(WASM_BASE64)):
-                module = self._resolve(request, f"{path}[{WASM_BASE64}]", text)
+                module = self._resolve_module(request, f"{path}[{WASM_BASE64}]", text)
                 digest = sha256(module).hexdigest()
                 modules[digest] = module
                 annotations.update({WASM_SHA256: digest, WASM_SIZE: str(len(module))})
             if isinstance(applied := annotations.get(LAST_APPLIED), str) and WASM_BASE64 in applied:
                 annotations[LAST_APPLIED] = re.sub(rf'("{WASM_BASE64}":\s*)("[^"]+")', _replace_with_digest, applied)
 
-    def _resolve(self, request: WriteRequest, field: str, text: str) -> bytes:
+    def _resolve_module(self, request: WriteRequest, field: str, text: str) -> bytes:
         if text.startswith("sha256:"):
             module = self._blobs.read(digest) if is_sha256(digest := text.removeprefix("sha256:")) else b""
             problem = "no module with this digest is stored; set the base64-encoded module instead"
         else:
-            module, problem = _decode(text), "must be a base64-encoded module, or sha256:<digest> of a stored module"
+            module, problem = (
+                _decode_base64(text),
+                "must be a base64-encoded module, or sha256:<digest> of a stored module",
+            )
         if not module:
             error = errors.invalid_value(field, text if len(text) <= 80 else f"{text[:40]}...", problem)
             raise errors.invalid(request.resource_type.group, request.resource_type.kind, request.name, [error])
@@ -120,7 +123,9 @@ class InlineImages:
             raise errors.too_large(f"Request entity too large: {reason}", option)
         return module
 
-    def require(self, modules: Modules, updater: Updater, current: StoredObject) -> JsonObject | Remove | None:
+    def update_if_modules_stored(
+        self, modules: Modules, updater: Updater, current: StoredObject
+    ) -> JsonObject | Remove | None:
         """Run an updater, and raise `ModuleNotStoredError` if its result needs a module that is not stored yet.
 
         etcd commits each write separately, so a crash would lose a module that is written after its object.
@@ -149,7 +154,7 @@ class InlineImages:
             await self._blobs.delete(name)
 
 
-def _decode(text: str) -> bytes:
+def _decode_base64(text: str) -> bytes:
     """Decode standard or URL-safe base64, returning empty bytes if `text` is invalid.
 
     Padding is optional, and whitespace is ignored.
@@ -165,6 +170,6 @@ def _decode(text: str) -> bytes:
 
 def _replace_with_digest(member: re.Match[str]) -> str:
     with suppress(orjson.JSONDecodeError):
-        if module := _decode(orjson.loads(member[2])):
+        if module := _decode_base64(orjson.loads(member[2])):
             return f'{member[1]}"sha256:{sha256(module).hexdigest()}"'
     return member[0]

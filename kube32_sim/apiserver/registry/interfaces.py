@@ -105,7 +105,7 @@ class RegistryHooks(Protocol):
     async def charge_quotas(self, request: WriteRequest, stored: StoredObject, previous: StoredObject | None) -> None:
         """Add a write's increase in usage to the status of the ResourceQuotas that count the object."""
 
-    def changed(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
+    def after_change(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
         """Handle an update or deletion. `removed` is true if the object is no longer stored."""
 
     async def after_write(self, resource_type: ResourceType, stored: StoredObject) -> None:

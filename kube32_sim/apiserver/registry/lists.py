@@ -130,12 +130,12 @@ class WatchConverter:
         return None if before is None else ("DELETED", before.at_revision(stored.revision))
 
 
-def encode_continue(revision: int, key: str) -> str:
+def encode_continue_token(revision: int, key: str) -> str:
     text = orjson.dumps({"v": "meta.k8s.io/v1", "rv": revision, "start": key + "\0"})
     return base64.urlsafe_b64encode(text).decode().rstrip("=")
 
 
-def decode_continue(token: str) -> tuple[int, str]:
+def decode_continue_token(token: str) -> tuple[int, str]:
     """Decode a continue token into a revision and the last key returned. A negative revision means the latest.
 
     Raises:
@@ -248,7 +248,7 @@ def list_page(
     after: str | None = None
     list_revision = store.revision if revision is None else revision
     if continue_token:
-        list_revision, after = decode_continue(continue_token)
+        list_revision, after = decode_continue_token(continue_token)
         if selection.namespace and not after.startswith(f"{selection.namespace}/"):
             raise _invalid_token_error(": it belongs to a list of a different namespace")
         if list_revision > store.revision:
@@ -264,7 +264,7 @@ def list_page(
     except CompactedError as error:
         if after is None:
             raise errors.expired(LIST_TOO_OLD) from error
-        raise errors.expired(CONTINUE_TOO_OLD, encode_continue(-1, after)) from error
+        raise errors.expired(CONTINUE_TOO_OLD, encode_continue_token(-1, after)) from error
     filtered = bool(selection.name or selection.labels or selection.fields or selection.exact)
     matching = _filter_by_selection(candidates, selection) if filtered else candidates
     if limit <= 0:
@@ -278,4 +278,4 @@ def list_page(
     remaining = (
         None if filtered else store.count_after(resource_type.group_resource, selection.namespace, last, list_revision)
     )
-    return Page(items, list_revision, encode_continue(list_revision, last), remaining)
+    return Page(items, list_revision, encode_continue_token(list_revision, last), remaining)

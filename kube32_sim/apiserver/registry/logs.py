@@ -53,9 +53,9 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> Cont
             _select_state(pod, request.name, container, previous=True)
             lines = list(uploaded.current.lines)
     elif pod["spec"].get("nodeName"):
-        check_node(registry, pod)
+        check_node_exists(registry, pod)
         started = _get_start_time(pod, _select_state(pod, request.name, container, options.previous))
-        lines = _split_annotation(annotations_of(pod).get(LOG, ""), started)
+        lines = _parse_log_annotation(annotations_of(pod).get(LOG, ""), started)
     else:
         return None
     if options.tail_lines is not None:
@@ -69,7 +69,7 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> Cont
     )
 
 
-def check_node(registry: Registry, pod: JsonObject) -> None:
+def check_node_exists(registry: Registry, pod: JsonObject) -> None:
     """Raise a 404 if the pod's node does not exist, as a real API server does when it looks up the kubelet."""
     if registry.store.get(("", "nodes"), node := pod["spec"]["nodeName"]) is None:
         lenient = registry.table.by_group_resource(("", "pods")).lenient
@@ -132,7 +132,7 @@ def _get_start_time(pod: JsonObject, state: dict[str, Any]) -> float:
     return parse_time(state.get("startedAt") or pod["metadata"]["creationTimestamp"])
 
 
-def _split_annotation(text: str, started: float) -> list[LogLine]:
+def _parse_log_annotation(text: str, started: float) -> list[LogLine]:
     stamp = rfc3339(started).replace("Z", ".000000000Z")
     lines = text.removesuffix("\n").split("\n") if text else []
     return [LogLine(f"{line}\n".encode(), started, stamp) for line in lines]

@@ -203,7 +203,7 @@ POLICIES: GroupResource = ("admissionregistration.k8s.io", "validatingadmissionp
 MANAGER = "validatingadmissionpolicy-status-controller"
 
 
-async def sync_all(registry: Registry) -> None:
+async def sync_policy_statuses(registry: Registry) -> None:
     """Update the status of every ValidatingAdmissionPolicy whose observedGeneration is out of date."""
     update_status = create_status_updater(registry)
     for stored in registry.store.list(POLICIES):
@@ -223,13 +223,13 @@ def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaita
         generation = current.object()["metadata"].get("generation")
         if (current.object().get("status") or {}).get("observedGeneration") == generation:
             return
-        from kube32_sim.apiserver.admission.policy.typechecking import type_warnings  # slow to import
+        from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings  # slow to import
 
         request = WriteRequest(
             registry.table.by_group_resource(POLICIES), "", stored.name, subresource="status", manager=MANAGER
         )
 
-        warnings = await run_step(type_warnings, current.object(), registry.table)
+        warnings = await run_step(collect_type_warnings, current.object(), registry.table)
         type_checking = {"expressionWarnings": warnings} if warnings else {}
 
         def set_status(obj: JsonObject) -> JsonObject:

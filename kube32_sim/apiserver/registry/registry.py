@@ -44,7 +44,13 @@ from kube32_sim.apiserver.registry.admission_runner import (
 from kube32_sim.apiserver.registry.deletion import check_preconditions, default_to_background, plan_deletion
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission, SubresourceView
 from kube32_sim.apiserver.registry.field_manager import ManagerInfo
-from kube32_sim.apiserver.registry.inline_images import BLOBS, BlobStore, InlineImages, ModuleNotStoredError, Modules
+from kube32_sim.apiserver.registry.inline_images import (
+    BLOBS,
+    BlobStore,
+    InlineImageExtractor,
+    ModuleNotStoredError,
+    Modules,
+)
 from kube32_sim.apiserver.registry.interfaces import ComputedResources, RegistryHooks, WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.log_store import LogStore
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
@@ -171,7 +177,7 @@ class Registry:
         self._computed = computed
         self.moves_evicted_pods = moves_evicted_pods
         self.blobs = BlobStore(store, clock, ids)
-        self._images = InlineImages(store, self.blobs, config.max_object_bytes, enabled=table.serves(BLOBS))
+        self._images = InlineImageExtractor(store, self.blobs, config.max_object_bytes, enabled=table.serves(BLOBS))
 
     def manager_info(self, request: WriteRequest) -> ManagerInfo:
         return self.pipeline.manager_info(request)
@@ -238,13 +244,13 @@ class Registry:
             warnings += await attempt.validate(request.name, obj)
         if may_yield:
             self.pipeline.readmit(request, obj, None)
-        identity.check_unversioned(request, obj["metadata"])
+        identity.ensure_no_resource_version(request, obj["metadata"])
         if converter is not None:
             obj = await converter.to_storage(obj)
             converted = await converter.convert(obj)  # before the write, so that a failure stores nothing
             self.pipeline.readmit(request, obj, None)
         try:
-            stored, obj, new_warnings = await self._persist_new(request, obj, modules)
+            stored, obj, new_warnings = await self._persist_create(request, obj, modules)
         except errors.ApiError as error:
             if error.reason == "AlreadyExists":
                 request.warn([*resource_type.strategy.warnings(obj, None, self.context(request)), *warnings])
@@ -263,7 +269,7 @@ class Registry:
         obj = orjson.loads(orjson.dumps(obj))
         return obj, self.pipeline.begin_create(request, obj, managed=managed)
 
-    async def _persist_new(
+    async def _persist_create(
         self, request: WriteRequest, obj: JsonObject, modules: Modules
     ) -> tuple[StoredObject | None, JsonObject, Sequence[str]]:
         """Run the create steps that depend on cluster state and store the object, retrying on conflicts.
@@ -437,7 +443,7 @@ class Registry:
     ) -> StoredObject:
         """Store an update and its inline modules, and notify the hooks. `updater` must fill in `outcome`."""
         resource_type = request.resource_type
-        checked = partial(self._images.require, modules, updater) if self.store.optimistic else updater
+        checked = partial(self._images.update_if_modules_stored, modules, updater) if self.store.optimistic else updater
         try:
             async with self._guard(resource_type, request.namespace):
                 change = await self.store.update(
@@ -448,7 +454,7 @@ class Registry:
             return await self._persist_update(request, updater, outcome, modules)
         if change.changed and change.previous is not None and not outcome.removed:
             await self._hooks.reserve(resource_type, outcome.obj, change.previous.object(), self.clock.timestamp())
-        self._hooks.changed(request, change, removed=outcome.removed)
+        self._hooks.after_change(request, change, removed=outcome.removed)
         if change.changed and not outcome.removed:
             await self._hooks.charge_quotas(request, change.stored, change.previous)
         if modules and not request.dry_run:
@@ -508,7 +514,7 @@ class Registry:
         except KeyNotFoundError:
             raise errors.not_found(resource_type.group, resource_type.plural, request.name) from None
         removed = change.changed and change.stored.deleting and self._should_delete(resource_type, outcome.obj)
-        self._hooks.changed(request, change, removed=removed)
+        self._hooks.after_change(request, change, removed=removed)
         return WriteResult(None, outcome.obj) if request.dry_run else WriteResult(change.stored)
 
     async def recreate(self, request: WriteRequest, obj: JsonObject) -> StoredObject:
@@ -536,7 +542,7 @@ class Registry:
             ) from None
         assert change.previous is not None
         deleted = Change(change.previous.at_revision(change.stored.revision), change.previous, True)
-        self._hooks.changed(request, deleted, removed=True)
+        self._hooks.after_change(request, deleted, removed=True)
         await self._hooks.after_create(request, change.stored)
         return change.stored
 
@@ -582,7 +588,7 @@ class Registry:
 
         async def write() -> StoredObject:
             change = await self.store.update(resource_type.group_resource, request.key, updater)
-            self._hooks.changed(request, change, removed=outcome.removed)
+            self._hooks.after_change(request, change, removed=outcome.removed)
             return change.stored
 
         async def admit_and_write() -> StoredObject:

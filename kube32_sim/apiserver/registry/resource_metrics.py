@@ -8,7 +8,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery import gotime
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apiserver.registry.uploads import UploadReader, put_newest
+from kube32_sim.apiserver.registry.uploads import UploadReader, put_and_evict_oldest
 from kube32_sim.storage.interface import Store
 
 NODES, PODS = ("", "nodes"), ("", "pods")
@@ -58,7 +58,7 @@ class ResourceMetrics:
             if stored is None or stored.object()["spec"].get("nodeName", node) == node:  # not another node's pod
                 fields = period | _usage_fields(resource, usage)
                 sample = _Sample(stored.uid if stored else "", self._clock.monotonic() + SAMPLE_TTL, fields)
-                put_newest(self._samples[resource], key, sample, MAX_SAMPLES[resource])
+                put_and_evict_oldest(self._samples[resource], key, sample, MAX_SAMPLES[resource])
 
     def list(self, resource: GroupResource, namespace: str, name: str) -> Iterator[JsonObject]:
         """Yield the metrics of nodes or pods in key order. The caller must still filter by namespace and name."""

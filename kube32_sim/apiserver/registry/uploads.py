@@ -59,7 +59,7 @@ class UploadReader:
         return [UploadReader(item, self._source, f"{self._prefix}{field}[{index}]") for index, item in enumerate(items)]
 
 
-def put_newest(entries: dict[Any, Any], key: object, value: object, limit: int) -> None:
+def put_and_evict_oldest(entries: dict[Any, Any], key: object, value: object, limit: int) -> None:
     """Store an entry, and drop the least recently stored one if there are more than `limit`."""
     entries.pop(key, None)
     entries[key] = value

@@ -19,9 +19,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apiserver.registry.deletion import check_preconditions
-from kube32_sim.apiserver.registry.identity import check_unversioned
+from kube32_sim.apiserver.registry.identity import ensure_no_resource_version
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
-from kube32_sim.apiserver.registry.lists import Page, decode_continue
+from kube32_sim.apiserver.registry.lists import Page, decode_continue_token
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import DecodeCache, StoredObject
 from kube32_sim.storage.watch import Selection
@@ -117,7 +117,7 @@ class VirtualRegistry:
     async def page(self, resource_type: ResourceType, selection: Selection, continue_token: str = "") -> Page:
         """Return all matching objects in one page. Any valid continue token yields an empty page."""
         if continue_token:
-            decode_continue(continue_token)
+            decode_continue_token(continue_token)
             return Page([], self._store.revision)
         items = []
         for number, stored in enumerate(self._iter_objects(resource_type, selection.namespace), 1):
@@ -132,7 +132,7 @@ class VirtualRegistry:
         resource_type = request.resource_type
         resource = self._require_creatable(resource_type, "create")
         metadata = obj.setdefault("metadata", {})
-        check_unversioned(request, metadata)
+        ensure_no_resource_version(request, metadata)
         name = metadata.get("name") or ""
         prefix = "" if name else metadata.get("generateName") or ""
         problems = names.validate_dns1123_subdomain(name or prefix, prefix=not name) if name or prefix else []

@@ -70,7 +70,7 @@ def request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., web.Base
     return create_request
 
 
-class _Server(web.Server):
+class _LimitEnforcingServer(web.Server):
     """An aiohttp server whose connections enforce the configured limits."""
 
     def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits) -> None:
@@ -105,7 +105,7 @@ class ApiServer:
 
     async def start(self, host: str, port: int, context: ssl.SSLContext | None) -> None:
         """Start listening, or raise OSError. Port 0 picks a free port, which is then available as `self.port`."""
-        server = _Server(self._handler, self._clock, self._limits)
+        server = _LimitEnforcingServer(self._handler, self._clock, self._limits)
         self._runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
         await self._runner.setup()
         if context is not None and sys.platform != "win32":  # the Windows event loop has no add_reader()

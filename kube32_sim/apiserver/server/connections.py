@@ -17,7 +17,7 @@ from aiohttp.http_exceptions import InvalidHeader, LineTooLong
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import negotiation
-from kube32_sim.apiserver.endpoints.responses import status_body
+from kube32_sim.apiserver.endpoints.responses import encode_status
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.options import Limits, flag_name
 
@@ -44,9 +44,9 @@ class ConnectionTracker:
 
     def _schedule_check(self, loop: asyncio.AbstractEventLoop) -> None:
         self._check_scheduled = True
-        loop.call_later(min(CHECK_INTERVAL, self.limits.read_header_timeout / 4), self._check)
+        loop.call_later(min(CHECK_INTERVAL, self.limits.read_header_timeout / 4), self._check_header_timeouts)
 
-    def _check(self) -> None:
+    def _check_header_timeouts(self) -> None:
         self._check_scheduled = False
         loop = asyncio.get_running_loop()
         cutoff = loop.time() - self.limits.read_header_timeout
@@ -94,19 +94,19 @@ class Connection(web.RequestHandler):
 
     def data_received(self, data: bytes) -> None:
         """Parse incoming data, enforcing the header limits. The usual case, one whole request, must stay fast."""
-        if self._header_bytes + len(data) > self._max_header_bytes and self._between_requests():
+        if self._header_bytes + len(data) > self._max_header_bytes and self._is_between_requests():
             end = data.find(b"\r\n\r\n")
             if end < 0 or self._header_bytes + end > self._max_header_bytes:
                 self.reject(_too_large_error(431, "request headers", self._max_header_bytes, "max_header_bytes"))
                 return
         super().data_received(data)
-        if self._current_request is None and not self._messages and data and self._between_requests():
+        if self._current_request is None and not self._messages and data and self._is_between_requests():
             self._header_bytes += len(data)
             if not self.awaiting_headers:
                 self.awaiting_headers = True
                 self._connections.expect_headers(self)
 
-    def _between_requests(self) -> bool:
+    def _is_between_requests(self) -> bool:
         """Return whether the next bytes are request headers rather than the rest of a body, even an unread one."""
         if self._current_request is not None or self._messages:
             return False
@@ -132,7 +132,7 @@ class Connection(web.RequestHandler):
         self._connections.rejections.record(error)
         self._connections.awaiting_headers.pop(self, None)
         if self.transport is not None:
-            body = status_body(error)
+            body = encode_status(error)
             headers = [("Content-Type", negotiation.JSON), ("Content-Length", str(len(body))), ("Connection", "close")]
             lines = [f"HTTP/1.1 {error.code} {REASON_PHRASES[error.code]}"]
             lines += [f"{name}: {value}" for name, value in (*headers, *error.headers)]
@@ -150,7 +150,7 @@ class Connection(web.RequestHandler):
             return super().handle_error(request, status, exc, message)
         error = self._to_api_error(exc, message)
         self._connections.rejections.record(error)
-        response = web.Response(status=error.code, body=status_body(error), content_type=negotiation.JSON)
+        response = web.Response(status=error.code, body=encode_status(error), content_type=negotiation.JSON)
         response.force_close()
         return response
 

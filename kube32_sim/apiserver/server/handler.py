@@ -34,8 +34,8 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.responses import (
     build_response,
     encode_response,
+    encode_status,
     plain_not_found,
-    status_body,
     warning_header,
 )
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS, ResourceHandler
@@ -185,7 +185,7 @@ class ApiHandler:
     def _error_response(self, error: ApiError, accept: str) -> web.Response:
         self.rejections.record(error)
         response_format = negotiation.negotiate_error(accept)
-        return build_response(status_body(error), error.code, response_format.content_type, (), error.headers)
+        return build_response(encode_status(error), error.code, response_format.content_type, (), error.headers)
 
     async def _dispatch(self, request: web.BaseRequest, accept: str, holder: _RequestInfoHolder) -> web.StreamResponse:
         path, query, info, attributes = _parse_request_line(f"{request.method} {request.rel_url.raw_path_qs}")
@@ -205,7 +205,7 @@ class ApiHandler:
             return await self._handle_non_resource(request, info, query, accept)
         if request.method == "HEAD":
             return build_response(b"", 405)
-        if paths.not_found_is_plain(self._registry.table, info):
+        if paths.uses_plain_text_not_found(self._registry.table, info):
             reject_aggregated(self._registry.store, info)
             return plain_not_found()
         context = RequestContext(request, info, query, user, paths.resolve(self._registry.table, info))
@@ -259,7 +259,9 @@ class ApiHandler:
         document = openid.serve_document(info.path, request.method, address, key)
         if document is not None:
             return document
-        if info.kind == "other" or (info.kind == "discovery" and paths.not_found_is_plain(self._registry.table, info)):
+        if info.kind == "other" or (
+            info.kind == "discovery" and paths.uses_plain_text_not_found(self._registry.table, info)
+        ):
             reject_aggregated(self._registry.store, info)
             return plain_not_found()
         if (

@@ -28,7 +28,12 @@ from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.endpoints.formats import WatchEncoder
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, sanitize_text
 from kube32_sim.apiserver.endpoints.watch import WatchStream
-from kube32_sim.apiserver.registry.lists import CONTINUE_TOO_OLD, LIST_TOO_OLD, decode_continue, encode_continue
+from kube32_sim.apiserver.registry.lists import (
+    CONTINUE_TOO_OLD,
+    LIST_TOO_OLD,
+    decode_continue_token,
+    encode_continue_token,
+)
 from kube32_sim.features.faults.resource import ActiveScenario, InjectedFault
 from kube32_sim.features.faults.scenario import Effect, RequestAttributes, WatchFault
 from kube32_sim.storage.interface import CompactedError
@@ -64,13 +69,17 @@ class _LimitedEncoder:
         self._remaining = max_events
         self._on_limit = on_limit
         self.key: Any = (encoder.key, id(self))
-        self.frame, self.bookmark, self.mark_caught_up = encoder.frame, encoder.bookmark, encoder.mark_caught_up
+        self.frame, self.encode_bookmark, self.mark_caught_up = (
+            encoder.frame,
+            encoder.encode_bookmark,
+            encoder.mark_caught_up,
+        )
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
         return self._encode_within_limit(self._encoder.encode, kind, stored)
 
-    def first(self, kind: str, stored: StoredObject) -> bytes:
-        return self._encode_within_limit(self._encoder.first, kind, stored)
+    def encode_first(self, kind: str, stored: StoredObject) -> bytes:
+        return self._encode_within_limit(self._encoder.encode_first, kind, stored)
 
     def _encode_within_limit(
         self, encode: Callable[[str, StoredObject], bytes], kind: str, stored: StoredObject
@@ -214,7 +223,7 @@ def _expired_error(context: RequestContext) -> ApiError:
     token = _query_param(context, "continue")
     if not token:
         return errors.expired(LIST_TOO_OLD)
-    return errors.expired(CONTINUE_TOO_OLD, encode_continue(-1, decode_continue(token)[1]))
+    return errors.expired(CONTINUE_TOO_OLD, encode_continue_token(-1, decode_continue_token(token)[1]))
 
 
 def _build_request_attributes(context: RequestContext) -> RequestAttributes:
@@ -244,7 +253,7 @@ def _reads_history(context: RequestContext) -> bool:
         return False
     if token:
         with suppress(ApiError):  # the regular handler reports an invalid token
-            return decode_continue(token)[0] > 0
+            return decode_continue_token(token)[0] > 0
         return False
     version_match = _query_param(context, "resourceVersionMatch")
     return version not in ("", "0") and (

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.endpoints.responses import build_response, status_body
+from kube32_sim.apiserver.endpoints.responses import build_response, encode_status
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.server.handler import ApiHandler
@@ -50,4 +50,4 @@ class LazyHandler:
 
 
 def _error_response(error: ApiError) -> web.Response:
-    return build_response(status_body(error), error.code)
+    return build_response(encode_status(error), error.code)

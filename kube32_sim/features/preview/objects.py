@@ -136,7 +136,7 @@ def prepare_manifest(
     """
     obj, unknown = _decode(manifest, resource_type, warnings, lenient=not upstream)
     if unknown:  # kubectl rejects unknown fields by default.
-        raise _preview_error(manifest.title, dict.fromkeys(map(field_validation.unknown_field, unknown)))
+        raise _preview_error(manifest.title, dict.fromkeys(map(field_validation.format_unknown_field, unknown)))
     metadata = obj.setdefault("metadata", {})
     stored_uid = metadata.get("uid")  # Set if the manifest was exported from a cluster.
     for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
@@ -188,7 +188,7 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
         raise _preview_error(manifest.title, map(str, field_errors))
     # A stored pod already has the requests that its server copied from limits.
     (pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).default(obj)
-    return obj, warnings + [f"{manifest.title}: {field_validation.unknown_field(field)}" for field in unknown]
+    return obj, warnings + [f"{manifest.title}: {field_validation.format_unknown_field(field)}" for field in unknown]
 
 
 def prepare_and_validate(

@@ -67,7 +67,7 @@ def _decode_patch(data: bytes) -> Any:
         value = jsontext.loads(data)
     except jsontext.JsonError:
         value = yamltext.loads(data)[0]
-    jsontext.check_limits(value)
+    jsontext.encode_within_limits(value)
     return value
 
 

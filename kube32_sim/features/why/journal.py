@@ -118,7 +118,7 @@ class Journal:
             JournalEntry(at, stored.revision, CREATED, *identity, *requester, cause, owners, node, "", False, placement)
         )
 
-    def changed(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
+    def after_change(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
         """Record a relevant update, deletion or subresource write. `removed` means the object left the store."""
         stored, previous = change.stored, change.previous
         if stored.group_resource not in TRACKED_RESOURCES or not change.changed:

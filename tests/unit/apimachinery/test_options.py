@@ -41,7 +41,7 @@ def test_list_options_are_parsed() -> None:
     )
     assert (full.limit, full.continue_, full.timeout_seconds) == (5, "t", 7)
     assert full.labels.text == "a"
-    assert full.fields.exact("metadata.name") == "x"
+    assert full.fields.required_value("metadata.name") == "x"
     assert parse_list("limit=-1").limit == 0
     assert parse_list("resourceVersion=0").resource_version == 0
     assert parse_list("resourceVersion=").resource_version is None
@@ -58,7 +58,7 @@ def test_watch_options_are_parsed() -> None:
     )
     assert CONFIG_MAP_TYPE is not None
     by_name = options.parse_list_options({}, CONFIG_MAP_TYPE, watch=True, name="two")
-    assert by_name.fields.exact("metadata.name") == "two"
+    assert by_name.fields.required_value("metadata.name") == "two"
     same = options.parse_list_options({"fieldSelector": ["metadata.name=two"]}, CONFIG_MAP_TYPE, watch=True, name="two")
     assert same.fields.text == by_name.fields.text
 

@@ -7,7 +7,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.paths import RequestInfo, build_path, not_found_is_plain, parse, parse_query, resolve
+from kube32_sim.apimachinery.paths import (
+    RequestInfo,
+    build_path,
+    parse,
+    parse_query,
+    resolve,
+    uses_plain_text_not_found,
+)
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.builtin import builtin_table
 
@@ -168,7 +175,7 @@ def test_resolve_returns_type_and_subresource() -> None:
     ],
 )
 def test_not_found_is_plain_text_outside_served_groups(path: str, plain: bool) -> None:
-    assert not_found_is_plain(TABLE, parse("GET", path)) is plain
+    assert uses_plain_text_not_found(TABLE, parse("GET", path)) is plain
 
 
 def test_query_parameters_are_decoded() -> None:

@@ -154,8 +154,8 @@ def test_field_selector_parses_and_matches_requirements() -> None:
     )
     assert selector.matches({"metadata.name": "x", "spec.nodeName": "n1", "status.phase": "Pending"})
     assert not selector.matches({"metadata.name": "x", "spec.nodeName": "n1", "status.phase": "Running"})
-    assert selector.exact("spec.nodeName") == "n1"
-    assert selector.exact("status.phase") is None
+    assert selector.required_value("spec.nodeName") == "n1"
+    assert selector.required_value("status.phase") is None
     assert selector.without("spec.nodeName").text == "metadata.name=x,status.phase!=Running"
     contradiction = parse_field_selector("metadata.name=p1,metadata.name=p2")
     assert contradiction.without("metadata.name").text == "metadata.name=p2"
@@ -228,7 +228,7 @@ def test_field_selector_aliases_map_to_stored_fields() -> None:
         ("involvedObject.name", "=", "p"),
         ("reportingComponent", "=", "c"),
     )
-    assert field_selector_for("spec.host=n", pods).exact("spec.nodeName") == "n"
+    assert field_selector_for("spec.host=n", pods).required_value("spec.nodeName") == "n"
 
 
 @given(st.text(alphabet="ab=!(),<> in\tnot@-."))

@@ -10,14 +10,14 @@ from kube32_sim.apimachinery.tables import (
     Age,
     ColumnDefinition,
     Columns,
+    build_row_template,
+    encode_partial_list,
+    encode_partial_object,
+    encode_single_row_table,
+    encode_table,
     human_duration,
-    parse_include,
-    partial_list,
-    partial_object,
-    render,
-    row_template,
-    table_list,
-    table_object,
+    parse_include_policy,
+    render_row_prefix,
 )
 from kube32_sim.apis.printers import columns_for
 
@@ -65,14 +65,14 @@ def columns_of(*cells: object) -> Columns:
 
 
 def rendered(columns: Columns, obj: dict[str, object], now: float = NOW) -> list[object]:
-    cells: list[object] = orjson.loads(render(row_template(columns, obj), now) + b"null}")["cells"]
+    cells: list[object] = orjson.loads(render_row_prefix(build_row_template(columns, obj), now) + b"null}")["cells"]
     return cells
 
 
 def test_age_is_computed_at_render_time() -> None:
-    template = row_template(columns_of("a", Age("2025-12-31T23:59:00Z"), 3), {})
-    assert orjson.loads(render(template, NOW) + b"1}") == {"cells": ["a", "60s", 3], "object": 1}
-    assert orjson.loads(render(template, NOW + 3600) + b"1}") == {"cells": ["a", "61m", 3], "object": 1}
+    template = build_row_template(columns_of("a", Age("2025-12-31T23:59:00Z"), 3), {})
+    assert orjson.loads(render_row_prefix(template, NOW) + b"1}") == {"cells": ["a", "60s", 3], "object": 1}
+    assert orjson.loads(render_row_prefix(template, NOW + 3600) + b"1}") == {"cells": ["a", "61m", 3], "object": 1}
 
 
 def test_row_renders_all_cell_types() -> None:
@@ -100,12 +100,12 @@ def test_future_timestamp_renders_as_invalid() -> None:
 def rows(count: int) -> list[tuple[tuple[object, ...], bytes]]:
     columns = columns_for("", "ConfigMap")
     objects = [{"metadata": {"name": f"c{i}", "creationTimestamp": "2025-12-31T23:00:00Z"}} for i in range(count)]
-    return [(row_template(columns, obj), orjson.dumps(obj["metadata"])) for obj in objects]
+    return [(build_row_template(columns, obj), orjson.dumps(obj["metadata"])) for obj in objects]
 
 
 def test_table_list_includes_pagination_and_object_metadata() -> None:
     columns = columns_for("", "ConfigMap")
-    table = orjson.loads(table_list(rows(2), columns, "17", "Metadata", NOW, continue_="next", remaining=4))
+    table = orjson.loads(encode_table(rows(2), columns, "17", "Metadata", NOW, continue_="next", remaining=4))
     assert table["kind"] == "Table"
     assert table["apiVersion"] == "meta.k8s.io/v1"
     assert table["metadata"] == {"resourceVersion": "17", "continue": "next", "remainingItemCount": 4}
@@ -122,29 +122,29 @@ def test_table_list_includes_pagination_and_object_metadata() -> None:
 
 
 def test_empty_table_list_has_no_rows() -> None:
-    table = orjson.loads(table_list([], columns_for("", "Pod"), "1", "Metadata", NOW))
+    table = orjson.loads(encode_table([], columns_for("", "Pod"), "1", "Metadata", NOW))
     assert table["rows"] == []
     assert table["metadata"] == {"resourceVersion": "1"}
 
 
 def test_table_rows_can_omit_or_embed_objects() -> None:
     columns = columns_for("", "ConfigMap")
-    none = orjson.loads(table_list(rows(2), columns, "1", "None", NOW))
+    none = orjson.loads(encode_table(rows(2), columns, "1", "None", NOW))
     assert [row["object"] for row in none["rows"]] == [None, None]
     template = rows(1)[0][0]
-    embedded = orjson.loads(table_list([(template, b'{"kind":"ConfigMap"}')] * 2, columns, "1", "Object", NOW))
+    embedded = orjson.loads(encode_table([(template, b'{"kind":"ConfigMap"}')] * 2, columns, "1", "Object", NOW))
     assert [row["object"] for row in embedded["rows"]] == [{"kind": "ConfigMap"}] * 2
 
 
 def test_table_object_has_one_row_and_optional_columns() -> None:
     template, metadata = rows(1)[0]
     columns = columns_for("", "ConfigMap")
-    first = orjson.loads(table_object(template, metadata, columns, "9", "Metadata", NOW))
+    first = orjson.loads(encode_single_row_table(template, metadata, columns, "9", "Metadata", NOW))
     assert first["metadata"] == {"resourceVersion": "9"}
     assert first["rows"][0]["object"]["metadata"]["name"] == "c0"
     assert len(first["columnDefinitions"]) == 3
-    later = orjson.loads(table_object(template, metadata, None, "9", "None", NOW))
-    assert orjson.loads(table_object(template, metadata, None, "", "None", NOW))["metadata"] == {}
+    later = orjson.loads(encode_single_row_table(template, metadata, None, "9", "None", NOW))
+    assert orjson.loads(encode_single_row_table(template, metadata, None, "", "None", NOW))["metadata"] == {}
     assert later["columnDefinitions"] is None
     assert later["rows"] == [{"cells": ["c0", 0, "60m"], "object": None}]
 
@@ -152,7 +152,7 @@ def test_table_object_has_one_row_and_optional_columns() -> None:
 def test_table_supports_v1beta1() -> None:
     template, metadata = rows(1)[0]
     table = orjson.loads(
-        table_list([(template, metadata)], columns_for("", "ConfigMap"), "1", "Metadata", NOW, version="v1beta1")
+        encode_table([(template, metadata)], columns_for("", "ConfigMap"), "1", "Metadata", NOW, version="v1beta1")
     )
     assert table["apiVersion"] == "meta.k8s.io/v1beta1"
     assert table["rows"][0]["object"]["apiVersion"] == "meta.k8s.io/v1beta1"
@@ -160,25 +160,25 @@ def test_table_supports_v1beta1() -> None:
 
 def test_partial_object_and_list_wrap_metadata() -> None:
     expected = {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": {"name": "a"}}
-    assert orjson.loads(partial_object(b'{"name":"a"}')) == expected
-    assert orjson.loads(partial_list([b'{"name":"a"}'] * 2, "5", "c", 1)) == {
+    assert orjson.loads(encode_partial_object(b'{"name":"a"}')) == expected
+    assert orjson.loads(encode_partial_list([b'{"name":"a"}'] * 2, "5", "c", 1)) == {
         "kind": "PartialObjectMetadataList",
         "apiVersion": "meta.k8s.io/v1",
         "metadata": {"resourceVersion": "5", "continue": "c", "remainingItemCount": 1},
         "items": [expected, expected],
     }
-    assert orjson.loads(partial_list([], "5"))["items"] is None
+    assert orjson.loads(encode_partial_list([], "5"))["items"] is None
 
 
 def test_parse_include_accepts_only_known_values() -> None:
-    assert [parse_include(value) for value in ("", "Metadata", "None", "Object")] == [
+    assert [parse_include_policy(value) for value in ("", "Metadata", "None", "Object")] == [
         "Metadata",
         "Metadata",
         "None",
         "Object",
     ]
     with pytest.raises(ApiError) as raised:
-        parse_include("Bogus")
+        parse_include_policy("Bogus")
     assert raised.value.code == 400
     assert raised.value.message == (
         'Unable to convert to Table as requested: includeObject: Invalid value: "Bogus": '

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.meta import build_field_reader, format_field_value, get_nested, object_key
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import all_definitions, key_for, kinds
+from kube32_sim.apimachinery.schema import all_definitions, definition_keys_by_kind, key_for
 from kube32_sim.apis import sim
 from kube32_sim.apis.builtin import builtin_table, deprecation_warning, pluralize_kind
 
@@ -28,7 +28,7 @@ NOT_SERVED = {"APIGroup", "APIVersions", "Status", "Scale", "TokenRequest", "Evi
 def test_every_stable_kind_is_served() -> None:
     stable = {
         kind
-        for kind, key in kinds().items()
+        for kind, key in definition_keys_by_kind().items()
         if "alpha" not in kind[1]
         and "beta" not in kind[1]
         and key.rpartition(".")[2] == kind[2]

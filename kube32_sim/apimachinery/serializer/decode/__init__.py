@@ -86,9 +86,9 @@ def decode(
     try:
         return decode_value(value, schema_key, lenient=lenient)
     except DecodeError as error:
-        raise decode_error(go_kind, version, go_kind, str(error)) from None
+        raise undecodable_body_error(go_kind, version, go_kind, str(error)) from None
 
 
-def decode_error(kind: str, version: str, as_kind: str, reason: str) -> ApiError:
+def undecodable_body_error(kind: str, version: str, as_kind: str, reason: str) -> ApiError:
     """Return a 400 for a body of `kind` that cannot be decoded as `as_kind`."""
     return bad_request(f'{kind} in version "{version.rpartition("/")[2]}" cannot be handled as a {as_kind}: {reason}')

@@ -83,12 +83,12 @@ class DiagnosticDecoder:
     def _record_type_error(self, go_type: GoType, value: Any, quote_number: bool = False) -> None:
         if self.error is None:
             self.error = (
-                self._conversion_message(go_type, value)
+                self._format_conversion_error(go_type, value)
                 if self._converting
-                else self._unmarshal_message(go_type, value, quote_number)
+                else self._format_unmarshal_error(go_type, value, quote_number)
             )
 
-    def _unmarshal_message(self, go_type: GoType, value: Any, quote_number: bool) -> str:
+    def _format_unmarshal_error(self, go_type: GoType, value: Any, quote_number: bool) -> str:
         source = json_type_name(value)
         if quote_number and source == "number":
             self.inexact = self.inexact or value.__class__ is float
@@ -96,7 +96,7 @@ class DiagnosticDecoder:
         target = f"Go struct field {self._struct}.{'.'.join(self._fields)}" if self._fields else "Go value"
         return f"json: cannot unmarshal {source} into {target} of type {go_type.go_name}"
 
-    def _conversion_message(self, go_type: GoType, value: Any) -> str:
+    def _format_conversion_error(self, go_type: GoType, value: Any) -> str:
         """Format a type error like apimachinery's converter, which decodes strategic merge patch results."""
         json_type = json_type_name(value)
         if go_type.kind in _CONVERTER_KINDS:
@@ -122,7 +122,7 @@ class DiagnosticDecoder:
             is_sd_source = self._lenient and name == leniency.SD_SOURCE and struct.key == leniency.VOLUME
             entry = _SD_FIELD if is_sd_source else struct.field(name)
             if entry is None:
-                self._record_unknown(name)
+                self._record_unknown_field(name)
             elif item is not None:
                 self._struct = struct.name
                 self._fields.append(name)
@@ -142,7 +142,7 @@ class DiagnosticDecoder:
         self._path.pop()
         return decoded
 
-    def _record_unknown(self, name: str) -> None:
+    def _record_unknown_field(self, name: str) -> None:
         if not self._silent and len(self.unknown) < MAX_UNKNOWN_FIELDS:
             self.unknown["".join([*self._path, f".{name}" if self._path else name])] = None
 
@@ -150,13 +150,13 @@ class DiagnosticDecoder:
         if not isinstance(value, list):
             self._record_type_error(go_type, value)
             return None
-        return [self._decode_at(f"[{index}]", _get_elem(go_type), item) for index, item in enumerate(value)]
+        return [self._decode_at(f"[{index}]", _get_element_type(go_type), item) for index, item in enumerate(value)]
 
     def decode_map(self, go_type: GoType, value: Any) -> Any:
         if not isinstance(value, dict):
             self._record_type_error(go_type, value)
             return None
-        return {name: self._decode_at(f".{name}", _get_elem(go_type), item) for name, item in value.items()}
+        return {name: self._decode_at(f".{name}", _get_element_type(go_type), item) for name, item in value.items()}
 
     def decode_string(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, str):
@@ -216,7 +216,7 @@ class DiagnosticDecoder:
 
     def _abort_error(self, go_name: str, value: Any, quote_number: bool = False) -> DecodeAbortedError:
         """Return the fatal error for a type mismatch inside a custom unmarshaler."""
-        return DecodeAbortedError(self._unmarshal_message(GoType("", go_name), value, quote_number))
+        return DecodeAbortedError(self._format_unmarshal_error(GoType("", go_name), value, quote_number))
 
     def decode_int_or_string(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, str):
@@ -267,7 +267,7 @@ def _drop_zeroed_limits(resources: dict[str, Any], original: dict[str, Any]) -> 
         resources.pop("limits", None)
 
 
-def _get_elem(go_type: GoType) -> GoType:
+def _get_element_type(go_type: GoType) -> GoType:
     if go_type.elem is None:
         raise TypeError(f"Go type {go_type.go_name} has no element type")
     return go_type.elem

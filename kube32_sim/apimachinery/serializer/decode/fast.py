@@ -20,7 +20,7 @@ class SlowPathRequiredError(Exception):
     """The fast path cannot handle a value, which may still be valid."""
 
 
-class _NoClass:
+class _UnmatchableType:
     """Sentinel class that matches no value, so that the field's decoder always runs."""
 
 
@@ -88,7 +88,7 @@ def _always_written_fields(struct: GoStruct) -> list[tuple[str, Any, Decoder | N
 
 
 def _compile_field(field: GoField) -> _FieldDecoder:
-    exact: type = _EXACT.get(field.type.kind, _NoClass)
+    exact: type = _EXACT.get(field.type.kind, _UnmatchableType)
     return exact, field.keep_zero, decoder_for(field.type)
 
 

@@ -107,32 +107,38 @@ class GoStruct:
         if kind.go_name == "map[string]resource.Quantity" and self.group == "core":
             kind = GoType("map", "v1.ResourceList", elem=GoType("resource-amount", "resource.Quantity"))
         if kind.kind in ("list", "map"):
-            keep = name == _MANAGED_FIELDS or name in self._listed_in(gotypes.KEEP_EMPTY_LISTS)
-            return GoField(kind, keep_zero=keep, always_written=name in self._listed_in(gotypes.ALWAYS_WRITTEN_LISTS))
-        if kind.kind in _SCALARS and name in self.required and name not in self._listed_in(gotypes.POINTER_REQUIRED):
+            keep = name == _MANAGED_FIELDS or name in self._fields_listed_in(gotypes.KEEP_EMPTY_LISTS)
+            return GoField(
+                kind, keep_zero=keep, always_written=name in self._fields_listed_in(gotypes.ALWAYS_WRITTEN_LISTS)
+            )
+        if (
+            kind.kind in _SCALARS
+            and name in self.required
+            and name not in self._fields_listed_in(gotypes.POINTER_REQUIRED)
+        ):
             return GoField(kind, keep_zero=True, always_written=True)
-        if name in self._listed_in(gotypes.ALWAYS_WRITTEN):
+        if name in self._fields_listed_in(gotypes.ALWAYS_WRITTEN):
             return GoField(kind, keep_zero=True, always_written=True)
-        always = name in self._listed_in(_NON_POINTER_TABLES.get(kind.kind, {}))
+        always = name in self._fields_listed_in(_NON_POINTER_TABLES.get(kind.kind, {}))
         return GoField(kind, keep_zero=self._keeps_zero(name, kind), always_written=always)
 
     def _is_value_struct(self, name: str, kind: GoType) -> bool:
         if name in self.required:
-            return name not in self._listed_in(gotypes.POINTER_STRUCTS)
+            return name not in self._fields_listed_in(gotypes.POINTER_STRUCTS)
         if kind.go_name in ("v1.ObjectMeta", "v1.ListMeta"):
             return True
-        return (self.top_level and name in ("spec", "status")) or name in self._listed_in(gotypes.VALUE_STRUCTS)
+        return (self.top_level and name in ("spec", "status")) or name in self._fields_listed_in(gotypes.VALUE_STRUCTS)
 
     def _keeps_zero(self, name: str, kind: GoType) -> bool:
         if kind.kind == "bool":
-            return name not in self._listed_in(gotypes.VALUE_BOOLS)
+            return name not in self._fields_listed_in(gotypes.VALUE_BOOLS)
         if kind.kind == "int":
-            return name not in self._listed_in(gotypes.VALUE_INTS)
+            return name not in self._fields_listed_in(gotypes.VALUE_INTS)
         if kind.kind == "string":
-            return name in self._listed_in(gotypes.POINTER_STRINGS)
+            return name in self._fields_listed_in(gotypes.POINTER_STRINGS)
         return kind.kind != "bytes"
 
-    def _listed_in(self, table: Mapping[str, frozenset[str]]) -> frozenset[str]:
+    def _fields_listed_in(self, table: Mapping[str, frozenset[str]]) -> frozenset[str]:
         """Return the field names that `table` lists for this struct."""
         return table.get(self.name, _NO_FIELDS) | table.get(f"{self.group}.{self.name}", _NO_FIELDS)
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apimachinery.redaction import REDACTED, SENSITIVE_KINDS
-from kube32_sim.apimachinery.serializer.jsontext import check_limits
+from kube32_sim.apimachinery.serializer.jsontext import encode_within_limits
 from kube32_sim.apimachinery.types import JsonObject
 
 _PREVIEW_BYTES = 30
@@ -32,7 +32,7 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
     api_version, kind = api_version or expected[0], kind or expected[1]
     try:
         value = read_object(api_version, kind, raw)
-        check_limits(value)
+        encode_within_limits(value)
         return api_version, kind, value
     except (DecodeError, ValueError, RecursionError) as error:
         if not kind:

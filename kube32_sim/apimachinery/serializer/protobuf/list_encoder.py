@@ -5,11 +5,11 @@ from __future__ import annotations
 from kube32_sim.apimachinery.serializer.protobuf import serialize
 from kube32_sim.apimachinery.serializer.protobuf.envelope import wrap
 from kube32_sim.apimachinery.serializer.protobuf.messages import fields_of, message_for
-from kube32_sim.apimachinery.serializer.protobuf.wire import put_varint
+from kube32_sim.apimachinery.serializer.protobuf.wire import encode_varint
 from kube32_sim.apimachinery.types import JsonObject
 
 
-class ListWriter:
+class ListEncoder:
     """Incremental list encoder. `head` is the list without its items; an unknown kind raises ValueError."""
 
     def __init__(self, head: JsonObject) -> None:
@@ -20,17 +20,17 @@ class ListWriter:
             raise ValueError(f'no kind "{self._kind}" is registered for version "{self._api_version}"')
         items = next(field for field in fields_of(message) if field.name == "items")
         self._item = items.type
-        self._tag = put_varint(items.number << 3 | 2)  # wire type 2: length-delimited
+        self._tag = encode_varint(items.number << 3 | 2)  # wire type 2: length-delimited
         self._head = serialize(message, head)
 
     def encode_item(self, obj: JsonObject) -> bytes:
         """Encode one item, including its field tag and length."""
         data = serialize(self._item, obj)
-        return self._tag + put_varint(len(data)) + data
+        return self._tag + encode_varint(len(data)) + data
 
-    def framing(self, size: int) -> tuple[bytes, bytes]:
+    def build_framing(self, size: int) -> tuple[bytes, bytes]:
         """Return the prefix and suffix for encoded items that total `size` bytes."""
         placeholder = b"\0" * 8
         envelope = wrap(self._api_version, self._kind, placeholder)
-        before, _, after = envelope.partition(put_varint(len(placeholder)) + placeholder)
-        return before + put_varint(len(self._head) + size) + self._head, after
+        before, _, after = envelope.partition(encode_varint(len(placeholder)) + placeholder)
+        return before + encode_varint(len(self._head) + size) + self._head, after

@@ -180,7 +180,7 @@ class _DescriptorRegistry:
             name = missing.pop()
             if name not in self.described:
                 self.described.add(name)
-                _describe(file, name)
+                _add_message_descriptor(file, name)
                 missing += [field.type for field in fields_of(name) if not field.scalar]
         self.pool.Add(file)
         self._names.append(file.name)
@@ -195,16 +195,16 @@ def _flatten_name(message: str) -> str:
     return message.replace(".", "_")
 
 
-def _describe(file: FileDescriptorProto, message: str) -> None:
+def _add_message_descriptor(file: FileDescriptorProto, message: str) -> None:
     descriptor = file.message_type.add(name=_flatten_name(message))
     for field in fields_of(message):
         if field.shape == "map":
-            _describe_map(descriptor, field)
+            _add_map_field(descriptor, field)
         else:
             _add_field(descriptor, field.number, f"f{field.number}", field.type, repeated=field.shape == "list")
 
 
-def _describe_map(descriptor: DescriptorProto, field: Field) -> None:
+def _add_map_field(descriptor: DescriptorProto, field: Field) -> None:
     """Describe a map field as the repeated entry message that represents it on the wire."""
     entry = descriptor.nested_type.add(name=f"F{field.number}Entry")
     entry.options.map_entry = True

@@ -20,7 +20,7 @@ class Message:
     def __init__(self, fields: dict[int, list[int | bytes]]) -> None:
         self._fields = fields
 
-    def present(self) -> list[int]:
+    def field_numbers(self) -> list[int]:
         """Return the numbers of the fields that are present."""
         return list(self._fields)
 
@@ -44,7 +44,7 @@ class Message:
         values = self.values(number)
         return _require_bytes(values[-1], number) if values else b""
 
-    def raws(self, number: int) -> list[bytes]:
+    def raw_values(self, number: int) -> list[bytes]:
         """Return all values of a repeated bytes field."""
         return [_require_bytes(value, number) for value in self.values(number)]
 
@@ -52,11 +52,11 @@ class Message:
         return self.raw(number).decode()
 
     def texts(self, number: int) -> list[str]:
-        return [raw.decode() for raw in self.raws(number)]
+        return [raw.decode() for raw in self.raw_values(number)]
 
     def messages(self, number: int) -> list[Message]:
         """Parse all values of a repeated message field."""
-        return [read(raw) for raw in self.raws(number)]
+        return [read(raw) for raw in self.raw_values(number)]
 
 
 def _require_bytes(value: int | bytes, number: int) -> bytes:
@@ -138,7 +138,7 @@ def read_varints(message: Message, number: int) -> list[int]:
     return numbers
 
 
-def put_varint(number: int) -> bytes:
+def encode_varint(number: int) -> bytes:
     """Encode a varint. Negative numbers use 64-bit two's complement."""
     number %= _UINT64_MODULUS
     out = bytearray()
@@ -149,16 +149,16 @@ def put_varint(number: int) -> bytes:
     return bytes(out)
 
 
-def put_number(number: int, value: int) -> bytes:
+def encode_varint_field(number: int, value: int) -> bytes:
     """Encode a varint field."""
-    return put_varint(number << 3) + put_varint(value)
+    return encode_varint(number << 3) + encode_varint(value)
 
 
-def put_double(number: int, value: float) -> bytes:
-    return put_varint(number << 3 | 1) + struct.pack("<d", value)
+def encode_double_field(number: int, value: float) -> bytes:
+    return encode_varint(number << 3 | 1) + struct.pack("<d", value)
 
 
-def put_bytes(number: int, value: bytes | str) -> bytes:
+def encode_bytes_field(number: int, value: bytes | str) -> bytes:
     """Encode a length-delimited field: bytes, a string or a nested message."""
     raw = value.encode() if isinstance(value, str) else value
-    return put_varint(number << 3 | 2) + put_varint(len(raw)) + raw
+    return encode_varint(number << 3 | 2) + encode_varint(len(raw)) + raw

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.apimachinery.errors import FieldError, aggregate, invalid_value
+from kube32_sim.apimachinery.errors import FieldError, format_aggregate, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.embedded import (
     MalformedMetadataError,
@@ -92,4 +92,4 @@ def _validate_meta(root: JsonObject, steps: Steps, default: Any, path: str) -> l
         errors = [str(error)]
     if not errors:
         return []
-    return [invalid_value(path, to_go_json(default), f"must result in valid metadata: {aggregate(errors)}")]
+    return [invalid_value(path, to_go_json(default), f"must result in valid metadata: {format_aggregate(errors)}")]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, MAP, Shape, custom_shape, shape_of
+from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, MAP, Shape, schemaless_resource_shape, shape_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.embedded import is_embedded
 from kube32_sim.apis.apiextensions.structural.values import additional_properties, items_schema
@@ -18,7 +18,7 @@ _META: JsonObject = {
 def shape_of_object(schema: JsonObject) -> Shape:
     """Return the shape of a root schema. Its metadata is always ObjectMeta, regardless of the schema."""
     if not schema:
-        return custom_shape()
+        return schemaless_resource_shape()
     typed = _with_typed_metadata(schema)
     inner = shape_of({key: value for key, value in typed.items() if key != "x-kubernetes-map-type"})
     allows_unknown = (

@@ -61,7 +61,7 @@ def mutate(
         mutator(verb, obj, old, context, config)
     warnings: Sequence[str] = ()
     if (verb == "create" and group_resource == _PODS) or group_resource in pod_security.POD_TEMPLATE_PATHS:
-        warnings = pod_security.warnings(obj, context)
+        warnings = pod_security.collect_warnings(obj, context)
     if old is not None and group_resource == NAMESPACES:
         warnings = pod_security.namespace_warnings(obj, old, context)
     if verb == "create" and config.unreconciled_warnings:
@@ -78,7 +78,7 @@ def collect_warnings(
     """
     if context.subresource or not config.annotation_warnings:
         return ()
-    return sim_annotations.warnings(context.resource_type.group_resource, context.resource_type.kind, obj, old)
+    return sim_annotations.collect_warnings(context.resource_type.group_resource, context.resource_type.kind, obj, old)
 
 
 def validate(
@@ -91,7 +91,7 @@ def validate(
     group_resource = context.resource_type.group_resource
     if context.subresource:
         if group_resource == _PODS and context.subresource == "ephemeralcontainers":
-            _check_security(obj, old, context)
+            _check_pod_security(obj, old, context)
         if context.subresource == "resize":
             limit_ranger.validate(verb, obj, context)
             check_quota(obj, old, context, config)
@@ -101,7 +101,7 @@ def validate(
     if group_resource in (_PODS, _CLAIMS):
         limit_ranger.validate(verb, obj, context)
     if group_resource == _PODS:
-        _check_security(obj, old, context)
+        _check_pod_security(obj, old, context)
         if verb == "create" and config.resolve_classes:
             runtime_class.validate(obj, context)
     if group_resource == NAMESPACES:
@@ -119,6 +119,6 @@ def check_quota(obj: JsonObject, old: JsonObject | None, context: WriteContext, 
         quota.check(obj, old, context, by_status=config.quota_by_status, recount=config.quota_recount)
 
 
-def _check_security(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
+def _check_pod_security(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
     if old is None or pod_security.is_significant_update(obj, old):
         pod_security.validate(obj, context)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from kube32_sim.apimachinery.errors import aggregate
+from kube32_sim.apimachinery.errors import format_aggregate
 from kube32_sim.apimachinery.quantity import Quantity, parse_resource_list
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -61,7 +61,7 @@ def validate(verb: str, obj: JsonObject, context: WriteContext) -> None:
     for limit_range in context.cluster.list(LIMIT_RANGES, context.namespace):
         violations = _check_pod(limit_range, obj["spec"]) if pods else _check_claim(limit_range, obj["spec"])
         if violations:
-            raise forbidden_error(context, obj, aggregate(violations))
+            raise forbidden_error(context, obj, format_aggregate(violations))
 
 
 def _check_pod(limit_range: JsonObject, spec: JsonObject) -> list[str]:

@@ -21,8 +21,8 @@ def validate(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> 
     if path is None:
         return
     causes = []
-    for name, text in _lookup(obj, path).items():
-        if is_pin_annotation(name) and _lookup(old or {}, path).get(name) != text:
+    for name, text in _get_nested_map(obj, path).items():
+        if is_pin_annotation(name) and _get_nested_map(old or {}, path).get(name) != text:
             try:
                 parse_pins(name, text)
             except ValueError as error:
@@ -31,7 +31,7 @@ def validate(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> 
         raise errors.invalid(resource_type.group, resource_type.kind, obj["metadata"].get("name", ""), causes)
 
 
-def _lookup(obj: JsonObject, path: tuple[str, ...]) -> JsonObject:
+def _get_nested_map(obj: JsonObject, path: tuple[str, ...]) -> JsonObject:
     for key in path:
         obj = obj.get(key) or {}
     return obj

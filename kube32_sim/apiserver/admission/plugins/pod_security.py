@@ -363,7 +363,7 @@ def _get_policy(context: WriteContext, mode: str) -> tuple[str, str]:
     return level, version if version and _is_version(version) else "latest"
 
 
-def warnings(obj: JsonObject, context: WriteContext) -> list[str]:
+def collect_warnings(obj: JsonObject, context: WriteContext) -> list[str]:
     """Return a warning if a pod or pod template violates the namespace's `warn` level."""
     level, version = _get_policy(context, "warn")
     if not level:

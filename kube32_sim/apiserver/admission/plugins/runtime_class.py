@@ -73,13 +73,13 @@ def _merge_tolerations(spec: JsonObject, tolerations: list[JsonObject]) -> None:
     """Add tolerations to a pod spec, and drop those that another toleration covers."""
     merged: list[JsonObject] = []
     for new in (*spec.get("tolerations", ()), *tolerations):
-        if not any(_covers(other, new) for other in merged):
-            merged = [*(other for other in merged if not _covers(new, other)), new]
+        if not any(_toleration_covers(other, new) for other in merged):
+            merged = [*(other for other in merged if not _toleration_covers(new, other)), new]
     if merged:
         spec["tolerations"] = merged
 
 
-def _covers(wide: JsonObject, narrow: JsonObject) -> bool:
+def _toleration_covers(wide: JsonObject, narrow: JsonObject) -> bool:
     """Return whether `wide` tolerates every taint that `narrow` does, for at least as long."""
     exists = wide.get("operator") == "Exists"
     return wide == narrow or (

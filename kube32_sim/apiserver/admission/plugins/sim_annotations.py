@@ -16,18 +16,18 @@ _PODS = ("", "pods")
 _KINDS = {_PODS: "Pod", ("", "nodes"): "Node"}
 
 
-def warnings(group_resource: tuple[str, str], kind: str, obj: JsonObject, old: JsonObject | None) -> list[str]:
+def collect_warnings(group_resource: tuple[str, str], kind: str, obj: JsonObject, old: JsonObject | None) -> list[str]:
     """Return the warnings for a new object, or the warnings that an update introduces."""
-    problems = _check_annotations(group_resource, kind, obj)
+    problems = _collect_annotation_warnings(group_resource, kind, obj)
     if old is None:
-        return problems + _check_completion(group_resource, obj)
+        return problems + _collect_completion_warnings(group_resource, obj)
     if not problems:
         return problems
-    old_problems = _check_annotations(group_resource, kind, old)
+    old_problems = _collect_annotation_warnings(group_resource, kind, old)
     return [problem for problem in problems if problem not in old_problems]
 
 
-def _check_annotations(group_resource: tuple[str, str], kind: str, obj: JsonObject) -> list[str]:
+def _collect_annotation_warnings(group_resource: tuple[str, str], kind: str, obj: JsonObject) -> list[str]:
     if group_resource in _KINDS:
         return validate_sim_annotations(_KINDS[group_resource], obj["metadata"])
     path = POD_TEMPLATE_PATHS.get(group_resource)
@@ -47,7 +47,7 @@ def _check_annotations(group_resource: tuple[str, str], kind: str, obj: JsonObje
     return misplaced + [f"{field_path}: {problem}" for problem in template_problems]
 
 
-def _check_completion(group_resource: tuple[str, str], obj: JsonObject) -> list[str]:
+def _collect_completion_warnings(group_resource: tuple[str, str], obj: JsonObject) -> list[str]:
     """Return a warning if a standalone run-to-completion pod lacks `run-seconds` and will never exit."""
     if group_resource != _PODS or obj["metadata"].get("ownerReferences") or is_task(obj["metadata"]):
         return []

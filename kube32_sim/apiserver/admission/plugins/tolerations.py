@@ -10,7 +10,7 @@ NOT_READY = "node.kubernetes.io/not-ready"
 UNREACHABLE = "node.kubernetes.io/unreachable"
 
 
-def tolerates(tolerations: list[JsonObject], key: str) -> bool:
+def tolerates_no_execute(tolerations: list[JsonObject], key: str) -> bool:
     """Return whether any toleration matches `key` and the NoExecute effect, regardless of its value."""
     return any(
         toleration.get("key", "") in ("", key) and toleration.get("effect", "") in ("", "NoExecute")
@@ -20,7 +20,7 @@ def tolerates(tolerations: list[JsonObject], key: str) -> bool:
 
 def add_default_tolerations(spec: JsonObject, seconds: int) -> None:
     tolerations = spec.get("tolerations") or []
-    missing = [key for key in (NOT_READY, UNREACHABLE) if not tolerates(tolerations, key)]
+    missing = [key for key in (NOT_READY, UNREACHABLE) if not tolerates_no_execute(tolerations, key)]
     if missing:
         spec["tolerations"] = tolerations + [
             {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds} for key in missing

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, forbidden
-from kube32_sim.apimachinery.groupkinds import split_version
+from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.strategy import ObjectReader
@@ -33,7 +33,7 @@ class PolicyConfigurationError(ValueError):
 
 def resolve_param_kind(kind: JsonObject, table: ResourceTable) -> ResourceType:
     """Return the resource type of a paramKind, or raise PolicyConfigurationError."""
-    group, version = split_version(kind["apiVersion"])
+    group, version = split_api_version(kind["apiVersion"])
     resource_type = table.by_kind(group, version, kind["kind"])
     if resource_type is None or not resource_type.stored:
         gvk = f"{group}/{version}, Kind={kind['kind']}"
@@ -177,7 +177,7 @@ def find_invocations(
     """Yield an Invocation per matching policy, binding and parameter, or a PolicyFailure if misconfigured."""
     for policy, bindings in policies:
         try:
-            resource_type = policy.matcher.match_type(request, equivalents, request.cluster)
+            resource_type = policy.matcher.find_matching_type(request, equivalents, request.cluster)
             if resource_type is None:
                 continue
             param_type = None if policy.param_kind is None else resolve_param_kind(policy.param_kind, request.table)
@@ -204,7 +204,10 @@ def _collect_params(
     The result is `(None,)` if the binding uses no parameters. It is empty if the binding does not match the request or
     its paramRef selects nothing.
     """
-    if binding.matcher is not None and binding.matcher.match_type(request, equivalents, request.cluster) is None:
+    if (
+        binding.matcher is not None
+        and binding.matcher.find_matching_type(request, equivalents, request.cluster) is None
+    ):
         return ()
     if param_type is None or binding.param_ref is None:
         return (None,)

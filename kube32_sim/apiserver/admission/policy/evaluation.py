@@ -10,7 +10,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.authorization import Attributes, Authorizer
-from kube32_sim.apimachinery.errors import aggregate
+from kube32_sim.apimachinery.errors import format_aggregate
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import (
@@ -109,12 +109,12 @@ class Evaluation:
     def value(self, expression: Expression) -> Any:
         """Evaluate an expression. Raise ExpressionError if it fails or exhausts the budget."""
         try:
-            return expression.evaluate(self._bind(expression), self.budget)
+            return expression.evaluate(self._build_activation(expression), self.budget)
         finally:
             if self.budget.exhausted:
                 raise BudgetExhaustedError(OUT_OF_BUDGET)
 
-    def _bind(self, expression: Expression) -> JsonObject:
+    def _build_activation(self, expression: Expression) -> JsonObject:
         """Return the CEL variables for an expression."""
         if expression.uses_authorizer and self._authorizer_value is None:
             self._bind_authorizer()
@@ -128,7 +128,7 @@ class Evaluation:
             raise EvaluationError(OUT_OF_BUDGET)
         if name not in self._results:
             try:
-                self._results[name] = variable.program.evaluate(self._bind(variable), self.budget)
+                self._results[name] = variable.program.evaluate(self._build_activation(variable), self.budget)
             except EvaluationError as error:
                 self._results[name] = error
         result = self._results[name]
@@ -185,5 +185,5 @@ class MatchConditions:
         if not matches:
             return False
         if errors and not self._fail_open:
-            raise ExpressionError(aggregate(errors))
+            raise ExpressionError(format_aggregate(errors))
         return not errors

@@ -228,7 +228,7 @@ def _apply_mutations(invocation: Invocation, request: AdmissionRequest, authoriz
     failures: list[str] = []
     for mutation in policy.mutations:
         try:
-            _apply(mutation, invocation, request, authorizer)
+            _apply_mutation(mutation, invocation, request, authorizer)
         except ExpressionError as expression_error:
             failures.append(str(expression_error))
         except ApiError as error:
@@ -236,7 +236,9 @@ def _apply_mutations(invocation: Invocation, request: AdmissionRequest, authoriz
     return failures
 
 
-def _apply(mutation: Mutation, invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> None:
+def _apply_mutation(
+    mutation: Mutation, invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer
+) -> None:
     """Apply one mutation. Raise ExpressionError if it fails, or ApiError if the result cannot be decoded."""
     resource_type = request.object_type(invocation.resource_type)
     obj = request.versioned_object(invocation.resource_type)
@@ -246,7 +248,7 @@ def _apply(mutation: Mutation, invocation: Invocation, request: AdmissionRequest
     if _is_too_large(value):
         raise ExpressionError(f"expression '{mutation.expression.source}' resulted in error: {LIMIT_EXCEEDED}")
     apply_patch = apply_configuration if mutation.kind == APPLY else apply_operations
-    request.change(apply_patch(resource_type, obj, value), invocation.resource_type)
+    request.replace_object(apply_patch(resource_type, obj, value), invocation.resource_type)
 
 
 def _is_too_large(patch: Any) -> bool:

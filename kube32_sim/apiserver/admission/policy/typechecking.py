@@ -13,7 +13,7 @@ from itertools import product
 from typing import Any
 
 from kube32_sim.apimachinery import schema
-from kube32_sim.apimachinery.groupkinds import split_version
+from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
@@ -38,7 +38,7 @@ _SCALAR_TYPES = {"boolean": BOOL, "integer": INT, "number": DOUBLE, "string": ST
 _FORMATS = {"byte": BYTES, "date-time": TIMESTAMP}
 
 
-def type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
+def collect_type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
     """Return the ExpressionWarnings for a policy's validations."""
     spec = policy["spec"]
     params = _params_cel_type(spec.get("paramKind"), table)
@@ -99,7 +99,7 @@ def _params_cel_type(kind: JsonObject | None, table: ResourceTable) -> CelType |
     """Return the CEL type of `params`: dyn if the kind is unknown, or None if there is no paramKind."""
     if kind is None:
         return None
-    group, version = split_version(kind["apiVersion"])
+    group, version = split_api_version(kind["apiVersion"])
     resource_type = table.by_kind(group, version, kind["kind"])
     return DYN if resource_type is None else _resource_cel_type(resource_type)
 

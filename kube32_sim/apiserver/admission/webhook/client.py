@@ -205,7 +205,7 @@ class WebhookClient:
         self._cluster = cluster
         self._session: aiohttp.ClientSession | None = None
 
-    def explain_simulated(self, client_config: JsonObject, store: Store) -> str:
+    def explain_simulated_backend(self, client_config: JsonObject, store: Store) -> str:
         """Explain that a webhook cannot be called because its Service is backed by simulated pods.
 
         Return an empty string unless the call would be routed to a ready simulated pod.
@@ -241,7 +241,7 @@ class WebhookClient:
                 timeout=aiohttp.ClientTimeout(total=timeout),
                 allow_redirects=False,
             ) as response:
-                return response.status, await _read_limited(response)
+                return response.status, await _read_limited_body(response)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, WebhookUnreachableError) as error:
             raise WebhookUnreachableError(
                 f'failed to call webhook: Post "{url}": {format_connection_error(error, url)}'
@@ -263,7 +263,7 @@ class WebhookClient:
             self._session = None
 
 
-async def _read_limited(response: aiohttp.ClientResponse) -> bytes:
+async def _read_limited_body(response: aiohttp.ClientResponse) -> bytes:
     parts, size = [], 0
     async for chunk in response.content.iter_any():
         parts.append(chunk)

@@ -99,7 +99,7 @@ class WebhookConfigurations:
         self._cache: dict[tuple[ResourceType, str, str], Sequence[Webhook]] = {}
         self._table_version = table.generation
         self.equivalents = EquivalentResourceMapper(table)
-        self._sort()
+        self._rebuild_webhook_list()
         self.stop = store.subscribe(self._on_event, [group_resource])
 
     def _on_event(self, event: Event) -> None:
@@ -107,9 +107,9 @@ class WebhookConfigurations:
             self._configurations.pop(event.stored.name, None)
         else:
             self._configurations[event.stored.name] = compile_webhooks(event.stored.object())
-        self._sort()
+        self._rebuild_webhook_list()
 
-    def _sort(self) -> None:
+    def _rebuild_webhook_list(self) -> None:
         self._all = tuple(chain.from_iterable(hooks for _, hooks in sorted(self._configurations.items())))
         self._cache.clear()
 

@@ -128,7 +128,7 @@ class Dispatcher:
         obj = await run_with_conversions(request.versioned_object, resource_type)
         if obj is None:
             raise review.patch_unsupported_error(hook.name)
-        return await run_with_conversions(request.change, _apply_patch(obj, response.patch), resource_type)
+        return await run_with_conversions(request.replace_object, _apply_patch(obj, response.patch), resource_type)
 
     async def validate(self, request: AdmissionRequest) -> Sequence[str]:
         hooks = self._validating.find(request.resource_type, request.subresource, request.operation)
@@ -157,7 +157,7 @@ class Dispatcher:
         self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations
     ) -> ResourceType | None:
         """Return the resource type in which to send the request, or None if the webhook does not match."""
-        resource_type = hook.matcher.match_type(request, hooks.equivalents, self._cluster)
+        resource_type = hook.matcher.find_matching_type(request, hooks.equivalents, self._cluster)
         if resource_type is None or hook.conditions is None:
             return resource_type
         from kube32_sim.apis.admissionregistration.expressions import ExpressionError
@@ -182,7 +182,7 @@ class Dispatcher:
         """
         if request.dry_run and not hook.dry_run:
             raise review.dry_run_unsupported_error(hook.name)
-        if self._skip_simulated and (reason := self._client.explain_simulated(hook.client, self._store)):
+        if self._skip_simulated and (reason := self._client.explain_simulated_backend(hook.client, self._store)):
             return review.AdmissionResponse(True, {}, None, (f'skipped admission webhook "{hook.name}": {reason}',))
         try:
             return await self._call(hook, request, resource_type, mutating=mutating)

@@ -75,13 +75,13 @@ def parse_response(code: int, data: bytes, uid: str, version: str, *, mutating: 
     if response is None:
         raise _invalid_response_error("webhook response was absent")
     if not isinstance(response, dict):
-        raise _call_error(_format_type_error(response, "response", "AdmissionResponse"))
+        raise _failed_call_error(_format_type_error(response, "response", "AdmissionResponse"))
     if version == "v1":
-        _check_v1(review, response, uid)
+        _check_v1_response(review, response, uid)
     return _convert_response(response, version, mutating=mutating)
 
 
-def _call_error(reason: str) -> InvalidResponseError:
+def _failed_call_error(reason: str) -> InvalidResponseError:
     return InvalidResponseError(f"failed to call webhook: {reason}")
 
 
@@ -92,27 +92,27 @@ def _invalid_response_error(reason: str) -> InvalidResponseError:
 def decode_review(code: int, data: bytes, group: str, kind: str) -> JsonObject:
     """Decode an HTTP response as a review of the given kind, or raise InvalidResponseError."""
     if not 200 <= code <= 206:
-        raise _call_error(_format_http_error(code, data))
+        raise _failed_call_error(_format_http_error(code, data))
     if not data:
-        raise _call_error(f"0-length response with status code: {code} and content type: application/json")
+        raise _failed_call_error(f"0-length response with status code: {code} and content type: application/json")
     try:
         review = jsontext.loads(data)
-        jsontext.check_limits(review)
+        jsontext.encode_within_limits(review)
     except jsontext.JsonError as error:
-        raise _call_error(f"couldn't get version/kind; json parse error: {error}") from None
+        raise _failed_call_error(f"couldn't get version/kind; json parse error: {error}") from None
     if not isinstance(review, dict):
-        raise _call_error("couldn't get version/kind; json parse error: json: cannot unmarshal a non-object")
+        raise _failed_call_error("couldn't get version/kind; json parse error: json: cannot unmarshal a non-object")
     for name, go_name in (("kind", "Kind"), ("apiVersion", "apiVersion")):
         if not isinstance(review.get(name), str) or not review[name]:
-            raise _call_error(
+            raise _failed_call_error(
                 f"Object '{go_name}' is missing in '{data[:_MAX_ERROR_BODY_BYTES].decode('utf-8', 'replace')}'"
             )
     if review["kind"] != kind or not review["apiVersion"].startswith(f"{group}/"):
-        raise _call_error(f'no kind "{review["kind"]}" is registered for version "{review["apiVersion"]}"')
+        raise _failed_call_error(f'no kind "{review["kind"]}" is registered for version "{review["apiVersion"]}"')
     return review
 
 
-def _check_v1(review: JsonObject, response: JsonObject, uid: str) -> None:
+def _check_v1_response(review: JsonObject, response: JsonObject, uid: str) -> None:
     actual = response.get("uid", "")
     if actual != uid:
         raise _invalid_response_error(f"expected response.uid={go_value(uid)}, got {go_value(actual)}")
@@ -135,7 +135,7 @@ def _convert_response(response: JsonObject, version: str, *, mutating: bool) -> 
     for name, (kind, go_name) in _RESPONSE_FIELD_TYPES.items():
         value = response.get(name)
         if value is not None and not isinstance(value, kind):
-            raise _call_error(_format_type_error(value, f"response.{name}", go_name))
+            raise _failed_call_error(_format_type_error(value, f"response.{name}", go_name))
     patch = _extract_patch(response, version, mutating=mutating)
     warnings = [text for text in response.get("warnings") or () if isinstance(text, str)]
     return AdmissionResponse(bool(response.get("allowed")), response.get("status") or {}, patch, warnings)
@@ -144,7 +144,7 @@ def _convert_response(response: JsonObject, version: str, *, mutating: bool) -> 
 def _extract_patch(response: JsonObject, version: str, *, mutating: bool) -> Any:
     encoded, kind = response.get("patch") or "", response.get("patchType")
     if not isinstance(encoded, str):
-        raise _call_error(_format_type_error(encoded, "response.patch", "[]uint8"))
+        raise _failed_call_error(_format_type_error(encoded, "response.patch", "[]uint8"))
     if version == "v1":
         _check_patch_type(encoded, kind, mutating=mutating)
     if not mutating or not encoded:
@@ -152,7 +152,7 @@ def _extract_patch(response: JsonObject, version: str, *, mutating: bool) -> Any
     try:
         data = base64.b64decode(encoded, validate=True)
     except binascii.Error:
-        raise _call_error("illegal base64 data in response.patch") from None
+        raise _failed_call_error("illegal base64 data in response.patch") from None
     return _decode_patch(data) if data else None
 
 

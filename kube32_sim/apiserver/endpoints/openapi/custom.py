@@ -19,7 +19,7 @@ import orjson
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META, definition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVersion, custom_key
+from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVersion, custom_definition_key
 
 LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"
 
@@ -62,11 +62,11 @@ class PublishedVersion:
 
     @property
     def key(self) -> str:
-        return custom_key(self.group, self.version, self.kind)
+        return custom_definition_key(self.group, self.version, self.kind)
 
     @property
     def list_key(self) -> str:
-        return custom_key(self.group, self.version, self.list_kind)
+        return custom_definition_key(self.group, self.version, self.list_kind)
 
 
 GroupVersionKind = tuple[str, str, str]
@@ -135,7 +135,7 @@ def _build_object_schema(published: PublishedVersion, openapi_version: OpenAPIVe
     if openapi_version == 2:
         result = _to_v2(result)
     _add_object_fields(result, openapi_version)
-    _add_embedded(result, openapi_version)
+    _add_embedded_resource_fields(result, openapi_version)
     return {**result, **gvk_extension}
 
 
@@ -251,16 +251,16 @@ def _filter_required(schema: JsonObject, properties: Mapping[str, JsonObject]) -
     return [name for name in schema.get("required", ()) if not properties.get(name, {}).get("nullable")]
 
 
-def _add_embedded(schema: JsonObject, openapi_version: OpenAPIVersion) -> None:
+def _add_embedded_resource_fields(schema: JsonObject, openapi_version: OpenAPIVersion) -> None:
     """Recursively add apiVersion, kind and metadata properties to the schemas of embedded resources.
 
     In OpenAPI v2, schemas that preserve unknown fields are skipped.
     """
     for part in schema.get("properties", {}).values():
-        _add_embedded(part, openapi_version)
+        _add_embedded_resource_fields(part, openapi_version)
     for name in ("items", "additionalProperties"):
         if isinstance(schema.get(name), dict):
-            _add_embedded(schema[name], openapi_version)
+            _add_embedded_resource_fields(schema[name], openapi_version)
     if not schema.get(_EMBEDDED) or (openapi_version == 2 and schema.get(_PRESERVE_UNKNOWN_FIELDS)):
         return
     _add_object_fields(schema, openapi_version)

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import on_event_loop
-from kube32_sim.apiserver.endpoints.discovery import groups_in_order
+from kube32_sim.apiserver.endpoints.discovery import sorted_group_versions
 from kube32_sim.apiserver.endpoints.openapi.custom import (
     GroupVersionKind,
     PublishedVersion,
@@ -145,7 +145,7 @@ class DocumentCache:
         """Yield the name of each v3 document with a fingerprint of its inputs."""
         for name in ("version", "api", "apis"):
             yield name, GIT_VERSION.encode()
-        for group in groups_in_order(self._table):
+        for group in sorted_group_versions(self._table):
             if group and any(has_definition(resource_type) for resource_type in self._table.resource_types(group)):
                 yield f"apis/{group}", group.encode()
         for group, version in self._group_versions():
@@ -163,7 +163,9 @@ class DocumentCache:
 
     def _group_versions(self) -> list[tuple[str, str]]:
         """Return every group version that is served or has a published CRD schema."""
-        served = [(group, version) for group, versions in groups_in_order(self._table).items() for version in versions]
+        served = [
+            (group, version) for group, versions in sorted_group_versions(self._table).items() for version in versions
+        ]
         custom = sorted((published.group, published.version) for published in self._custom.values())
         return list(dict.fromkeys(served + custom))
 
@@ -185,7 +187,7 @@ class DocumentCache:
             return self._build_discovery(name, group)
         resource_types = self._table.resource_types(group, version)
         custom = self._list_published_versions(group, version)
-        paths = OperationBuilder(3, _list_keys(custom)).paths(resource_types)
+        paths = OperationBuilder(3, _map_to_list_keys(custom)).paths(resource_types)
         builtin = any(has_definition(resource_type) for resource_type in resource_types)
         if builtin:
             paths[f"/{name}/"] = _build_resource_list_path(3, group, version)
@@ -206,7 +208,7 @@ class DocumentCache:
             for group, version in self._group_versions()
             for published in self._list_published_versions(group, version)
         ]
-        paths = OperationBuilder(2, _list_keys(custom)).paths(resource_types)
+        paths = OperationBuilder(2, _map_to_list_keys(custom)).paths(resource_types)
         for name in (name for name in self._sources if name.count("/") < 2 and not name.startswith("api/")):
             path, entry = _build_discovery_path(2, name, name.partition("/")[2])
             paths[path] = entry
@@ -230,11 +232,11 @@ def _collect_definitions(
     }
     definitions = collect_definitions([*crd_definitions, *find_references(paths)], openapi_version, crd_definitions)
     if leniency.VOLUME in definitions and any(resource_type.lenient for resource_type in resource_types):
-        definitions[leniency.VOLUME] = leniency.with_sd_source(definitions[leniency.VOLUME])
+        definitions[leniency.VOLUME] = leniency.with_sd_volume_source(definitions[leniency.VOLUME])
     return definitions
 
 
-def _list_keys(custom: Iterable[PublishedVersion]) -> dict[str, str]:
+def _map_to_list_keys(custom: Iterable[PublishedVersion]) -> dict[str, str]:
     return {published.key: published.list_key for published in custom}
 
 

@@ -16,7 +16,12 @@ from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.schema import key_for
 from kube32_sim.apimachinery.serializer.negotiation import JSON, PROTOBUF, STREAM, YAML
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVersion, definition_key, list_key
+from kube32_sim.apiserver.endpoints.openapi.schemas import (
+    REF_PREFIX,
+    OpenAPIVersion,
+    definition_key,
+    list_definition_key,
+)
 
 METHODS = {"get": "get", "create": "post", "update": "put", "patch": "patch", "delete": "delete"}
 
@@ -43,7 +48,7 @@ def format_tag(group: str, version: str = "") -> str:
     return f"{base}_{version}" if version else base
 
 
-def describe(resource_type: ResourceType, verb: str, sub: Subresource | None, *, connect: str = "") -> str:
+def describe_operation(resource_type: ResourceType, verb: str, sub: Subresource | None, *, connect: str = "") -> str:
     """Return an operation's description. `connect` is the HTTP method of a connect operation."""
     kind = resource_type.kind
     if connect:
@@ -279,7 +284,7 @@ class OperationBuilder:
         response_schema = self._response_schema(route)
         query = sorted((param for param in route.query if param not in shared), key=lambda param: param.name)
         operation: JsonObject = {
-            "description": describe(route.resource_type, route.verb, route.sub, connect=method),
+            "description": describe_operation(route.resource_type, route.verb, route.sub, connect=method),
             "operationId": _build_operation_id(route),
             "parameters": [self._build_parameter(param) for param in query],
             "responses": self._build_responses(
@@ -295,7 +300,9 @@ class OperationBuilder:
     def _add_body(self, operation: JsonObject, route: _Route) -> None:
         """Add the request body to an operation, and for v2 also its media types."""
         request_schema = self._request_schema(route)
-        consumes = _patch_types(route.resource_type) if route.verb == "patch" and not route.connect else ("*/*",)
+        consumes = (
+            _supported_patch_types(route.resource_type) if route.verb == "patch" and not route.connect else ("*/*",)
+        )
         required = route.verb not in ("delete", "deletecollection")
         if self.openapi_version == 3:
             if request_schema is not None:
@@ -322,9 +329,11 @@ class OperationBuilder:
             return self._build_ref(WATCH_EVENT)
         if route.verb == "list":
             return self._build_ref(
-                self._list_keys.get(definition_key(route.resource_type)) or list_key(route.resource_type)
+                self._list_keys.get(definition_key(route.resource_type)) or list_definition_key(route.resource_type)
             )
-        if route.verb == "deletecollection" or (route.verb == "delete" and not _returns_deleted(route.resource_type)):
+        if route.verb == "deletecollection" or (
+            route.verb == "delete" and not _returns_deleted_object(route.resource_type)
+        ):
             return self._build_ref(STATUS)
         return self._build_ref(_schema_key(route.resource_type, route.sub))
 
@@ -395,7 +404,7 @@ def _is_custom(resource_type: ResourceType) -> bool:
     return resource_type.unstructured
 
 
-def _returns_deleted(resource_type: ResourceType) -> bool:
+def _returns_deleted_object(resource_type: ResourceType) -> bool:
     """Return whether upstream's OpenAPI declares that a delete returns the object rather than a Status."""
     strategy = resource_type.strategy
     return strategy is not None and strategy.returns_deleted and resource_type.kind not in _FINALIZED_KINDS
@@ -413,7 +422,7 @@ def _response_media_types(route: _Route) -> tuple[str, ...]:
     return RESPONSE_MEDIA_TYPES
 
 
-def _patch_types(resource_type: ResourceType) -> tuple[str, ...]:
+def _supported_patch_types(resource_type: ResourceType) -> tuple[str, ...]:
     return (*_PATCHES, _APPLY) if _is_custom(resource_type) else (*_PATCHES, _STRATEGIC, _APPLY)
 
 

@@ -12,7 +12,11 @@ from typing import Any
 
 import orjson
 
-from kube32_sim.apimachinery.serializer.protobuf.wire import put_bytes, put_double, put_number
+from kube32_sim.apimachinery.serializer.protobuf.wire import (
+    encode_bytes_field,
+    encode_double_field,
+    encode_varint_field,
+)
 from kube32_sim.apimachinery.types import JsonObject
 
 # Document
@@ -66,15 +70,15 @@ _RESPONSE, _RESPONSE_DESCRIPTION, _RESPONSE_SCHEMA = 1, 1, 2
 
 
 def _encode_any(value: Any) -> bytes:
-    return put_bytes(_YAML, orjson.dumps(value) + b"\n")
+    return encode_bytes_field(_YAML, orjson.dumps(value) + b"\n")
 
 
 def _encode_bool(number: int, value: bool) -> bytes:
-    return put_number(number, int(value)) if value else b""
+    return encode_varint_field(number, int(value)) if value else b""
 
 
 def _encode_strings(numbers: Mapping[str, int], source: JsonObject) -> bytes:
-    return b"".join(put_bytes(number, source[name]) for name, number in numbers.items() if source.get(name))
+    return b"".join(encode_bytes_field(number, source[name]) for name, number in numbers.items() if source.get(name))
 
 
 def _encode_extensions(number: int, source: JsonObject) -> bytes:
@@ -84,35 +88,38 @@ def _encode_extensions(number: int, source: JsonObject) -> bytes:
 
 
 def _encode_named_entries(entries: Iterable[tuple[str, bytes]], number: int = _ENTRY) -> bytes:
-    return b"".join(put_bytes(number, put_bytes(_NAME, name) + put_bytes(_VALUE, value)) for name, value in entries)
+    return b"".join(
+        encode_bytes_field(number, encode_bytes_field(_NAME, name) + encode_bytes_field(_VALUE, value))
+        for name, value in entries
+    )
 
 
 def _encode_additional_properties(value: JsonObject | bool) -> bytes:
     if isinstance(value, bool):
-        return put_number(_BOOLEAN, int(value))
-    return put_bytes(_SCHEMA, _encode_schema(value))
+        return encode_varint_field(_BOOLEAN, int(value))
+    return encode_bytes_field(_SCHEMA, _encode_schema(value))
 
 
 def _encode_constraints(schema: JsonObject) -> bytes:
     """Encode the numeric, size and uniqueness constraints of a schema."""
-    doubles = (put_double(number, schema[name]) for name, number in _SCHEMA_NUMBERS.items() if name in schema)
-    counts = (put_number(number, schema[name]) for name, number in _SCHEMA_COUNTS.items() if name in schema)
+    doubles = (encode_double_field(number, schema[name]) for name, number in _SCHEMA_NUMBERS.items() if name in schema)
+    counts = (encode_varint_field(number, schema[name]) for name, number in _SCHEMA_COUNTS.items() if name in schema)
     flags = (_encode_bool(number, schema.get(name, False)) for name, number in _SCHEMA_FLAGS.items())
     return b"".join((*doubles, *counts, *flags))
 
 
 def _encode_schema(schema: JsonObject) -> bytes:
     parts = [_encode_strings(_SCHEMA_STRINGS, schema), _encode_constraints(schema)]
-    parts += (put_bytes(_REQUIRED, name) for name in schema.get("required", ()))
-    parts += (put_bytes(_ENUM, _encode_any(value)) for value in schema.get("enum", ()))
+    parts += (encode_bytes_field(_REQUIRED, name) for name in schema.get("required", ()))
+    parts += (encode_bytes_field(_ENUM, _encode_any(value)) for value in schema.get("enum", ()))
     if "additionalProperties" in schema:
-        parts.append(put_bytes(_ADDITIONAL, _encode_additional_properties(schema["additionalProperties"])))
+        parts.append(encode_bytes_field(_ADDITIONAL, _encode_additional_properties(schema["additionalProperties"])))
     if "type" in schema:
-        parts.append(put_bytes(_TYPE, put_bytes(1, schema["type"])))
+        parts.append(encode_bytes_field(_TYPE, encode_bytes_field(1, schema["type"])))
     if "items" in schema:
-        parts.append(put_bytes(_ITEMS, put_bytes(1, _encode_schema(schema["items"]))))
+        parts.append(encode_bytes_field(_ITEMS, encode_bytes_field(1, _encode_schema(schema["items"]))))
     if "properties" in schema:
-        parts.append(put_bytes(_PROPERTIES, _encode_schemas(schema["properties"])))
+        parts.append(encode_bytes_field(_PROPERTIES, _encode_schemas(schema["properties"])))
     parts.append(_encode_extensions(_EXTENSION, schema))
     return b"".join(parts)
 
@@ -127,30 +134,37 @@ def _encode_parameter(parameter: JsonObject) -> bytes:
     required = parameter.get("required", False)
     if location == "body":
         body = _encode_strings(_BODY_FIELDS, parameter) + _encode_bool(_BODY_REQUIRED, required)
-        return put_bytes(
-            _PARAMETER, put_bytes(_BODY, body + put_bytes(_BODY_SCHEMA, _encode_schema(parameter["schema"])))
+        return encode_bytes_field(
+            _PARAMETER,
+            encode_bytes_field(_BODY, body + encode_bytes_field(_BODY_SCHEMA, _encode_schema(parameter["schema"]))),
         )
     kind, type_ = _KINDS[location]
     fields = (
         _encode_bool(_PARAMETER_REQUIRED, required)
         + _encode_strings(_PARAMETER_FIELDS, parameter)
-        + put_bytes(type_, parameter["type"])
+        + encode_bytes_field(type_, parameter["type"])
     )
     fields += _encode_bool(_UNIQUE[location], parameter.get("uniqueItems", False))
-    return put_bytes(_PARAMETER, put_bytes(_NON_BODY, put_bytes(kind, fields)))
+    return encode_bytes_field(_PARAMETER, encode_bytes_field(_NON_BODY, encode_bytes_field(kind, fields)))
 
 
 def _encode_response(response: JsonObject) -> bytes:
     """Encode a ResponseValue message."""
     fields = _encode_strings({"description": _RESPONSE_DESCRIPTION}, response)
     if "schema" in response:
-        fields += put_bytes(_RESPONSE_SCHEMA, put_bytes(_SCHEMA, _encode_schema(response["schema"])))
-    return put_bytes(_RESPONSE, fields)
+        fields += encode_bytes_field(_RESPONSE_SCHEMA, encode_bytes_field(_SCHEMA, _encode_schema(response["schema"])))
+    return encode_bytes_field(_RESPONSE, fields)
 
 
 def _encode_operation(operation: JsonObject) -> bytes:
-    lists = (put_bytes(number, value) for name, number in _OPERATION_LISTS.items() for value in operation.get(name, ()))
-    parameters = (put_bytes(_PARAMETERS, _encode_parameter(parameter)) for parameter in operation.get("parameters", ()))
+    lists = (
+        encode_bytes_field(number, value)
+        for name, number in _OPERATION_LISTS.items()
+        for value in operation.get(name, ())
+    )
+    parameters = (
+        encode_bytes_field(_PARAMETERS, _encode_parameter(parameter)) for parameter in operation.get("parameters", ())
+    )
     responses = _encode_named_entries(
         (code, _encode_response(response)) for code, response in operation["responses"].items()
     )
@@ -159,7 +173,7 @@ def _encode_operation(operation: JsonObject) -> bytes:
             _encode_strings(_OPERATION_STRINGS, operation),
             *lists,
             *parameters,
-            put_bytes(_RESPONSES, responses),
+            encode_bytes_field(_RESPONSES, responses),
             _encode_extensions(_OPERATION_EXTENSION, operation),
         )
     )
@@ -167,22 +181,26 @@ def _encode_operation(operation: JsonObject) -> bytes:
 
 def _encode_path(item: JsonObject) -> bytes:
     """Encode a PathItem message."""
-    operations = (put_bytes(number, _encode_operation(item[name])) for name, number in _METHODS.items() if name in item)
-    parameters = (put_bytes(_PATH_PARAMETERS, _encode_parameter(parameter)) for parameter in item.get("parameters", ()))
+    operations = (
+        encode_bytes_field(number, _encode_operation(item[name])) for name, number in _METHODS.items() if name in item
+    )
+    parameters = (
+        encode_bytes_field(_PATH_PARAMETERS, _encode_parameter(parameter)) for parameter in item.get("parameters", ())
+    )
     return b"".join((*operations, *parameters, _encode_extensions(_PATH_EXTENSION, item)))
 
 
 def _encode_security(document: JsonObject) -> bytes:
     """Encode the security requirements and definitions. Only API key schemes are supported."""
     required = b"".join(
-        put_bytes(_SECURITY, _encode_named_entries((name, b"") for name in requirement))
+        encode_bytes_field(_SECURITY, _encode_named_entries((name, b"") for name in requirement))
         for requirement in document["security"]
     )
     schemes = (
-        (name, put_bytes(_API_KEY, _encode_strings(_API_KEY_FIELDS, scheme)))
+        (name, encode_bytes_field(_API_KEY, _encode_strings(_API_KEY_FIELDS, scheme)))
         for name, scheme in document["securityDefinitions"].items()
     )
-    return required + put_bytes(_SCHEMES, _encode_named_entries(schemes))
+    return required + encode_bytes_field(_SCHEMES, _encode_named_entries(schemes))
 
 
 def encode(document: JsonObject) -> bytes:
@@ -191,10 +209,12 @@ def encode(document: JsonObject) -> bytes:
     paths = ((name, _encode_path(item)) for name, item in document["paths"].items())
     return b"".join(
         (
-            put_bytes(_SWAGGER, document["swagger"]),
-            put_bytes(_INFO, put_bytes(_TITLE, info["title"]) + put_bytes(_VERSION, info["version"])),
-            put_bytes(_PATHS, _encode_named_entries(paths, _PATH)),
-            put_bytes(_DEFINITIONS, _encode_schemas(document["definitions"])),
+            encode_bytes_field(_SWAGGER, document["swagger"]),
+            encode_bytes_field(
+                _INFO, encode_bytes_field(_TITLE, info["title"]) + encode_bytes_field(_VERSION, info["version"])
+            ),
+            encode_bytes_field(_PATHS, _encode_named_entries(paths, _PATH)),
+            encode_bytes_field(_DEFINITIONS, _encode_schemas(document["definitions"])),
             _encode_security(document),
         )
     )

@@ -204,7 +204,7 @@ _OVERRIDES: dict[tuple[str, OpenAPIVersion], JsonObject] = {
 _NESTED = ("items", "additionalProperties")
 
 
-class _Converter:
+class _SchemaConverter:
     """Converter from JSON Schema to OpenAPI. It reports every referenced definition to `on_reference`."""
 
     def __init__(self, openapi_version: OpenAPIVersion, on_reference: Callable[[str], None]) -> None:
@@ -232,7 +232,7 @@ class _Converter:
             converted.pop("enum", None)
         else:
             _add_enum(converted, struct, name)
-        return self._complete(converted, field_default(struct, name))
+        return self._add_default_and_wrap_ref(converted, field_default(struct, name))
 
     def _convert_schema(self, schema: JsonObject, kind: GoType | None) -> JsonObject:
         """Convert a schema whose Go type is `kind`, without adding its default."""
@@ -241,10 +241,11 @@ class _Converter:
             if key in _NESTED and isinstance(value, dict):
                 inner = kind.elem if kind is not None else None
                 default = get_element_default(inner) if inner is not None else None
-                converted[key] = self._complete(self._convert_schema(value, inner), default)
+                converted[key] = self._add_default_and_wrap_ref(self._convert_schema(value, inner), default)
             elif key == "properties":
                 converted[key] = {
-                    name: self._complete(self._convert_schema(part, None), None) for name, part in value.items()
+                    name: self._add_default_and_wrap_ref(self._convert_schema(part, None), None)
+                    for name, part in value.items()
                 }
             elif key == "type":
                 converted[key] = json_type(schema)
@@ -258,7 +259,7 @@ class _Converter:
         self._on_reference(target)
         return REF_PREFIX[self._openapi_version] + target
 
-    def _complete(self, converted: JsonObject, default: Any) -> JsonObject:
+    def _add_default_and_wrap_ref(self, converted: JsonObject, default: Any) -> JsonObject:
         """Add `default` to a converted schema, and wrap a `$ref` that has sibling keys in `allOf`.
 
         OpenAPI v2 schemas are returned unchanged.
@@ -297,7 +298,7 @@ def collect_definitions(
     builtin = all_definitions()
     collected: dict[str, JsonObject] = {}
     pending = [*roots]
-    converter = _Converter(openapi_version, pending.append)
+    converter = _SchemaConverter(openapi_version, pending.append)
     while pending:
         key = pending.pop()
         if key in collected:
@@ -325,7 +326,7 @@ def has_definition(resource_type: ResourceType) -> bool:
     return resource_type.schema in all_definitions()
 
 
-def custom_key(group: str, version: str, kind: str) -> str:
+def custom_definition_key(group: str, version: str, kind: str) -> str:
     """Return the definition key of a custom kind in reverse domain form, such as `com.example.v1.Widget`."""
     return ".".join([*reversed(group.split(".")), version, kind])
 
@@ -334,9 +335,9 @@ def definition_key(resource_type: ResourceType) -> str:
     return (
         resource_type.schema
         if has_definition(resource_type)
-        else custom_key(resource_type.group, resource_type.version, resource_type.kind)
+        else custom_definition_key(resource_type.group, resource_type.version, resource_type.kind)
     )
 
 
-def list_key(resource_type: ResourceType) -> str:
+def list_definition_key(resource_type: ResourceType) -> str:
     return f"{definition_key(resource_type)}List"

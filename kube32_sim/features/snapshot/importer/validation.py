@@ -142,7 +142,9 @@ class ImportValidator:
         )
         try:
             labels = self._intern_labels(metadata.get("labels"))
-            encoded = encode_object(obj, labels, self._selectable_values(storage_type, obj), jsontext.check_limits)
+            encoded = encode_object(
+                obj, labels, self._selectable_values(storage_type, obj), jsontext.encode_within_limits
+            )
         except jsontext.JsonError as error:
             raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
         raw = encoded.content
@@ -203,7 +205,9 @@ class ImportValidator:
                 [FieldError("FieldValueInvalid", "", f"{_display_name(kind, value)}: {error.message}")]
             ) from None
         for path in unknown:
-            warning = f"{resource_type.kind} ({resource_type.api_version}): {field_validation.unknown_field(path)}"
+            warning = (
+                f"{resource_type.kind} ({resource_type.api_version}): {field_validation.format_unknown_field(path)}"
+            )
             self.unknown_fields[warning] = self.unknown_fields.get(warning, 0) + 1
         return conversion.to_storage_version(resource_type, obj)
 

@@ -131,7 +131,9 @@ async def test_invalid_pod_connection_returns_400(
     for object_name, spec in SPECS.items():
         await cluster.client.create(PODS, "default", pod(object_name, spec=spec))
     with pytest.raises(ApiError) as caught:
-        await connections.connect_error(cluster.registry, write_request(cluster, "pods", name, subresource), container)
+        await connections.build_connect_error(
+            cluster.registry, write_request(cluster, "pods", name, subresource), container
+        )
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
@@ -155,7 +157,9 @@ async def test_service_proxy_resolves_target_before_returning_501(
         await client.create(SERVICES, "default", {"metadata": {"name": object_name}, "spec": {"ports": [{"port": 80}]}})
     await client.create(ENDPOINTS, "default", {"metadata": {"name": "s"}})
     try:
-        error = await connections.connect_error(cluster.registry, write_request(cluster, "services", name, "proxy"))
+        error = await connections.build_connect_error(
+            cluster.registry, write_request(cluster, "services", name, "proxy")
+        )
     except ApiError as raised:
         error = raised
     assert (error.code, error.message) == (code, message)
@@ -165,12 +169,14 @@ async def test_valid_pod_connection_returns_501(cluster: Cluster) -> None:
     created = await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     for subresource in ("exec", "attach", "portforward"):
         with pytest.raises(ApiError, match=r'^pods "n" not found$'):
-            await connections.connect_error(cluster.registry, write_request(cluster, "pods", "p", subresource))
+            await connections.build_connect_error(cluster.registry, write_request(cluster, "pods", "p", subresource))
     await cluster.client.create(NODES, "", node("n"))
     ip = {"status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}]}}
     await cluster.client.patch(PODS, "default", created["metadata"]["name"], ip, subresource="status")
     for subresource in ("exec", "attach", "portforward", "proxy"):
-        error = await connections.connect_error(cluster.registry, write_request(cluster, "pods", "p", subresource))
+        error = await connections.build_connect_error(
+            cluster.registry, write_request(cluster, "pods", "p", subresource)
+        )
         assert (error.code, error.reason) == (501, "NotImplemented"), subresource
 
 

@@ -8,7 +8,12 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apiserver.authentication.authenticator import LineError, TokenFileError, parse_records, read_tokens
+from kube32_sim.apiserver.authentication.authenticator import (
+    MalformedLineError,
+    TokenFileError,
+    parse_records,
+    read_tokens,
+)
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
@@ -125,7 +130,7 @@ def test_invalid_token_file_error_names_file_and_line(tmp_path: Path, text: str 
 def test_token_file_lines_are_parsed_as_strict_csv(line: str, fields: list[str] | str | None) -> None:
     text = f"\n{line}\nnext,user,2\n"
     if isinstance(fields, str):
-        with pytest.raises(LineError, match=f"^line 2: {fields}"):
+        with pytest.raises(MalformedLineError, match=f"^line 2: {fields}"):
             list(parse_records(text))
     else:
         assert list(parse_records(text)) == [*([(2, fields)] if fields else []), (3, ["next", "user", "2"])]

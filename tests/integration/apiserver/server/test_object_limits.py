@@ -39,7 +39,7 @@ def revision(name: str, data: bytes) -> bytes:
 
 def fits(depth: int) -> bool:
     try:
-        jsontext.check_limits(json.loads(revision("x", nested(depth))))
+        jsontext.encode_within_limits(json.loads(revision("x", nested(depth))))
     except jsontext.JsonError:
         return False
     return True

@@ -10,12 +10,12 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     difference,
     format_path,
     from_path,
-    has,
+    has_path,
     intersection,
     iter_paths,
     parse_fields_v1,
     recursive_difference,
-    sort_set,
+    sort_field_set,
     union,
 )
 
@@ -35,9 +35,9 @@ def build_set(members):
 def test_field_set_contains_its_paths(members):
     fields = build_set(members)
     assert set(iter_paths(fields)) == members
-    assert all(has(fields, path) for path in members)
+    assert all(has_path(fields, path) for path in members)
     assert parse_fields_v1(fields) == fields
-    assert sort_set(fields) == fields
+    assert sort_field_set(fields) == fields
 
 
 @given(MEMBERS, MEMBERS)
@@ -57,8 +57,8 @@ def test_recursive_difference_removes_children(paths, other):
 
 def test_sort_set_matches_upstream_order():
     mixed = {"i:10": {}, 'v:"b"': {}, "f:b": {}, "i:9": {}, 'k:{"a":1}': {}, "f:a": {"f:z": {}, ".": {}}}
-    assert list(sort_set(mixed)) == ["f:a", "f:b", 'k:{"a":1}', 'v:"b"', "i:9", "i:10"]
-    assert list(sort_set(mixed)["f:a"]) == [".", "f:z"]
+    assert list(sort_field_set(mixed)) == ["f:a", "f:b", 'k:{"a":1}', 'v:"b"', "i:9", "i:10"]
+    assert list(sort_field_set(mixed)["f:a"]) == [".", "f:z"]
 
 
 def test_iter_paths_yields_siblings_before_children():
@@ -112,7 +112,7 @@ def test_parse_normalizes_path_elements(value, expected):
 def test_elements_sort_by_decoded_value():
     items = ['k:{"port":443}', 'k:{"port":80}', 'k:{"port":"a"}', 'k:{"a":1,"b":1}', 'k:{"a":1}', 'v:"a b"', 'v:"a"',
              "v:10", "v:9", "v:true", "v:null", "i:10", "i:9", "f:b", "f:B"]  # fmt: skip
-    assert list(sort_set({item: {} for item in items})) == [
+    assert list(sort_field_set({item: {} for item in items})) == [
         "f:B", "f:b", 'k:{"a":1}', 'k:{"a":1,"b":1}', 'k:{"port":80}', 'k:{"port":443}', 'k:{"port":"a"}',
         "v:9", "v:10", 'v:"a"', 'v:"a b"', "v:true", "v:null", "i:9", "i:10",
     ]  # fmt: skip

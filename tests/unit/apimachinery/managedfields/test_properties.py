@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     intersection,
     iter_paths,
     parse_fields_v1,
-    sort_set,
+    sort_field_set,
     union,
 )
 from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, MAP, SET, Shape, shape_of
@@ -96,7 +96,7 @@ def test_compare_is_consistent_in_both_directions(old, new):
     assert set(iter_paths(removed)) <= set(iter_paths(reverse_changed))
     assert set(iter_paths(reverse_removed)) <= set(iter_paths(changed))
     assert all(
-        parse_fields_v1(fields) == fields == sort_set(fields)
+        parse_fields_v1(fields) == fields == sort_field_set(fields)
         for fields in (changed, removed, reverse_changed, reverse_removed)
     )
 

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, LEAF, MAP, SET, custom_shape, shape_of
+from kube32_sim.apimachinery.managedfields.shapes import (
+    FREE,
+    KEYED,
+    LEAF,
+    MAP,
+    SET,
+    schemaless_resource_shape,
+    shape_of,
+)
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.registry.field_manager import get_resource_shape, new_empty_object
 
@@ -65,7 +73,7 @@ def test_recursive_schema_compiles():
 
 
 def test_schemaless_custom_resource_has_typed_metadata_only():
-    shape = custom_shape()
+    shape = schemaless_resource_shape()
     assert shape.child("spec").kind == FREE
     assert shape.child("metadata").child("finalizers").kind == SET
 

@@ -6,7 +6,7 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.managedfields.compare import compare_values
-from kube32_sim.apimachinery.managedfields.fieldset import sort_set
+from kube32_sim.apimachinery.managedfields.fieldset import sort_field_set
 from kube32_sim.apimachinery.managedfields.shapes import shape_of_definition
 from kube32_sim.apimachinery.managedfields.update import field_filter_for
 from tests.unit.apimachinery.managedfields.helpers import (
@@ -128,7 +128,7 @@ def test_create_fast_path_matches_metadata_comparison():
     (entry,) = new("ConfigMap", {"metadata": dict(metadata)})["metadata"]["managedFields"]
     fresh, _ = compare_values(shape_of_definition("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"), {}, metadata)
     expected = field_filter_for(resource_type_of("ConfigMap"), "").apply({"f:metadata": fresh})
-    assert orjson.dumps(entry["fieldsV1"]) == orjson.dumps(sort_set(expected))
+    assert orjson.dumps(entry["fieldsV1"]) == orjson.dumps(sort_field_set(expected))
     assert new("ConfigMap", {"metadata": {"name": "c"}})["metadata"] == {"name": "c"}
 
 

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.patch import apply_strategic
+from kube32_sim.apimachinery.patch import apply_strategic_merge_patch
 
 POD = "io.k8s.api.core.v1.Pod"
 DEPLOYMENT = "io.k8s.api.apps.v1.Deployment"
@@ -36,7 +36,7 @@ OBJECT: dict[str, Any] = {
 
 def patched(patch: Any, obj: dict[str, Any] = OBJECT, key: str = POD) -> dict[str, Any]:
     before, original_patch = copy.deepcopy(obj), copy.deepcopy(patch)
-    result = apply_strategic(obj, patch, key)
+    result = apply_strategic_merge_patch(obj, patch, key)
     assert obj == before
     assert patch == original_patch
     return result
@@ -280,7 +280,7 @@ def test_list_merge_uses_linear_number_of_comparisons(
     obj: dict[str, Any], patch: dict[str, Any], expected_length: int
 ) -> None:
     CountingStr.compared = 0
-    result = apply_strategic(obj, patch, "io.k8s.api.core.v1.PodSpec")
+    result = apply_strategic_merge_patch(obj, patch, "io.k8s.api.core.v1.PodSpec")
     assert [len(items) for items in result.values()] == [expected_length]
     assert CountingStr.compared <= 4 * LARGE
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.patch import apply_merge_patch, apply_strategic
+from kube32_sim.apimachinery.patch import apply_merge_patch, apply_strategic_merge_patch
 from kube32_sim.apimachinery.patch.strategic import PatchMeta, lookup_patch_meta
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.properties import objects, property_settings
@@ -74,8 +74,8 @@ def has_key(before: JsonObject, item_key: JsonObject) -> bool:
 @given(kinds, st.data())
 def test_patching_object_with_itself_is_a_noop(key: str, data: st.DataObject) -> None:
     obj = data.draw(objects(key))
-    assert apply_strategic(obj, obj, key) == obj
-    assert apply_strategic(obj, {}, key) == obj
+    assert apply_strategic_merge_patch(obj, obj, key) == obj
+    assert apply_strategic_merge_patch(obj, {}, key) == obj
 
 
 @property_settings(80)
@@ -83,8 +83,8 @@ def test_patching_object_with_itself_is_a_noop(key: str, data: st.DataObject) ->
 def test_strategic_patch_equals_merge_patch_without_lists(key: str, data: st.DataObject) -> None:
     old, new = data.draw(objects(key, lists=False)), data.draw(objects(key, lists=False))
     patch = difference(old, new)
-    assert apply_strategic(old, patch, key) == apply_merge_patch(old, patch) == new
-    assert apply_strategic(old, new, key) == apply_merge_patch(old, new)
+    assert apply_strategic_merge_patch(old, patch, key) == apply_merge_patch(old, patch) == new
+    assert apply_strategic_merge_patch(old, new, key) == apply_merge_patch(old, new)
 
 
 @property_settings(120)
@@ -93,9 +93,9 @@ def test_kubectl_style_patch_turns_old_into_new(key: str, data: st.DataObject) -
     old, new = data.draw(objects(key)), data.draw(objects(key))
     before = copy.deepcopy(old)
     patch = strategic_difference(old, new, key)
-    result = apply_strategic(old, patch, key)
+    result = apply_strategic_merge_patch(old, patch, key)
     assert (result, old) == (new, before)
-    assert apply_strategic(result, patch, key) == new
+    assert apply_strategic_merge_patch(result, patch, key) == new
 
 
 @property_settings(60)
@@ -103,7 +103,9 @@ def test_kubectl_style_patch_turns_old_into_new(key: str, data: st.DataObject) -
 def test_merge_updates_matching_items_and_keeps_others(data: st.DataObject) -> None:
     spec = {"containers": [{"name": name, "image": "old"} for name in data.draw(st.permutations(["a", "b", "c"]))]}
     desired = data.draw(st.lists(st.sampled_from(["a", "b", "c", "d", "e"]), unique=True, max_size=4))
-    result = apply_strategic(spec, {"containers": [{"name": name, "image": "new"} for name in desired]}, POD_SPEC)
+    result = apply_strategic_merge_patch(
+        spec, {"containers": [{"name": name, "image": "new"} for name in desired]}, POD_SPEC
+    )
     images = {item["name"]: item["image"] for item in result["containers"]}
     assert images == {"a": "old", "b": "old", "c": "old"} | dict.fromkeys(desired, "new")
     untouched = [item["name"] for item in result["containers"] if item["name"] not in desired]
@@ -116,7 +118,7 @@ def test_merge_updates_matching_items_and_keeps_others(data: st.DataObject) -> N
 def test_set_element_order_determines_order(current: list[str], desired: list[str]) -> None:
     spec = {"containers": [{"name": name} for name in current]}
     patch = {"$setElementOrder/containers": [{"name": name} for name in desired]}
-    result = apply_strategic(spec, patch, POD_SPEC)
+    result = apply_strategic_merge_patch(spec, patch, POD_SPEC)
     assert [item["name"] for item in result["containers"]] == desired
 
 
@@ -126,11 +128,15 @@ def test_three_way_merge_preserves_fields_set_by_others(data: st.DataObject) -> 
     """Like kubectl apply, compute deletions from the last applied config and changes from the live object."""
     applied, desired = data.draw(objects(POD_SPEC)), data.draw(objects(POD_SPEC))
     others = {"nodeName": "theirs", "containers": [{"name": "theirs", "image": "i"}]}
-    live = apply_strategic({name: applied[name] for name in applied if name != "nodeName"}, others, POD_SPEC)
+    live = apply_strategic_merge_patch(
+        {name: applied[name] for name in applied if name != "nodeName"}, others, POD_SPEC
+    )
     desired = {name: value for name, value in desired.items() if name not in ("nodeName", "containers")}
     applied = {name: value for name, value in applied.items() if name not in ("nodeName", "containers")}
     deletions = dict.fromkeys(applied.keys() - desired.keys())
-    result = apply_strategic(live, deletions | strategic_difference(live, live | desired, POD_SPEC), POD_SPEC)
+    result = apply_strategic_merge_patch(
+        live, deletions | strategic_difference(live, live | desired, POD_SPEC), POD_SPEC
+    )
     assert result["nodeName"] == "theirs"
     assert any(item == {"name": "theirs", "image": "i"} for item in result["containers"])
     assert {name: result[name] for name in desired} == desired

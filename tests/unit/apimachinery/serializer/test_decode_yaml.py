@@ -108,7 +108,8 @@ def test_duplicate_key_reports_are_limited() -> None:
 def test_merge_sources_are_not_copied() -> None:
     first, second = {"a": 1}, {"a": 2, "b": 3}
     assert [
-        actual is map_ for actual, map_ in zip(yamltext._merge_sources([[first], second]), [first, second], strict=True)
+        actual is map_
+        for actual, map_ in zip(yamltext._iter_merge_sources([[first], second]), [first, second], strict=True)
     ] == [
         True,
         True,

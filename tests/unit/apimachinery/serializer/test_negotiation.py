@@ -117,7 +117,7 @@ def test_simulator_types_do_not_support_protobuf() -> None:
 
 def test_all_kubernetes_types_support_protobuf() -> None:
     types = [resource_type for resource_type in builtin_table() if not resource_type.group.endswith("kube32.io")]
-    assert [resource_type.kind for resource_type in types if not negotiation.has_protobuf(resource_type)] == []
+    assert [resource_type.kind for resource_type in types if not negotiation.supports_protobuf(resource_type)] == []
 
 
 def test_errors_use_negotiated_encoding() -> None:

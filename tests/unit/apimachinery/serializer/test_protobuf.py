@@ -277,7 +277,9 @@ def test_encode_rejects_wrong_value_types(obj: JsonObject) -> None:
 
 def kinds() -> list[tuple[str, str]]:
     """Return the kinds that have both an OpenAPI schema and a protobuf message."""
-    found = {(f"{group}/{version}" if group else version, kind) for group, version, kind in schema.kinds()}
+    found = {
+        (f"{group}/{version}" if group else version, kind) for group, version, kind in schema.definition_keys_by_kind()
+    }
     return sorted(pair for pair in found if message_for(*pair) is not None)
 
 

@@ -6,7 +6,7 @@ import pytest
 from cel_expr_python import cel
 from cel_expr_python.ext import ext_bindings, ext_optional
 
-from kube32_sim.apimachinery.serializer.protobuf.wire import put_bytes, put_number, read, read_varints
+from kube32_sim.apimachinery.serializer.protobuf.wire import encode_bytes_field, encode_varint_field, read, read_varints
 from kube32_sim.apis.cel.tree import (
     DYN,
     Call,
@@ -139,16 +139,27 @@ _URL = "type.googleapis.com/cel.expr.ParsedExpr"
         (b"\x0a\xff", "unexpected end of protobuf message"),
         (b"\x0a\x05a", "unexpected end of protobuf message"),
         (b"\x0b", "unsupported protobuf wire type 3"),
-        (put_number(1, 1), "field 1 is a number"),
-        (put_bytes(1, "type.googleapis.com/other"), "not a CEL syntax tree: 'type.googleapis.com/other'"),
-        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_number(2, 1))), "expression has no kind"),
-        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(3, b""))), "constant has no kind"),
+        (encode_varint_field(1, 1), "field 1 is a number"),
+        (encode_bytes_field(1, "type.googleapis.com/other"), "not a CEL syntax tree: 'type.googleapis.com/other'"),
         (
-            put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(2, b"") + put_bytes(3, b""))),
+            encode_bytes_field(1, _URL) + encode_bytes_field(2, encode_bytes_field(2, encode_varint_field(2, 1))),
+            "expression has no kind",
+        ),
+        (
+            encode_bytes_field(1, _URL) + encode_bytes_field(2, encode_bytes_field(2, encode_bytes_field(3, b""))),
+            "constant has no kind",
+        ),
+        (
+            encode_bytes_field(1, _URL)
+            + encode_bytes_field(2, encode_bytes_field(2, encode_bytes_field(2, b"") + encode_bytes_field(3, b""))),
             "field 2 is not a number",
         ),
-        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(3, put_bytes(5, b"short")))), "eight bytes"),
-        (put_bytes(1, b"\xff"), "invalid start byte"),
+        (
+            encode_bytes_field(1, _URL)
+            + encode_bytes_field(2, encode_bytes_field(2, encode_bytes_field(3, encode_bytes_field(5, b"short")))),
+            "eight bytes",
+        ),
+        (encode_bytes_field(1, b"\xff"), "invalid start byte"),
     ],
 )
 def test_decode_rejects_malformed_data(data: bytes, message: str) -> None:
@@ -158,5 +169,5 @@ def test_decode_rejects_malformed_data(data: bytes, message: str) -> None:
 
 def test_reader_accepts_unpacked_varints_and_fixed32_fields() -> None:
     four_bytes = b"\x7d" + bytes(4)
-    message = read(put_number(2, 0) + put_number(2, 300) + four_bytes)
+    message = read(encode_varint_field(2, 0) + encode_varint_field(2, 300) + four_bytes)
     assert read_varints(message, 2) == [0, 300]

@@ -7,7 +7,7 @@ from typing import Any
 import orjson
 import pytest
 
-from kube32_sim.apimachinery.tables import render, row_template
+from kube32_sim.apimachinery.tables import build_row_template, render_row_prefix
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers import _BY_KIND, columns_for
 
@@ -18,8 +18,8 @@ HOUR_AGO = "2025-12-31T23:00:00Z"
 def row(group: str, kind: str, obj: JsonObject) -> JsonObject:
     """Render the table row of an object named x that was created an hour ago."""
     metadata = {"name": "x", "creationTimestamp": HOUR_AGO, **obj.get("metadata", {})}
-    template = row_template(columns_for(group, kind), {**obj, "metadata": metadata})
-    actual: JsonObject = orjson.loads(render(template, NOW) + b"null}")
+    template = build_row_template(columns_for(group, kind), {**obj, "metadata": metadata})
+    actual: JsonObject = orjson.loads(render_row_prefix(template, NOW) + b"null}")
     return actual
 
 

@@ -46,7 +46,7 @@ def test_untouched_managed_fields_do_not_count_toward_the_limits_of_a_patch() ->
 
 def is_depth_allowed(depth: int) -> bool:
     try:
-        jsontext.check_limits(orjson.loads(nested(depth)))
+        jsontext.encode_within_limits(orjson.loads(nested(depth)))
     except jsontext.JsonError:
         return False
     return True

@@ -220,7 +220,7 @@ def _has_duplicate_keys(value: Any) -> bool:
 @given(PAIRS)
 def test_duplicate_key_precheck_is_exact(value: Any) -> None:
     data = _to_json(value).encode()
-    encoded = jsontext.check_limits(jsontext.loads(data))
+    encoded = jsontext.encode_within_limits(jsontext.loads(data))
     assert jsontext.may_have_duplicate_keys(data, encoded) is _has_duplicate_keys(value)
     assert bool(jsontext.index_paths(data)[1]) is _has_duplicate_keys(value)
 

@@ -64,7 +64,7 @@ def policy(*rules: JsonObject, **fields: Any) -> RequestMatcher:
 
 
 def matched(matcher: RequestMatcher, req: AdmissionRequest) -> str:
-    resource_type = matcher.match_type(req, EQUIVALENTS, req.cluster)
+    resource_type = matcher.find_matching_type(req, EQUIVALENTS, req.cluster)
     return "" if resource_type is None else f"{resource_type.group}/{resource_type.version}/{resource_type.plural}"
 
 

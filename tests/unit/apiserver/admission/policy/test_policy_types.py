@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.policy.typechecking import MAX_TYPES, type_warnings
+from kube32_sim.apiserver.admission.policy.typechecking import MAX_TYPES, collect_type_warnings
 from tests.support.policies import TABLE, policy
 
 
@@ -39,12 +39,12 @@ def format_warning(source: str, column: int, message: str, kind: str = "apps/v1,
     ],
 )
 def test_well_typed_expression_has_no_warnings(expression: str) -> None:
-    assert type_warnings(policy(expression, rules=[DEPLOYMENTS]), TABLE) == []
+    assert collect_type_warnings(policy(expression, rules=[DEPLOYMENTS]), TABLE) == []
 
 
 def test_type_error_is_reported_for_each_matched_kind() -> None:
     source = "object.spec.nope > 1"
-    warnings = type_warnings(policy("true", source, rules=[BOTH]), TABLE)
+    warnings = collect_type_warnings(policy("true", source, rules=[BOTH]), TABLE)
     both = (
         format_warning(source, 12, "undefined field 'nope'", f"apps/v1, Kind={kind}")
         for kind in ("Deployment", "StatefulSet")
@@ -53,7 +53,7 @@ def test_type_error_is_reported_for_each_matched_kind() -> None:
 
 
 def test_warning_names_only_kind_that_lacks_field() -> None:
-    warnings = type_warnings(policy("object.spec.serviceName == 'x'", rules=[BOTH]), TABLE)
+    warnings = collect_type_warnings(policy("object.spec.serviceName == 'x'", rules=[BOTH]), TABLE)
     assert [item["warning"].count("ERROR") for item in warnings] == [1]
     assert warnings[0]["warning"].startswith("apps/v1, Kind=Deployment: ")
 
@@ -66,13 +66,13 @@ def test_messages_variables_and_params_are_type_checked() -> None:
         variables=[{"name": "n", "expression": "object.spec.replicas"}],
         paramKind={"apiVersion": "v1", "kind": "ConfigMap"},
     )
-    assert [item["fieldRef"] for item in type_warnings(policy_obj, TABLE)] == [
+    assert [item["fieldRef"] for item in collect_type_warnings(policy_obj, TABLE)] == [
         "spec.validations[0].expression",
         "spec.validations[0].messageExpression",
         "spec.validations[1].expression",
     ]
     policy_obj["spec"]["paramKind"] = {"apiVersion": "none.example.com/v1", "kind": "None"}
-    assert len(type_warnings(policy_obj, TABLE)) == 2
+    assert len(collect_type_warnings(policy_obj, TABLE)) == 2
 
 
 @pytest.mark.parametrize(
@@ -87,17 +87,17 @@ def test_messages_variables_and_params_are_type_checked() -> None:
     ],
 )
 def test_wildcard_unknown_and_subresource_rules_are_not_checked(match_rule: JsonObject) -> None:
-    assert type_warnings(policy("object.nope", rules=[match_rule]), TABLE) == []
+    assert collect_type_warnings(policy("object.nope", rules=[match_rule]), TABLE) == []
 
 
 def test_number_of_checked_types_is_limited() -> None:
     core = [resource.plural for resource in TABLE.resource_types("", "v1") if resource.stored]
     assert len(core) > MAX_TYPES
-    (warning,) = type_warnings(policy("object.nope == 1", rules=[rule("", *core)]), TABLE)
+    (warning,) = collect_type_warnings(policy("object.nope == 1", rules=[rule("", *core)]), TABLE)
     assert warning["warning"].count("undefined field") == MAX_TYPES
 
 
 def test_every_builtin_type_can_be_checked() -> None:
     for resource in TABLE:
         named = rule(resource.group, resource.plural, apiVersions=[resource.version])
-        assert type_warnings(policy("object.kind == 'x'", rules=[named]), TABLE) == [], resource.kind
+        assert collect_type_warnings(policy("object.kind == 'x'", rules=[named]), TABLE) == [], resource.kind
