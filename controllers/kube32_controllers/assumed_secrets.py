@@ -1,6 +1,6 @@
 """Record which installations may create their own Secrets, so that kubelets do not wait for those Secrets.
 
-An installation is a group of related pods, such as those of a Helm release (see `installation_of`).
+An installation is a group of related pods, such as those of a Helm release (see `get_installation_name`).
 
 Simulated containers never run, so they cannot create the Secrets. The record is an annotation on the namespace,
 because Helm deletes a hook's Job and Role before it creates the pods that need the Secret.
@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 
 from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import ASSUME_SECRETS_FOR, installation_of
+from kube32_sim.apis.sim.annotations import ASSUME_SECRETS_FOR, get_installation_name
 from kube32_sim.client import JOBS, NAMESPACES, PODS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
@@ -66,7 +66,7 @@ class AssumedSecretsController(Controller):
             return ReconcileResult()
         recorded = set(annotations_of(namespace).get(ASSUME_SECRETS_FOR, "").split(",")) - {""}
         found = {
-            installation_of(pod, lister.get(SERVICE_ACCOUNTS, key, name))
+            get_installation_name(pod, lister.get(SERVICE_ACCOUNTS, key, name))
             for pod in self._list_secret_creator_pods(key, lister)
             if (name := _get_account_name(pod)) != "default"
         }

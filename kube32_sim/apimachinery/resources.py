@@ -88,7 +88,7 @@ class CustomSchema(Protocol):
     def migrate(self, obj: JsonObject) -> JsonObject:
         """Prune and default an object that was stored under an earlier schema."""
 
-    def mark_version(self, obj: JsonObject) -> JsonObject:
+    def with_version_marker(self, obj: JsonObject) -> JsonObject:
         """Return an object to store, with this version as its apiVersion if the CRD has a conversion webhook."""
 
 

@@ -33,7 +33,7 @@ def validate_api_service(obj: JsonObject) -> list[FieldError]:
             errors.append(invalid_value(f"spec.{field}", value, f"must be positive and less than {maximum}"))
     service, insecure, bundle = spec.get("service"), spec.get("insecureSkipTLSVerify"), spec.get("caBundle") or ""
     if service is None:
-        return errors + _validate_local(bundle, bool(insecure))
+        return errors + _validate_local_service(bundle, bool(insecure))
     errors += [required(f"spec.service.{field}") for field in ("namespace", "name") if not service.get(field)]
     port = service.get("port", 0)
     if reasons := names.validate_port_number(port):
@@ -43,7 +43,7 @@ def validate_api_service(obj: JsonObject) -> list[FieldError]:
     return errors
 
 
-def _validate_local(bundle: str, insecure: bool) -> list[FieldError]:
+def _validate_local_service(bundle: str, insecure: bool) -> list[FieldError]:
     """Reject TLS settings on a local APIService, which has no backend to connect to."""
     errors: list[FieldError] = []
     if bundle:

@@ -11,18 +11,18 @@ _SYSTEM_METADATA_FIELDS = frozenset(("uid", "creationTimestamp", "deletionTimest
 """Fields that are ignored when checking that a review's metadata is empty."""
 
 
-def validate_self_access(obj: JsonObject) -> list[FieldError]:
+def validate_self_access_review(obj: JsonObject) -> list[FieldError]:
     spec = obj.get("spec") or {}
     return [*_validate_attributes(spec), *_validate_selectors(spec), *_validate_metadata(obj, "must be empty")]
 
 
-def validate_subject_access(obj: JsonObject) -> list[FieldError]:
+def validate_subject_access_review(obj: JsonObject) -> list[FieldError]:
     spec = obj.get("spec") or {}
     errors = [*_validate_attributes(spec), *_validate_subject(spec), *_validate_selectors(spec)]
     return errors + _validate_metadata(obj, "must be empty")
 
 
-def validate_local_access(obj: JsonObject) -> list[FieldError]:
+def validate_local_access_review(obj: JsonObject) -> list[FieldError]:
     spec, namespace = obj.get("spec") or {}, obj["metadata"].get("namespace", "")
     without_namespace = {"metadata": {**obj["metadata"], "namespace": ""}}
     errors = [*_validate_attributes(spec), *_validate_subject(spec), *_validate_selectors(spec)]
@@ -34,11 +34,13 @@ def validate_local_access(obj: JsonObject) -> list[FieldError]:
         errors.append(invalid_value(field_path, resource.get("namespace", ""), "must match metadata.namespace"))
     if non_resource is not None:
         reason = "disallowed on this kind of request"
-        errors.append(invalid_value("spec.nonResourceAttributes", _format_non_resource(non_resource), reason))
+        errors.append(
+            invalid_value("spec.nonResourceAttributes", _format_non_resource_attributes(non_resource), reason)
+        )
     return errors
 
 
-def _format_non_resource(attributes: JsonObject) -> JsonObject:
+def _format_non_resource_attributes(attributes: JsonObject) -> JsonObject:
     return {"Path": attributes.get("path", ""), "Verb": attributes.get("verb", "")}
 
 
@@ -46,7 +48,7 @@ def _validate_attributes(spec: JsonObject) -> list[FieldError]:
     resource, non_resource = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
     if resource is not None and non_resource is not None:
         reason = "cannot be specified in combination with resourceAttributes"
-        return [invalid_value("spec.nonResourceAttributes", _format_non_resource(non_resource), reason)]
+        return [invalid_value("spec.nonResourceAttributes", _format_non_resource_attributes(non_resource), reason)]
     if resource is None and non_resource is None:
         reason = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
         return [invalid_value("spec.resourceAttributes", None, reason)]

@@ -160,14 +160,14 @@ def _validate_signer(name: str, path: str) -> list[FieldError]:
         return [invalid_value(path, name, reason)]
     domain, rest = parts
     errors = [too_long(path, _MAX_DOMAIN_LENGTH)] if len(domain) > _MAX_DOMAIN_LENGTH else []
-    errors += _validate_labels(domain, names.validate_dns1123_label, path)
+    errors += _validate_dns_labels(domain, names.validate_dns1123_label, path)
     if "." not in domain:
         errors.append(invalid_value(path, domain, "should be a domain with at least two segments separated by dots"))
-    errors += _validate_labels(rest, names.validate_dns1123_subdomain, path)
+    errors += _validate_dns_labels(rest, names.validate_dns1123_subdomain, path)
     return [*errors, too_long(path, _MAX_SIGNER_LENGTH)] if len(name) > _MAX_SIGNER_LENGTH else errors
 
 
-def _validate_labels(text: str, validate: Any, path: str) -> list[FieldError]:
+def _validate_dns_labels(text: str, validate: Any, path: str) -> list[FieldError]:
     """Return the errors of the first invalid dot-separated label."""
     for label in text.split("."):
         if reasons := validate(label):

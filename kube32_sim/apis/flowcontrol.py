@@ -52,7 +52,7 @@ def validate_flow_schema(obj: JsonObject) -> list[FieldError]:
     else:
         errors.append(required(subpath, "must reference a priority level"))
     errors += validate_each(spec.get("rules"), _validate_rule, f"{path}.rules")
-    return errors + validate_flow_status(obj)
+    return errors + validate_flow_control_status(obj)
 
 
 def _validate_rule(rule: JsonObject, path: str) -> list[FieldError]:
@@ -157,7 +157,7 @@ def _validate_resource_rule(rule: JsonObject, path: str) -> list[FieldError]:
     ]
 
 
-def validate_flow_status(obj: JsonObject) -> list[FieldError]:
+def validate_flow_control_status(obj: JsonObject) -> list[FieldError]:
     """Validate the status conditions of a FlowSchema or PriorityLevelConfiguration."""
     errors: list[FieldError] = []
     seen: set[str] = set()
@@ -181,17 +181,17 @@ def validate_priority_level(obj: JsonObject) -> list[FieldError]:
         if limited is not None:
             errors.append(forbidden_field(f"{path}.limited", "must be nil if the type is not Limited"))
         if exempt is not None:
-            errors += _validate_shares(exempt, f"{path}.exempt") + _validate_lendable(exempt, f"{path}.exempt")
+            errors += _validate_shares(exempt, f"{path}.exempt") + _validate_lendable_percent(exempt, f"{path}.exempt")
     elif kind == "Limited":
         if exempt is not None:
             errors.append(forbidden_field(f"{path}.exempt", "must be nil if the type is Limited"))
         if limited is None:
             errors.append(required(f"{path}.limited", "must not be empty when type is Limited"))
         else:
-            errors += _validate_limited(limited, f"{path}.limited")
+            errors += _validate_limited_config(limited, f"{path}.limited")
     else:
         errors.append(not_supported(f"{path}.type", kind, ("Exempt", "Limited")))
-    return errors + validate_flow_status(obj)
+    return errors + validate_flow_control_status(obj)
 
 
 def _validate_shares(config: JsonObject, path: str) -> list[FieldError]:
@@ -201,17 +201,17 @@ def _validate_shares(config: JsonObject, path: str) -> list[FieldError]:
     return [invalid_value(f"{path}.nominalConcurrencyShares", shares, "must be a non-negative integer")]
 
 
-def _validate_lendable(config: JsonObject, path: str) -> list[FieldError]:
+def _validate_lendable_percent(config: JsonObject, path: str) -> list[FieldError]:
     share = config.get("lendablePercent")
     if share is None or 0 <= share <= 100:
         return []
     return [invalid_value(f"{path}.lendablePercent", share, names.range_error(0, 100))]
 
 
-def _validate_limited(limited: JsonObject, path: str) -> list[FieldError]:
+def _validate_limited_config(limited: JsonObject, path: str) -> list[FieldError]:
     errors = _validate_shares(limited, path)
-    errors += _validate_response(limited.get("limitResponse") or {}, f"{path}.limitResponse")
-    errors += _validate_lendable(limited, path)
+    errors += _validate_limit_response(limited.get("limitResponse") or {}, f"{path}.limitResponse")
+    errors += _validate_lendable_percent(limited, path)
     borrowed = limited.get("borrowingLimitPercent")
     if borrowed is not None and borrowed < 0:
         reason = "if specified, must be a non-negative integer"
@@ -219,7 +219,7 @@ def _validate_limited(limited: JsonObject, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_response(response: JsonObject, path: str) -> list[FieldError]:
+def _validate_limit_response(response: JsonObject, path: str) -> list[FieldError]:
     kind, queuing = response.get("type", ""), response.get("queuing")
     if kind == "Reject":
         reason = "must be nil if limited.limitResponse.type is not Limited"
@@ -267,7 +267,7 @@ class FlowSchemaStrategy(SpecStrategy):
         return validate_flow_schema(obj)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_flow_status(obj)
+        return validate_flow_control_status(obj)
 
 
 class PriorityLevelConfigurationStrategy(SpecStrategy):
@@ -293,7 +293,7 @@ class PriorityLevelConfigurationStrategy(SpecStrategy):
         return validate_priority_level(obj)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_flow_status(obj)
+        return validate_flow_control_status(obj)
 
 
 _GROUP = "flowcontrol.apiserver.k8s.io"

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 from kube32_sim.apis.core.service import warnings
-from kube32_sim.apis.core.service.validation import validate_balancer_host
+from kube32_sim.apis.core.service.validation import validate_load_balancer_host
 from kube32_sim.apis.default_classes import INGRESS_CLASS_ANNOTATION
 from kube32_sim.apis.ip_validation import (
     Network,
@@ -89,7 +89,7 @@ def validate_ingress_status(ingress: JsonObject) -> list[FieldError]:
         path = f"status.loadBalancer.ingress[{index}]"
         if entry.get("ip"):
             errors += validate_ip(entry["ip"], f"{path}.ip")
-        errors += validate_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
+        errors += validate_load_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
     return errors
 
 
@@ -168,10 +168,10 @@ def _validate_reference(reference: JsonObject, path: str) -> list[FieldError]:
     """Validate a TypedLocalObjectReference."""
     group = reference.get("apiGroup")
     errors = [] if group is None else validate_format(group, names.validate_dns1123_subdomain, f"{path}.apiGroup")
-    return errors + _validate_path_names(reference, path, "kind", "name")
+    return errors + _validate_path_segment_fields(reference, path, "kind", "name")
 
 
-def _validate_path_names(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
+def _validate_path_segment_fields(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field in fields:
         errors += validate_required(parent.get(field), names.validate_path_segment, f"{path}.{field}")
@@ -325,7 +325,7 @@ def validate_ip_address(obj: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     if group:
         errors += validate_format(group, names.validate_dns1123_subdomain, f"{path}.group")
-    errors += _validate_path_names(reference, path, "resource", "name")
+    errors += _validate_path_segment_fields(reference, path, "resource", "name")
     return errors + validate_format(namespace, names.validate_path_segment, f"{path}.namespace")
 
 

@@ -23,7 +23,7 @@ from kube32_sim.apis.core import node_labels
 from kube32_sim.apis.core.pod.defaults import default_volume
 from kube32_sim.apis.core.quota_validation import validate_non_negative_quantity
 from kube32_sim.apis.core.volume.sources import validate_driver_name
-from kube32_sim.apis.core.volume.validation import validate_class_name, validate_inline
+from kube32_sim.apis.core.volume.validation import validate_class_name, validate_inline_volume_spec
 from kube32_sim.apis.validation import format_selector, validate_format, validate_immutable, validate_label_selector
 
 _BINDING_MODES = ("Immediate", "WaitForFirstConsumer")
@@ -105,7 +105,7 @@ def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldErro
     if inline is not None and volume is not None:
         return [forbidden_field(path, _ONE_SOURCE_MSG)]
     if inline is not None:
-        return validate_inline(inline, f"{path}.inlineVolumeSpec")
+        return validate_inline_volume_spec(inline, f"{path}.inlineVolumeSpec")
     if volume is None:
         return [required(path, _ONE_SOURCE_MSG)]
     return [] if volume else [required(f"{path}.persistentVolumeName", "must specify non empty persistentVolumeName")]

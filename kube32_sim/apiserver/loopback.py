@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.serializer import decode, field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis import conversion
-from kube32_sim.apis.apiextensions.decoding import decode_custom
+from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.request import UPDATE
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.registry import reviews, subresources
@@ -138,7 +138,7 @@ class LocalClient(HeartbeatClient):
         content = {key: value for key, value in obj.items() if key not in ("apiVersion", "kind")}
         if not resource_type.schema:
             return conversion.to_storage_version(
-                resource_type, decode_custom(content, resource_type.kind, resource_type)[0]
+                resource_type, decode_custom_resource(content, resource_type.kind, resource_type)[0]
             )
         # As over HTTP, virtual resources are decoded strictly because an ignored field would go unnoticed.
         if not resource_type.stored and "update" in resource_type.verbs:

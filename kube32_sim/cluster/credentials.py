@@ -9,7 +9,7 @@ import secrets
 from itertools import count
 from typing import TYPE_CHECKING
 
-from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey, new_key
+from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey, generate_key_pem
 from kube32_sim.options import StoreConfig
 from kube32_sim.storage.interface import Store
 
@@ -22,7 +22,7 @@ async def ensure_signing_key(store: Store, config: StoreConfig) -> SigningKey:
     return (
         PROCESS_SIGNING_KEY
         if config.kind == "memory"
-        else SigningKey(await store.get_or_create_private("account-tokens", new_key))
+        else SigningKey(await store.get_or_create_private("account-tokens", generate_key_pem))
     )
 
 

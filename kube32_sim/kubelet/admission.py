@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import Amounts, container_requests_or_limits, pod_totals
+from kube32_sim.apis.core.pod.requests import Amounts, container_requests_or_limits, effective_pod_requests
 from kube32_sim.kubelet.firewall import Claims, FirewallError, Unit, UnitAllocator, parse_amount, read_claims
 from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, NodeType
 
@@ -82,7 +82,7 @@ class ResourceLedger:
 
     def restore(self, pod: JsonObject) -> Grant:
         """Return the grant of a pod that is already running, without checking or adding it."""
-        return Grant(pod_totals(pod["spec"], _container_requests, {}))
+        return Grant(effective_pod_requests(pod["spec"], _container_requests, {}))
 
     def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
         """Return the resources to grant to a new pod, or a rejection if it does not fit. Nothing is reserved.

@@ -10,7 +10,7 @@ from kube32_sim.apis.sim.annotations import (
     FOREVER,
     READY_AFTER_SECONDS,
     RUN_SECONDS,
-    is_task,
+    is_job_or_hook_pod,
     parse_exit_code,
     parse_seconds,
 )
@@ -53,7 +53,7 @@ def run_duration(pod: JsonObject, container: JsonObject, behavior: PodBehavior) 
     """
     if behavior.run_seconds is not None or behavior.forever:
         return behavior.run_seconds
-    if is_task(pod["metadata"]):
+    if is_job_or_hook_pod(pod["metadata"]):
         return TASK_SECONDS
     if container.get("stdinOnce") and pod["spec"].get("restartPolicy", "Always") != "Always":
         return STDIN_ONCE_SECONDS

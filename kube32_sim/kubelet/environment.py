@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import annotations_of, get_nested, name_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, installation_of
+from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, get_installation_name
 from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
 from kube32_sim.kubelet.admission import CONFIG_ERROR, FAILED_MOUNT, Rejection
 
@@ -50,7 +50,7 @@ async def _is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool
             return bool(annotations[ASSUME_SECRETS] == "true")
         if installations := annotations.get(ASSUME_SECRETS_FOR):
             account = await client.get(SERVICE_ACCOUNTS, namespace, pod["spec"].get("serviceAccountName", "default"))
-            if installation_of(pod, account) in installations.split(","):
+            if get_installation_name(pod, account) in installations.split(","):
                 return True
         certificates = await client.list(CERTIFICATES, namespace)  # 404 unless cert-manager is installed
         return any(get_nested(certificate, "spec.secretName") == name for certificate in certificates.items)

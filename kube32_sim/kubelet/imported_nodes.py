@@ -15,7 +15,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources, simulated_node_type
 from kube32_sim.apis.core.pod.requests import Amounts
-from kube32_sim.apis.core.pod.state import is_finished, is_unsettled
+from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.admission import IGNORED_RESOURCES, board_usage
 from kube32_sim.kubelet.node_types import PSRAM, NodeType, builtin_node_types, node_type_of
@@ -57,7 +57,7 @@ def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
     capacity = status.get("capacity") or {}
     allocatable = dict(status.get("allocatable") or capacity)
     if reports_free_resources(node):
-        running = (pod for pod in pods if not is_finished(pod) and not is_unsettled(pod.get("status") or {}))
+        running = (pod for pod in pods if not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}))
         reported = parse_runs_as(orjson.dumps(allocatable).decode(), node)
         for name, used in board_usage(running, reported).items():
             if name in allocatable and used:

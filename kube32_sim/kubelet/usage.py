@@ -6,7 +6,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import simulated_node_type
-from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, RUNS_AS, is_usage
+from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, RUNS_AS, is_non_negative_quantity
 from kube32_sim.storage.interface import Store
 
 _NODES, _PODS = ("", "nodes"), ("", "pods")
@@ -57,7 +57,7 @@ def _parse_overrides(obj: JsonObject) -> dict[str, int]:
     return {
         name: _parse_amount(name, values[key])
         for name, key in _ANNOTATIONS.items()
-        if key in values and is_usage(values[key])
+        if key in values and is_non_negative_quantity(values[key])
     }
 
 

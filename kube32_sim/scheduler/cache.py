@@ -16,7 +16,7 @@ from typing import Any, Protocol
 
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_unsettled
+from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_pending_or_waiting
 from kube32_sim.kestrel.bindings import Bindings, Pod
 from kube32_sim.kestrel.models import ZONE, Amounts, Node, PodSpec, Taint
 from kube32_sim.kestrel.policies import SchedulingPolicy
@@ -354,7 +354,7 @@ class SchedulerCache:
             (obj.get("spec") or {}).get("nodeName") or "",
             (status.get("nominatedNodeName") or "") if pending and self.model.policy.preemption else "",
             requirements,
-            is_unsettled(status),
+            is_pending_or_waiting(status),
             pending,
             "deletionTimestamp" in metadata,
             scheduled_condition(obj).get("message", "") if pending else "",

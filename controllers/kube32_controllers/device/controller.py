@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.meta import annotations_of, conditions_of, get_nest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
 from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339_micro
-from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating, is_unsettled
+from kube32_sim.apis.core.pod.state import is_active, is_finished, is_pending_or_waiting, is_terminating
 from kube32_sim.apis.kube32 import API_VERSION
 from kube32_sim.apis.kube32.strategy import validate_device_spec
 from kube32_sim.apis.printers.helpers import condition_status
@@ -214,7 +214,7 @@ def _run_driver(
     labels, current = desired["metadata"]["labels"], pod["metadata"].get("labels", {})
     patch = {} if labels == current else {"metadata": {"labels": dict.fromkeys(current) | labels}}
     relabel = (Patch(PODS, namespace, name_of(pod), patch),)
-    if is_unsettled(pod["status"]):
+    if is_pending_or_waiting(pod["status"]):
         return _DriverResult("Pending", _describe_problem(pod), relabel)
     state.backoff = INITIAL_BACKOFF
     return _DriverResult("Running", "", relabel)

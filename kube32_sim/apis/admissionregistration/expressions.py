@@ -148,7 +148,7 @@ def runtime_environment() -> Environment:
 
 
 @cache
-def _checker_environment(params: bool, authorizer: bool) -> Environment:
+def _build_checker_environment(params: bool, authorizer: bool) -> Environment:
     """Return the base environment for type checking, without policy variables."""
     from kube32_sim.apis.cel.environment import Environment
 
@@ -160,7 +160,7 @@ class ExpressionCompiler:
 
     Args:
         params: Declare `params`, because the policy has a paramKind.
-        composed: Declare `variables`, which `add` populates.
+        composed: Declare `variables`, which `add_variable` populates.
         types: More specific types for variables such as `object`.
     """
 
@@ -172,7 +172,7 @@ class ExpressionCompiler:
         self._variables: dict[str, CelType] | None = {} if composed else None
         self._environments: dict[bool, Environment] = {}
 
-    def add(self, name: str, source: str) -> Expression:
+    def add_variable(self, name: str, source: str) -> Expression:
         """Compile a policy variable and make it available to later expressions."""
         expression = self.compile(source)
         if self._variables is not None:
@@ -205,7 +205,7 @@ class ExpressionCompiler:
     def _get_checker(self, literals: Mapping[str, CelType], authorizer: bool) -> Environment:
         environment = self._environments.get(authorizer)
         if environment is None:
-            environment = _checker_environment(self._params, authorizer)
+            environment = _build_checker_environment(self._params, authorizer)
             extra = dict(self._types)
             if self._variables is not None:
                 extra[VARIABLES] = object_type("kubernetes.variables", dict(self._variables))

@@ -44,7 +44,7 @@ class RewrittenSource(NamedTuple):
     names: dict[str, str]
 
 
-class _Frame:
+class _OpenBracket:
     """The scanner's state for one bracket that has not been closed yet.
 
     Attributes:
@@ -68,7 +68,7 @@ class _LiteralScanner:
         self.evaluated: list[str] = []
         self.fields: dict[str, dict[str, CelType]] = {}
         self.names: dict[str, str] = {}
-        self.stack = [_Frame("")]
+        self.stack = [_OpenBracket("")]
         self.previous = ""
         self.expects_field = False
 
@@ -110,7 +110,7 @@ class _LiteralScanner:
             frame.wrapped = False
         self._copy(text)
         if text in _OPENING:
-            self.stack.append(_Frame(pending))
+            self.stack.append(_OpenBracket(pending))
             if pending:
                 self.evaluated.append(f'"\\u0000type": dyn("{self.names[pending]}"), ')
         elif text in _CLOSING and len(self.stack) > 1:

@@ -31,8 +31,8 @@ from kube32_sim.apis.admissionregistration.webhook_validation import (
     OPERATIONS,
     REINVOCATION_POLICIES,
     validate_expression,
-    validate_match,
     validate_match_conditions,
+    validate_match_resources,
     validate_optional_enum,
     validate_required_enum,
 )
@@ -57,12 +57,12 @@ def validate_policy(policy: JsonObject) -> list[FieldError]:
     """Validate a ValidatingAdmissionPolicy, compiling its expressions."""
     spec, path = policy["spec"], "spec"
     compiler = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=bool(spec.get("variables")))
-    errors = _validate_common(spec, path, compiler)
+    errors = _validate_common_policy_fields(spec, path, compiler)
     validations, annotations = spec.get("validations") or [], spec.get("auditAnnotations") or []
     if not validations and not annotations:
         return errors + [required(f"spec.{field}", _EMPTY_POLICY_MSG) for field in ("validations", "auditAnnotations")]
     for index, validation in enumerate(validations):
-        errors += _validate_validation(validation, f"{path}.validations[{index}]", compiler)
+        errors += _validate_validation_rule(validation, f"{path}.validations[{index}]", compiler)
     return errors + _validate_audit_annotations(
         annotations, policy["metadata"].get("name", ""), f"{path}.auditAnnotations", compiler
     )
@@ -72,7 +72,7 @@ def validate_mutating_policy(policy: JsonObject) -> list[FieldError]:
     """Validate a MutatingAdmissionPolicy, compiling its expressions."""
     spec, path = policy["spec"], "spec"
     compiler = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=True)
-    errors = _validate_common(spec, path, compiler, _MUTATING_OPERATIONS)
+    errors = _validate_common_policy_fields(spec, path, compiler, _MUTATING_OPERATIONS)
     if not spec.get("mutations"):
         errors.append(required(f"{path}.mutations", "mutations must contain at least one item"))
     for index, mutation in enumerate(spec.get("mutations") or ()):
@@ -80,7 +80,7 @@ def validate_mutating_policy(policy: JsonObject) -> list[FieldError]:
     return errors + validate_required_enum(spec, path, "reinvocationPolicy", REINVOCATION_POLICIES)
 
 
-def _validate_common(
+def _validate_common_policy_fields(
     spec: JsonObject, path: str, compiler: ExpressionCompiler, operations: Sequence[str] = OPERATIONS
 ) -> list[FieldError]:
     errors = validate_required_enum(spec, path, "failurePolicy", FAILURE_POLICIES)
@@ -90,7 +90,7 @@ def _validate_common(
     if match is None:
         errors.append(required(f"{path}.matchConstraints"))
     else:
-        errors += validate_match(match, f"{path}.matchConstraints")
+        errors += validate_match_resources(match, f"{path}.matchConstraints")
         if not match.get("resourceRules"):
             errors.append(required(f"{path}.matchConstraints.resourceRules"))
         errors += _validate_operations(match, f"{path}.matchConstraints", operations)
@@ -150,14 +150,18 @@ def _validate_variable(variable: JsonObject, path: str, compiler: ExpressionComp
         errors.append(invalid_value(f"{path}.name", name, "must be a valid CEL identifier"))
     errors += _require_expression(variable, path, "expression")
     source = variable.get("expression", "")
-    return errors + validate_expression(compiler.add(name, source), f"{path}.expression") if source.strip() else errors
+    return (
+        errors + validate_expression(compiler.add_variable(name, source), f"{path}.expression")
+        if source.strip()
+        else errors
+    )
 
 
 def _require_expression(owner: JsonObject, path: str, field: str) -> list[FieldError]:
     return [] if owner.get(field, "").strip() else [required(f"{path}.{field}", f"{field} is not specified")]
 
 
-def _validate_validation(validation: JsonObject, path: str, compiler: ExpressionCompiler) -> list[FieldError]:
+def _validate_validation_rule(validation: JsonObject, path: str, compiler: ExpressionCompiler) -> list[FieldError]:
     errors, source = _require_expression(validation, path, "expression"), validation.get("expression", "")
     if source.strip():
         errors += validate_expression(compiler.compile(source, returns=(BOOL,)), f"{path}.expression")
@@ -229,7 +233,7 @@ def validate_policy_binding(spec: JsonObject, *, validating: bool) -> list[Field
     if spec.get("paramRef") is not None:
         errors += _validate_param_ref(spec["paramRef"], "spec.paramRef")
     match = spec.get("matchResources")
-    errors += validate_match(match, "spec.matchResources")
+    errors += validate_match_resources(match, "spec.matchResources")
     if validating:
         return errors + _validate_actions(spec.get("validationActions") or [], "spec.validationActions")
     return errors + _validate_operations(match or {}, "spec.matchResources", _MUTATING_OPERATIONS)

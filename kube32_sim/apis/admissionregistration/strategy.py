@@ -14,7 +14,7 @@ from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 
 def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
     webhook.setdefault("failurePolicy", "Fail")
-    default_match(webhook)
+    default_match_resources(webhook)
     webhook.setdefault("timeoutSeconds", 10)
     if mutating:
         webhook.setdefault("reinvocationPolicy", "Never")
@@ -25,7 +25,7 @@ def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
         rule.setdefault("scope", "*")
 
 
-def default_match(match: JsonObject | None) -> None:
+def default_match_resources(match: JsonObject | None) -> None:
     """Set the defaults of the matching fields of a webhook, policy or binding."""
     if match is None:
         return
@@ -71,7 +71,7 @@ class AdmissionPolicyStrategy(SpecStrategy):
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("failurePolicy", "Fail")
-        default_match(spec.get("matchConstraints"))
+        default_match_resources(spec.get("matchConstraints"))
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return self._validate(obj, None, context)
@@ -100,7 +100,7 @@ class AdmissionPolicyBindingStrategy(SpecStrategy):
         self.mutating = mutating
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
-        default_match(spec.get("matchResources"))
+        default_match_resources(spec.get("matchResources"))
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration.policy_validation import validate_policy_binding

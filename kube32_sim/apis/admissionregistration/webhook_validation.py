@@ -54,7 +54,7 @@ def validate_optional_enum(owner: JsonObject, path: str, field: str, supported: 
 
 
 def _validate_webhook(webhook: JsonObject, path: str) -> list[FieldError]:
-    errors = validate_fully_qualified(webhook.get("name", ""), f"{path}.name")
+    errors = validate_fully_qualified_name(webhook.get("name", ""), f"{path}.name")
     errors += validate_each(webhook.get("rules"), validate_rule, f"{path}.rules")
     errors += validate_optional_enum(webhook, path, "failurePolicy", FAILURE_POLICIES)
     errors += validate_optional_enum(webhook, path, "matchPolicy", _MATCH_POLICIES)
@@ -72,7 +72,7 @@ def _validate_webhook(webhook: JsonObject, path: str) -> list[FieldError]:
     return errors + validate_match_conditions(webhook, f"{path}.matchConditions")
 
 
-def validate_fully_qualified(name: str, path: str) -> list[FieldError]:
+def validate_fully_qualified_name(name: str, path: str) -> list[FieldError]:
     """Validate a domain name that must have at least three segments."""
     if not name:
         return [required(path)]
@@ -233,7 +233,7 @@ def validate_expression(expression: Expression, path: str, original: str = "") -
     return []
 
 
-def validate_match(match: JsonObject | None, path: str) -> list[FieldError]:
+def validate_match_resources(match: JsonObject | None, path: str) -> list[FieldError]:
     """Validate the MatchResources of an admission policy or binding."""
     if match is None:
         return []

@@ -9,19 +9,19 @@ from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value,
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def decode_custom(
+def decode_custom_resource(
     value: JsonObject, kind: str, resource_type: ResourceType, *, keep_nulls: bool = False
 ) -> tuple[JsonObject, list[str]]:
-    """Call `coerce_custom`, and convert a DecodeError to a 400 ApiError."""
+    """Call `coerce_custom_resource`, and convert a DecodeError to a 400 ApiError."""
     try:
-        return coerce_custom(value, kind, resource_type, keep_nulls=keep_nulls)
+        return coerce_custom_resource(value, kind, resource_type, keep_nulls=keep_nulls)
     except DecodeError as error:
         raise undecodable_body_error(
             resource_type.kind, resource_type.version, resource_type.kind, str(error)
         ) from None
 
 
-def coerce_custom(
+def coerce_custom_resource(
     value: JsonObject, kind: str, resource_type: ResourceType, *, keep_nulls: bool = False
 ) -> tuple[JsonObject, list[str]]:
     """Decode a custom resource's metadata and prune the rest. Raise DecodeError or ApiError if it is malformed.

@@ -71,7 +71,7 @@ def _parse_field(match: re.Match[str]) -> Step:
     return _iter_children if name == "*" else _build_field_step(name)
 
 
-def _parse_quoted(match: re.Match[str]) -> Step:
+def _parse_quoted_field(match: re.Match[str]) -> Step:
     text = match.group(1) if match.group(1) is not None else match.group(2)
     return _build_field_step(re.sub(r"\\(.)", r"\1", text))
 
@@ -191,7 +191,7 @@ _COMPARATORS = {"==": eq, "!=": ne, "<": lt, ">": gt, "<=": le, ">=": ge}
 
 _STEP_PARSERS: Sequence[tuple[re.Pattern[str], Callable[[re.Match[str]], Step]]] = (
     (_FILTER, _parse_filter),
-    (_QUOTED, _parse_quoted),
+    (_QUOTED, _parse_quoted_field),
     (re.compile(r"\[\*\]"), lambda _: _iter_children),
     (_SLICE, _parse_slice),
     (_UNION, _parse_union),

@@ -93,7 +93,9 @@ def _accept_names(
     names, conflict = {**accepted, "categories": list(requested.get("categories") or [])}, None
     for field, reason in (*_RESOURCE_NAMES, ("shortNames", "ShortNamesConflict"), *_KIND_NAMES):
         used = taken.kinds if (field, reason) in _KIND_NAMES else taken.resources
-        clashes = [f'"{name}" is already in use' for name in _new_names(field, requested, accepted) if name in used]
+        clashes = [
+            f'"{name}" is already in use' for name in _unaccepted_names(field, requested, accepted) if name in used
+        ]
         if clashes:
             conflict = reason, format_aggregate(clashes)
         else:
@@ -101,7 +103,7 @@ def _accept_names(
     return {field: value for field, value in names.items() if value or field in ("plural", "kind")}, conflict
 
 
-def _new_names(field: str, requested: JsonObject, accepted: JsonObject) -> list[str]:
+def _unaccepted_names(field: str, requested: JsonObject, accepted: JsonObject) -> list[str]:
     """Return the names in `field` that are requested but not yet accepted."""
     desired, current = requested.get(field) or "", accepted.get(field) or ""
     if isinstance(desired, str):

@@ -41,7 +41,7 @@ def build_columns(version: JsonObject) -> Columns:
             readers.append(_build_cell_reader(column))
         except PathError:  # validation accepts some unparsable paths; upstream keeps the preceding columns
             break
-        definitions.append(_build_definition(column))
+        definitions.append(_build_column_definition(column))
 
     def cells(obj: JsonObject) -> Sequence[Cell]:
         return [name_of(obj), *(read(obj) for read in readers)]
@@ -49,7 +49,7 @@ def build_columns(version: JsonObject) -> Columns:
     return Columns(tuple(definitions), cells)
 
 
-def _build_definition(column: JsonObject) -> ColumnDefinition:
+def _build_column_definition(column: JsonObject) -> ColumnDefinition:
     path = column["jsonPath"]
     description = column.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
     return ColumnDefinition(

@@ -22,18 +22,18 @@ class ScalePaths(NamedTuple):
     selector: tuple[str, ...]
 
 
-class AccessError(ValueError):
+class FieldTypeError(ValueError):
     """A nested field has the wrong type. The message matches upstream."""
 
 
 def nested_int(obj: JsonObject, path: Sequence[str]) -> int | None:
-    """Return the integer at `path`, or None if it is missing. Raise `AccessError` for another type."""
+    """Return the integer at `path`, or None if it is missing. Raise `FieldTypeError` for another type."""
     value: int | None = _get_nested_field(obj, path, "int64")
     return value
 
 
 def nested_string(obj: JsonObject, path: Sequence[str]) -> str | None:
-    """Return the string at `path`, or None if it is missing. Raise `AccessError` for another type."""
+    """Return the string at `path`, or None if it is missing. Raise `FieldTypeError` for another type."""
     value: str | None = _get_nested_field(obj, path, "string")
     return value
 
@@ -48,20 +48,20 @@ def _get_nested_field(obj: JsonObject, path: Sequence[str], kind: str) -> Any:
         if name not in value:
             return None
         value = value[name]
-    if _type_of(value) != kind:
+    if _go_type_name(value) != kind:
         raise _type_error(kind, value, path)
     return value
 
 
-def _type_error(kind: str, value: Any, path: Sequence[str]) -> AccessError:
+def _type_error(kind: str, value: Any, path: Sequence[str]) -> FieldTypeError:
     dotted = ".".join(("", *path))
     expected = kind.replace(" ", "")
-    return AccessError(
-        f"{dotted} accessor error: {format_value(value)} is of the type {_type_of(value)}, expected {expected}"
+    return FieldTypeError(
+        f"{dotted} accessor error: {format_value(value)} is of the type {_go_type_name(value)}, expected {expected}"
     )
 
 
-def _type_of(value: Any) -> str:
+def _go_type_name(value: Any) -> str:
     return "<nil>" if value is None else type_name(value)
 
 
@@ -69,11 +69,11 @@ def validate_scale(paths: ScalePaths, obj: JsonObject, *, only_status: bool = Fa
     """Validate the replica counts and the label selector. `only_status` skips the desired count."""
     errors = [] if only_status else _validate_replicas(paths.replicas, obj)
     errors += _validate_replicas(paths.status, obj)
-    return errors + _validate_readable(nested_string, obj, paths.selector, "") if paths.selector else errors
+    return errors + _validate_field_type(nested_string, obj, paths.selector, "") if paths.selector else errors
 
 
 def _validate_replicas(path: Sequence[str], obj: JsonObject) -> list[FieldError]:
-    errors = _validate_readable(nested_int, obj, path, 0)
+    errors = _validate_field_type(nested_int, obj, path, 0)
     if errors:
         return errors
     number = nested_int(obj, path) or 0
@@ -83,11 +83,11 @@ def _validate_replicas(path: Sequence[str], obj: JsonObject) -> list[FieldError]
     return [invalid_value(".".join(("", *path)), number, reason)]
 
 
-def _validate_readable(
+def _validate_field_type(
     read: Callable[[JsonObject, Sequence[str]], object], obj: JsonObject, path: Sequence[str], zero: int | str
 ) -> list[FieldError]:
     try:
         read(obj, path)
-    except AccessError as error:
+    except FieldTypeError as error:
         return [invalid_value(".".join(("", *path)), zero, str(error))]
     return []

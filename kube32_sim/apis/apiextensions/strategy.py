@@ -83,9 +83,9 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         return (FINALIZER,)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        from kube32_sim.apis.apiextensions.validation.schemas import format_warnings
+        from kube32_sim.apis.apiextensions.validation.schemas import unknown_format_warnings
 
-        return format_warnings(obj["spec"], old["spec"] if old else None)
+        return unknown_format_warnings(obj["spec"], old["spec"] if old else None)
 
 
 def _storage_version(obj: JsonObject) -> str | None:

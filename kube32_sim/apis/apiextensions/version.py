@@ -134,13 +134,13 @@ class CustomVersion:
         if self.by_webhook:
             api_version = obj.get("apiVersion") or self.type.first_stored
             version = self.sibling(api_version)
-            return {**(obj if version is None else version.conform(obj)), "apiVersion": api_version}
-        return self.conform(obj)
+            return {**(obj if version is None else version.prune_and_default(obj)), "apiVersion": api_version}
+        return self.prune_and_default(obj)
 
-    def mark_version(self, obj: JsonObject) -> JsonObject:
+    def with_version_marker(self, obj: JsonObject) -> JsonObject:
         return {**obj, "apiVersion": self.api_version} if self.by_webhook else obj
 
-    def conform(self, obj: JsonObject) -> JsonObject:
+    def prune_and_default(self, obj: JsonObject) -> JsonObject:
         """Prune and default an object in this version, and drop its apiVersion."""
         if "apiVersion" in obj:
             obj = {name: value for name, value in obj.items() if name != "apiVersion"}

@@ -65,7 +65,9 @@ class WorkloadStrategy(SpecStrategy):
         return warnings + pod_template_warnings(obj["spec"].get("template") or {}, "spec.template")
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validation.validate_counts(obj.get("status") or {}, old.get("status") or {}, self.status_counters)
+        return validation.validate_status_counters(
+            obj.get("status") or {}, old.get("status") or {}, self.status_counters
+        )
 
 
 class DeploymentStrategy(WorkloadStrategy):
@@ -208,7 +210,7 @@ class StatefulSetStrategy(WorkloadStrategy):
         if strategy["type"] == "RollingUpdate" and "rollingUpdate" in strategy:
             strategy["rollingUpdate"].setdefault("partition", 0)
         for claim in spec.get("volumeClaimTemplates") or ():
-            _default_claim(claim)
+            _default_claim_template(claim)
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
@@ -252,7 +254,7 @@ def _drop_max_unavailable(obj: JsonObject) -> None:
         rolling.pop("maxUnavailable", None)
 
 
-def _default_claim(claim: JsonObject) -> None:
+def _default_claim_template(claim: JsonObject) -> None:
     claim.update(apiVersion="v1", kind="PersistentVolumeClaim")
     claim.setdefault("metadata", {})
     claim.setdefault("spec", {}).setdefault("volumeMode", "Filesystem")

@@ -32,7 +32,7 @@ def template_labels(template: JsonObject) -> Mapping[str, str]:
     return (template.get("metadata") or {}).get("labels") or {}
 
 
-def selector_mismatch(template: JsonObject, path: str) -> FieldError:
+def selector_mismatch_error(template: JsonObject, path: str) -> FieldError:
     return invalid_value(f"{path}.metadata.labels", format_map(template_labels(template)), SELECTOR_MISMATCH_MSG)
 
 
@@ -71,7 +71,7 @@ def _validate_matching_template(spec: JsonObject, kind: str) -> list[FieldError]
     if (selector is None or not is_empty_selector(selector)) and not selector_matches(
         selector, template_labels(template)
     ):
-        errors.append(selector_mismatch(template, path))
+        errors.append(selector_mismatch_error(template, path))
     return [*errors, *validate_pod_template(template, path), *validate_restart_always(template, path, kind)]
 
 
@@ -135,7 +135,7 @@ def validate_replication_controller(spec: JsonObject) -> list[FieldError]:
     if template is None:
         return [*errors, required(path)]
     if selector and not selector_matches({"matchLabels": selector}, template_labels(template)):
-        errors.append(selector_mismatch(template, path))
+        errors.append(selector_mismatch_error(template, path))
     errors += validate_pod_template(template, path)
     return errors + validate_restart_always(template, path, "ReplicationController")
 
@@ -144,7 +144,7 @@ def validate_daemon_set(spec: JsonObject) -> list[FieldError]:
     selector, template, path = spec.get("selector"), spec["template"], "spec.template"
     errors = validate_label_selector(selector, "spec.selector")
     if not errors and not selector_matches(selector, template_labels(template)):
-        errors.append(selector_mismatch(template, path))
+        errors.append(selector_mismatch_error(template, path))
     if selector is not None and is_empty_selector(selector):
         reason = "empty selector is invalid for daemonset"
         errors.append(invalid_value("spec.selector", format_selector(selector), reason))
@@ -194,7 +194,7 @@ def validate_stateful_set(spec: JsonObject, *, is_create: bool) -> list[FieldErr
         if (spec.get("selector") is None or not is_empty_selector(spec["selector"])) and not selector_matches(
             spec.get("selector"), template_labels(template)
         ):
-            errors.append(selector_mismatch(template, path))
+            errors.append(selector_mismatch_error(template, path))
         errors += validate_pod_template(_with_claim_volumes(spec), path)
         metadata = template.get("metadata") or {}  # Upstream validates it twice, which duplicates its errors.
         errors += validate_template_metadata(metadata, path)
@@ -350,7 +350,7 @@ DAEMON_SET = StatusCounters(
 )
 
 
-def validate_counts(status: JsonObject, old_status: JsonObject, counters: StatusCounters) -> list[FieldError]:
+def validate_status_counters(status: JsonObject, old_status: JsonObject, counters: StatusCounters) -> list[FieldError]:
     """Validate a workload's status counters, as the status validators in upstream's `pkg/apis/apps` do."""
     errors = validate_non_negative(status, "status", *counters.fields)
     replicas, available = status.get("replicas", 0), status.get("availableReplicas", 0)

@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.selectors import label_selector, selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_finalizer_names, validate_object_metadata
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
-from kube32_sim.apis.apiextensions.scale import AccessError, ScalePaths, nested_int, nested_string
+from kube32_sim.apis.apiextensions.scale import FieldTypeError, ScalePaths, nested_int, nested_string
 
 API_VERSION, KIND = "autoscaling/v1", "Scale"
 UNSET_REPLICAS = -(1 << 31)
@@ -73,7 +73,7 @@ def _build_custom_scale(resource_type: ResourceType, obj: JsonObject, default_re
         replicas = nested_int(obj, paths.replicas)
         status: JsonObject = {"replicas": nested_int(obj, paths.status) or 0}
         selector = nested_string(obj, paths.selector) if paths.selector else None
-    except AccessError as error:
+    except FieldTypeError as error:
         raise bad_request(str(error)) from None
     if selector:
         status["selector"] = selector

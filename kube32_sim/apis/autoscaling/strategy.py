@@ -22,8 +22,8 @@ class HorizontalPodAutoscalerStrategy(SpecStrategy):
             spec["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
         behavior = spec.get("behavior")
         if behavior is not None:
-            _default_rules(behavior.setdefault("scaleUp", {}), _DEFAULT_SCALE_UP)
-            _default_rules(behavior.setdefault("scaleDown", {}), _DEFAULT_SCALE_DOWN)
+            _default_scaling_rules(behavior.setdefault("scaleUp", {}), _DEFAULT_SCALE_UP)
+            _default_scaling_rules(behavior.setdefault("scaleDown", {}), _DEFAULT_SCALE_DOWN)
 
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = {"currentMetrics": None, "desiredReplicas": 0}
@@ -47,7 +47,7 @@ _DEFAULT_SCALE_UP: JsonObject = {
 _DEFAULT_SCALE_DOWN: JsonObject = {"selectPolicy": "Max", "policies": (("Percent", 100),)}
 
 
-def _default_rules(rules: JsonObject, defaults: JsonObject) -> None:
+def _default_scaling_rules(rules: JsonObject, defaults: JsonObject) -> None:
     rules.setdefault("selectPolicy", defaults["selectPolicy"])
     if "stabilizationWindowSeconds" in defaults:
         rules.setdefault("stabilizationWindowSeconds", defaults["stabilizationWindowSeconds"])

@@ -52,10 +52,10 @@ def _version_and_kind(reference: JsonObject) -> tuple[str, str]:
 
 
 def _validate_reference(reference: JsonObject, path: str) -> list[FieldError]:
-    return [error for field in ("kind", "name") for error in _validate_segment(reference, path, field, "")]
+    return [error for field in ("kind", "name") for error in _validate_path_segment_field(reference, path, field, "")]
 
 
-def _validate_segment(parent: JsonObject, path: str, field: str, required_message: str) -> list[FieldError]:
+def _validate_path_segment_field(parent: JsonObject, path: str, field: str, required_message: str) -> list[FieldError]:
     """Validate a required field whose value must be usable as a URL path segment."""
     value = parent.get(field, "")
     if not value:
@@ -171,7 +171,9 @@ def _validate_resource_target(target: JsonObject, path: str) -> list[FieldError]
 
 
 def _validate_identifier(source: JsonObject, path: str) -> list[FieldError]:
-    return _validate_segment(source.get("metric") or {}, f"{path}.metric", "name", "must specify a metric name")
+    return _validate_path_segment_field(
+        source.get("metric") or {}, f"{path}.metric", "name", "must specify a metric name"
+    )
 
 
 def _validate_target(target: JsonObject, path: str) -> list[FieldError]:

@@ -91,7 +91,7 @@ def _schedule_error(schedule: str) -> str:
         return f"expected exactly 5 fields, found {len(fields)}: [{' '.join(fields)}]"
     for text, (low, high, names) in zip(fields, _FIELD_RANGES, strict=True):
         for part in text.split(","):
-            if part and (reason := _part_error(part, low, high, names)):
+            if part and (reason := _list_item_error(part, low, high, names)):
                 return reason
     return ""
 
@@ -129,7 +129,7 @@ def _duration_error(text: str) -> str:
     return ""
 
 
-def _part_error(part: str, low: int, high: int, names: dict[str, int]) -> str:
+def _list_item_error(part: str, low: int, high: int, names: dict[str, int]) -> str:
     """Return the error message for one list item (`N`, `N-M` or `*`, with an optional `/STEP`), or ""."""
     pieces = part.split("/")
     ends = pieces[0].split("-")

@@ -53,21 +53,21 @@ def _conditions_error(reason: str) -> FieldError:
 
 def validate_job_status(job: JsonObject, old: JsonObject) -> list[FieldError]:
     update = _StatusUpdate(job["spec"], old.get("status") or {}, job.get("status") or {})
-    errors = validate_non_negative(update.after, "status", *_COUNTER_FIELDS) + _validate_uncounted(update.after)
+    errors = validate_non_negative(update.after, "status", *_COUNTER_FIELDS) + _validate_uncounted_pods(update.after)
     for validate in (
         _validate_terminal_conditions,
-        _validate_times,
-        _validate_finished_jobs,
+        _validate_completion_time,
+        _validate_finished_job,
         _validate_indexes,
-        _validate_pods,
-        _validate_success,
+        _validate_pod_counts,
+        _validate_success_criteria_met,
         _validate_transitions,
     ):
         errors += validate(update)
     return errors
 
 
-def _validate_uncounted(status: JsonObject) -> list[FieldError]:
+def _validate_uncounted_pods(status: JsonObject) -> list[FieldError]:
     pods = status.get("uncountedTerminatedPods") or {}
     errors: list[FieldError] = []
     seen: set[str] = set()
@@ -92,7 +92,7 @@ def _validate_terminal_conditions(update: _StatusUpdate) -> Iterator[FieldError]
         yield _conditions_error("cannot set Complete=True and FailureTarget=true conditions")
 
 
-def _validate_times(update: _StatusUpdate) -> Iterator[FieldError]:
+def _validate_completion_time(update: _StatusUpdate) -> Iterator[FieldError]:
     """Validate that a Job has a `completionTime` if and only if it is complete, and not before `startTime`."""
     complete, path = _is_condition_true(update.after, "Complete"), "status.completionTime"
     started, completed = update.after.get("startTime"), update.after.get("completionTime")
@@ -105,7 +105,7 @@ def _validate_times(update: _StatusUpdate) -> Iterator[FieldError]:
         yield invalid_value(path, completed, "must be equal to or after `startTime`")
 
 
-def _validate_finished_jobs(update: _StatusUpdate) -> Iterator[FieldError]:
+def _validate_finished_job(update: _StatusUpdate) -> Iterator[FieldError]:
     """Validate that a finished Job has a start time and no active or uncounted pods.
 
     A failed Job must also have the FailureTarget condition, and a complete Job the SuccessCriteriaMet condition.
@@ -172,7 +172,7 @@ def _find_first_overlap(left: Sequence[tuple[int, int]], right: Sequence[tuple[i
     return None
 
 
-def _validate_pods(update: _StatusUpdate) -> Iterator[FieldError]:
+def _validate_pod_counts(update: _StatusUpdate) -> Iterator[FieldError]:
     terminating, ready = update.after.get("terminating", 0), update.after.get("ready")
     if terminating > 0 and _is_finished(update.after) and (update.finished_changed or update.changed("terminating")):
         yield invalid_value("status.terminating", terminating, "terminating>0 is invalid for finished job")
@@ -180,7 +180,7 @@ def _validate_pods(update: _StatusUpdate) -> Iterator[FieldError]:
         yield invalid_value("status.ready", ready, "cannot set more ready pods than active")
 
 
-def _validate_success(update: _StatusUpdate) -> Iterator[FieldError]:
+def _validate_success_criteria_met(update: _StatusUpdate) -> Iterator[FieldError]:
     """Validate that the SuccessCriteriaMet condition is consistent with the other conditions."""
     met = _is_condition_true(update.after, "SuccessCriteriaMet")
     if met and _is_condition_true(update.after, "Failed"):
@@ -197,7 +197,7 @@ def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
     for kind in ("Failed", "Complete", "FailureTarget"):
         if _is_condition_true(before, kind) and not _is_condition_true(after, kind):
             yield _conditions_error(f"cannot disable the terminal {kind}=True condition")
-    yield from _validate_counter_decrease(update)
+    yield from _validate_no_counter_decrease(update)
     if before.get("completionTime") and after.get("completionTime") and update.changed("completionTime"):
         yield invalid_value("status.completionTime", after["completionTime"], "field is immutable")
     resumed = _is_condition_true(before, "Suspended") and not _is_condition_true(after, "Suspended")
@@ -212,7 +212,7 @@ def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
         yield _conditions_error("cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions")
 
 
-def _validate_counter_decrease(update: _StatusUpdate) -> Iterator[FieldError]:
+def _validate_no_counter_decrease(update: _StatusUpdate) -> Iterator[FieldError]:
     """Reject decreasing counters, except `succeeded` of an elastic Indexed Job, which can scale down."""
     spec, before, after = update.spec, update.before, update.after
     if after.get("failed", 0) < before.get("failed", 0):

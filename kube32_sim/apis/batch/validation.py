@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.apps.validation import selector_mismatch, template_labels
+from kube32_sim.apis.apps.validation import selector_mismatch_error, template_labels
 from kube32_sim.apis.batch.cron import validate_schedule, validate_time_zone
 from kube32_sim.apis.core.pod.validation.formatting import format_struct
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
@@ -241,7 +241,7 @@ def _validate_spec_and_selector(spec: JsonObject, path: str) -> list[FieldError]
     selector_errors = validate_label_selector(selector, f"{path}.selector")
     errors += selector_errors
     if not selector_errors and not selector_matches(selector, template_labels(spec["template"])):
-        errors.append(selector_mismatch(spec["template"], f"{path}.template"))
+        errors.append(selector_mismatch_error(spec["template"], f"{path}.template"))
     return errors
 
 
@@ -305,7 +305,7 @@ def _validate_managed_by(value: str, path: str) -> list[FieldError]:
 def _validate_completion_mode(spec: JsonObject, path: str) -> list[FieldError]:
     mode = spec.get("completionMode")
     if mode == "Indexed":
-        return _validate_indexed(spec, path)
+        return _validate_indexed_job(spec, path)
     if mode is not None and mode != "NonIndexed":
         return [not_supported(f"{path}.completionMode", mode, ("NonIndexed", "Indexed"))]
     return [
@@ -315,7 +315,7 @@ def _validate_completion_mode(spec: JsonObject, path: str) -> list[FieldError]:
     ]
 
 
-def _validate_indexed(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_indexed_job(spec: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     completions, parallelism = spec.get("completions"), spec.get("parallelism") or 0
     if completions is None:
@@ -332,11 +332,11 @@ def _validate_indexed(spec: JsonObject, path: str) -> list[FieldError]:
             reason = f"must be less than or equal to {_MAX_INDEXES}"
             errors.append(invalid_value(f"{path}.maxFailedIndexes", max_failed, reason))
     if (completions or 0) > _COMPLETIONS_SOFT_LIMIT and spec.get("backoffLimitPerIndex") is not None:
-        errors += _validate_high_completions(spec, path)
+        errors += _validate_large_job_limits(spec, path)
     return errors
 
 
-def _validate_high_completions(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_large_job_limits(spec: JsonObject, path: str) -> list[FieldError]:
     """Enforce the limits that let all failed indexes of a large Job fit in its status."""
     errors: list[FieldError] = []
     if spec.get("maxFailedIndexes") is None:

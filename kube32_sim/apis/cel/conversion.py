@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.cel.cost_sizes import escape
+from kube32_sim.apis.cel.cost_sizes import escape_property_name
 from kube32_sim.apis.cel.functions.times import from_datetime
 from kube32_sim.apis.cel.values import (
     NANOS_PER_SECOND,
@@ -53,7 +53,7 @@ def _build_object_converter(schema: JsonObject) -> Converter | None:
         return None if inner is None else partial(_convert_map, inner)
     fields = {}
     for name, property_schema in (schema.get("properties") or {}).items():
-        identifier, inner = escape(name), build_converter(property_schema)
+        identifier, inner = escape_property_name(name), build_converter(property_schema)
         if inner is not None or identifier not in (None, name):
             fields[name] = (identifier or name, inner)
     return partial(_convert_object, fields) if fields else None

@@ -78,7 +78,7 @@ class CostContext:
         yield
         stack.pop()
 
-    def _variable(self, expr: Expr) -> Variable | None:
+    def _find_variable(self, expr: Expr) -> Variable | None:
         stack = self._variables.get(expr.name) if isinstance(expr, Ident) else None
         return stack[-1] if stack else None
 
@@ -109,18 +109,18 @@ class CostContext:
 
     def path(self, expr: Expr) -> Path:
         """Return the schema path of an expression, or `()` if it has none."""
-        variable = self._variable(expr)
+        variable = self._find_variable(expr)
         return variable.path if variable else self._paths.get(expr.id, ())
 
     def set_path(self, expr: Expr, path: Path) -> None:
         self._paths[expr.id] = path
 
     def ident_path(self, expr: Ident) -> Path:
-        variable = self._variable(expr)
+        variable = self._find_variable(expr)
         return variable.path if variable else (expr.name,)
 
     def _declared_type(self, expr: Expr) -> SizedType | None:
-        return self._root.at(self.path(expr)) if self._root else None
+        return self._root.resolve_path(self.path(expr)) if self._root else None
 
     def type(self, expr: Expr) -> Type:
         """Return the checked type, or the schema type if the checker inferred `dyn` (as for nested lists)."""
@@ -145,7 +145,7 @@ class CostContext:
             return declared.size
         if _is_scalar(self.type(expr)):
             return ONE
-        variable = self._variable(expr)
+        variable = self._find_variable(expr)
         return variable.size if variable else None
 
     def set_size(self, expr: Expr, size: Range | None) -> None:
@@ -160,7 +160,7 @@ class CostContext:
         entries = self._entries.get(expr.id)
         if entries:
             return entries
-        variable = self._variable(expr)
+        variable = self._find_variable(expr)
         return variable.entries if variable else None
 
     def set_entries(self, expr: Expr, entries: EntrySizes | None) -> None:
@@ -176,7 +176,7 @@ class CostContext:
         kind = self.type(expr)
         element = kind.params[0] if kind.params else None
         path = self.path(expr)
-        declared = self._root.at((*path, "@items")) if self._root and path and element else None
+        declared = self._root.resolve_path((*path, "@items")) if self._root and path and element else None
         return Operand(expr, kind, self.size(expr), element, declared.size if declared else None)
 
 
@@ -208,7 +208,7 @@ _OPT_MAP_TARGET = "@target"
 """The variable to which the CEL library binds the receiver of `optMap` and `optFlatMap`."""
 
 
-def estimate(tree: Tree, root: SizedType | None = None) -> Range:
+def estimate_cost(tree: Tree, root: SizedType | None = None) -> Range:
     """Return the minimum and maximum cost of evaluating an expression.
 
     Args:

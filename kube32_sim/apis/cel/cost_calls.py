@@ -68,7 +68,7 @@ def call_cost(function: str, overload: str, target: Operand | None, args: list[O
     return CallCost(ONE)
 
 
-def _method_only(estimator: Callable[[Operand, list[Operand]], CallCost]) -> CostFunction:
+def _restrict_to_methods(estimator: Callable[[Operand, list[Operand]], CallCost]) -> CostFunction:
     """Wrap a cost function so that it applies only to calls with a receiver."""
 
     def cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
@@ -77,7 +77,7 @@ def _method_only(estimator: Callable[[Operand, list[Operand]], CallCost]) -> Cos
     return cost
 
 
-def _sets_cost(factor: float) -> CostFunction:
+def _build_set_cost_function(factor: float) -> CostFunction:
     def cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
         return CallCost(args[0].size_or_unknown.times(args[1].size_or_unknown).scaled(factor).plus(ONE))
 
@@ -104,16 +104,16 @@ def _scan_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(target.size_or_unknown.times(element_cost))
 
 
-def _sized_parse_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _parsing_cost_with_size(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR), args[0].size_or_unknown)
 
 
-def _parse_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
+def _parsing_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
     """Estimate the cost of parsing a string argument. Return None for a call without arguments."""
     return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR)) if args else None
 
 
-def _canonical_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _canonical_ip_check_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     """Estimate the cost of `ip.isCanonical`, which parses an address and compares it with its canonical form."""
     return CallCost(args[0].size_or_unknown.scaled(2 * TRAVERSAL_FACTOR))
 
@@ -168,11 +168,11 @@ def _regex_cost(text: Operand, pattern: Range) -> Range:
     return text.size_or_unknown.plus(ONE).scaled(TRAVERSAL_FACTOR).times(pattern.scaled(REGEX_FACTOR))
 
 
-def _find_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _regex_find_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(_regex_cost(target, args[0].size_or_unknown), Range(0, target.size_or_unknown.max))
 
 
-def _validate_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _format_validation_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR).scaled(_MAX_NAME_FORMAT_REGEX * REGEX_FACTOR))
 
 
@@ -215,32 +215,32 @@ def _comparison_cost(overload: str, target: Operand | None, args: list[Operand])
 
 
 _COST_BY_FUNCTION: dict[str, CostFunction] = {
-    "sets.contains": _sets_cost(1),
-    "sets.intersects": _sets_cost(1),
-    "sets.equivalent": _sets_cost(2),
+    "sets.contains": _build_set_cost_function(1),
+    "sets.intersects": _build_set_cost_function(1),
+    "sets.equivalent": _build_set_cost_function(2),
     "check": _authz_check_cost,
     "fieldSelector": _selector_cost,
     "labelSelector": _selector_cost,
-    **dict.fromkeys(("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _method_only(_scan_cost)),
-    **dict.fromkeys(("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity", "semver", "isSemver"), _parse_cost),
-    "ip.isCanonical": _canonical_cost,
-    "url": _sized_parse_cost,
-    "jsonpatch.escapeKey": _sized_parse_cost,
-    **dict.fromkeys(("lowerAscii", "upperAscii", "substring", "trim"), _method_only(_traversal_cost)),
-    "replace": _method_only(_replace_cost),
-    "split": _method_only(_split_cost),
-    "join": _method_only(_join_cost),
-    "find": _method_only(_find_cost),
-    "findAll": _method_only(_find_cost),
-    "validate": _method_only(_validate_cost),
-    "containsIP": _method_only(_contains_address_cost),
-    "containsCIDR": _method_only(_contains_cidr_cost),
+    **dict.fromkeys(("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _restrict_to_methods(_scan_cost)),
+    **dict.fromkeys(("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity", "semver", "isSemver"), _parsing_cost),
+    "ip.isCanonical": _canonical_ip_check_cost,
+    "url": _parsing_cost_with_size,
+    "jsonpatch.escapeKey": _parsing_cost_with_size,
+    **dict.fromkeys(("lowerAscii", "upperAscii", "substring", "trim"), _restrict_to_methods(_traversal_cost)),
+    "replace": _restrict_to_methods(_replace_cost),
+    "split": _restrict_to_methods(_split_cost),
+    "join": _restrict_to_methods(_join_cost),
+    "find": _restrict_to_methods(_regex_find_cost),
+    "findAll": _restrict_to_methods(_regex_find_cost),
+    "validate": _restrict_to_methods(_format_validation_cost),
+    "containsIP": _restrict_to_methods(_contains_address_cost),
+    "containsCIDR": _restrict_to_methods(_contains_cidr_cost),
     "_==_": _equal_cost,
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _ordering_cost),
 }
 
 
-def _format_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _string_format_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR))
 
 
@@ -283,15 +283,15 @@ def _concat_cost(overload: str, target: Operand | None, args: list[Operand]) -> 
 
 
 _COST_BY_OVERLOAD: dict[str, CostFunction] = {
-    "string_format": _method_only(_format_cost),
+    "string_format": _restrict_to_methods(_string_format_cost),
     "string_to_bytes": _to_bytes_cost,
     "bytes_to_string": _to_string_cost,
     "strings_quote": _quote_cost,
     "starts_with_string": _affix_cost,
     "ends_with_string": _affix_cost,
     "in_list": _in_list_cost,
-    "matches_string": _method_only(_matches_cost),
-    "contains_string": _method_only(_contains_cost),
+    "matches_string": _restrict_to_methods(_matches_cost),
+    "contains_string": _restrict_to_methods(_contains_cost),
     **dict.fromkeys(("add_string", "add_bytes", "add_list"), _concat_cost),
     "equals": _comparison_cost,
     "not_equals": _comparison_cost,

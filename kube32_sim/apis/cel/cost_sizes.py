@@ -84,7 +84,7 @@ class SizedType:
     element: SizedType | None = None
     fields: Mapping[str, SizedType] = field(default_factory=dict)
 
-    def at(self, path: Sequence[str]) -> SizedType | None:
+    def resolve_path(self, path: Sequence[str]) -> SizedType | None:
         """Return the type at a path of field names, `@items`, `@values` and `@keys`, or None.
 
         The first path element is the variable name (`self` or `oldSelf`) and always refers to this type.
@@ -154,7 +154,7 @@ def _list_type(schema: JsonObject) -> SizedType | None:
     element = _nested_type(items) if isinstance(items, Mapping) else None
     if element is None:
         return None
-    maximum = _limit(schema.get("maxItems"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 1))
+    maximum = _limit_or_estimate(schema.get("maxItems"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 1))
     return SizedType("list", maximum, 2, element=element)
 
 
@@ -162,7 +162,7 @@ def _map_type(schema: JsonObject, values: JsonObject) -> SizedType | None:
     element = _nested_type(values)
     if element is None:
         return None
-    maximum = _limit(schema.get("maxProperties"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 6))
+    maximum = _limit_or_estimate(schema.get("maxProperties"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 6))
     return SizedType("map", maximum, 2, key=_MAP_KEY_TYPE, element=element)
 
 
@@ -178,7 +178,7 @@ def _object_type(schema: JsonObject, resource_root: bool) -> SizedType:
         kind = _nested_type(inner)
         if kind is None:
             continue
-        identifier = escape(name)
+        identifier = escape_property_name(name)
         if identifier is not None:
             fields[identifier] = kind
         if name in required and inner.get("default") is None:
@@ -224,7 +224,7 @@ def _max_length(schema: JsonObject, bytes_per_char: int) -> int:
     return _MAX_STRING if length is None else max(length, 0) * bytes_per_char
 
 
-def _limit(declared: int | None, estimate: int) -> int:
+def _limit_or_estimate(declared: int | None, estimate: int) -> int:
     return estimate if declared is None else max(declared, 0)
 
 
@@ -239,7 +239,7 @@ _ESCAPED = re.compile("__|[./-]")
 _PROPERTY = re.compile(r"[A-Za-z_./-][A-Za-z0-9_./-]*")
 
 
-def escape(name: str) -> str | None:
+def escape_property_name(name: str) -> str | None:
     """Escape a property name as a CEL identifier (`a-b` becomes `a__dash__b`), or return None if impossible."""
     if name in _RESERVED_WORDS:
         return f"__{name}__"
@@ -299,16 +299,16 @@ class CostBudget:
         self._most_expensive: list[_RuleCost] = []
         self.total = 0
 
-    def rule(self, field: str, cost: int, self_type: SizedType, cardinality: Cardinality) -> list[FieldError]:
+    def add_rule(self, field: str, cost: int, self_type: SizedType, cardinality: Cardinality) -> list[FieldError]:
         """Add the cost of the rule at `field`, multiplied by how often it can run, and return any error."""
         times = self_type.cardinality if cardinality.maximum is None else cardinality.maximum
-        return self._observe(field, "estimated rule cost", saturating_multiply(cost, times))
+        return self._record_cost(field, "estimated rule cost", saturating_multiply(cost, times))
 
-    def message_expression(self, field: str, cost: int) -> list[FieldError]:
+    def add_message_expression(self, field: str, cost: int) -> list[FieldError]:
         """Add the cost of the messageExpression at `field`, counted once, and return any error."""
-        return self._observe(field, "estimated messageExpression cost", cost)
+        return self._record_cost(field, "estimated messageExpression cost", cost)
 
-    def _observe(self, field: str, subject: str, cost: int) -> list[FieldError]:
+    def _record_cost(self, field: str, subject: str, cost: int) -> list[FieldError]:
         self.total = min(self.total + cost, MAX_UINT64)
         if cost >= _MIN_REPORTED_COST:
             candidates = [*self._most_expensive, _RuleCost(field, cost)]

@@ -19,8 +19,8 @@ from typing import Any
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.cel import interpreter, library
 from kube32_sim.apis.cel.budget import Budget
-from kube32_sim.apis.cel.checks import check_literals, needs_literal_check
 from kube32_sim.apis.cel.descriptors import collect_object_types
+from kube32_sim.apis.cel.literal_checks import check_literals, needs_literal_check
 from kube32_sim.apis.cel.messages import CompileError, EvaluationError, translate_compile_error
 from kube32_sim.apis.cel.tree import Tree, decode
 from kube32_sim.apis.cel.types import CelType, parse_type
@@ -80,7 +80,7 @@ class Environment:
             check_literals(decode(compiled.serialize()), expression)
         return compiled
 
-    def checked_tree(self, expression: str) -> tuple[CelType, Tree]:
+    def compile_to_tree(self, expression: str) -> tuple[CelType, Tree]:
         """Return the result type and the checked syntax tree of an expression, or raise `CompileError`."""
         compiled = self._compile(expression)
         tree = decode(compiled.serialize())
@@ -96,7 +96,7 @@ class Environment:
             )
         report_work(_WORK_PER_EXPRESSION + _WORK_PER_CODE_POINT * len(expression))
         if self._checker is None:
-            self._checker = library.checker_environment(self.variables)
+            self._checker = library.build_checker_environment(self.variables)
         try:
             return self._checker.compile(expression)
         except RuntimeError as error:

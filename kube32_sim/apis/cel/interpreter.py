@@ -116,11 +116,15 @@ class Compiler:
     def _compile_select(self, expr: Select) -> Evaluator:
         operand, field = self.compile(expr.operand), expr.field
         if expr.test_only:
-            return lambda frame: _look_up(operand(frame), field, optional=True).present
+            return lambda frame: _look_up_member(operand(frame), field, optional=True).present
 
         def select(frame: _Frame) -> Any:
             value = operand(frame)
-            result = value[field] if type(value) is dict and field in value else _look_up(value, field, optional=False)
+            result = (
+                value[field]
+                if type(value) is dict and field in value
+                else _look_up_member(value, field, optional=False)
+            )
             frame.cost += result is not NONE
             return result
 
@@ -133,7 +137,7 @@ class Compiler:
             frame.cost += LIST_COST
             values = []
             for index, element in enumerate(elements):
-                values += _unwrap(element(frame)) if index in optional else [element(frame)]
+                values += _optional_to_list(element(frame)) if index in optional else [element(frame)]
             return values
 
         return _fold_constant(expr, build)
@@ -155,7 +159,7 @@ class Compiler:
                 key, value = key_node(frame), value_node(frame)
                 if type(key) not in _KEY_TYPES:
                     raise ValueError(NO_OVERLOAD)
-                for item in _unwrap(value) if optional else (value,):
+                for item in _optional_to_list(value) if optional else (value,):
                     values[key] = item
             return values
 
@@ -316,7 +320,7 @@ def _compile_optional_or(first: Evaluator, second: Evaluator, *, unwrap: bool) -
     return choose
 
 
-def _unwrap(optional: Any) -> list[Any]:
+def _optional_to_list(optional: Any) -> list[Any]:
     """Return the value of an optional as a list of at most one element."""
     if type(optional) is not OptionalValue:
         raise ValueError(NO_OVERLOAD)
@@ -325,17 +329,17 @@ def _unwrap(optional: Any) -> list[Any]:
 
 def _compile_index(container: Evaluator, key: Evaluator, *, optional: bool, cost: int) -> Evaluator:
     def index(frame: _Frame) -> Any:
-        result = _look_up(container(frame), key(frame), optional=optional)
+        result = _look_up_member(container(frame), key(frame), optional=optional)
         frame.cost += 0 if result is NONE else cost
         return result
 
     return index
 
 
-def _look_up(container: Any, key: Any, *, optional: bool) -> Any:
+def _look_up_member(container: Any, key: Any, *, optional: bool) -> Any:
     """Return a field or element. The result is an optional if `optional` is set or the container is an optional."""
     if type(container) is OptionalValue:
-        return _look_up(container.value, key, optional=True) if container.present else NONE
+        return _look_up_member(container.value, key, optional=True) if container.present else NONE
     if type(key) not in _KEY_TYPES:
         raise ValueError(f"invalid qualifier type: {type_name(key)}")
     if type(container) is list:

@@ -40,7 +40,7 @@ class LibraryEnvironment(Protocol):
     def compile(self, expression: str) -> Expression: ...
 
 
-def checker_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment:
+def build_checker_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment:
     """Create an environment that type-checks expressions with the given variables."""
     from cel_expr_python import cel
 

@@ -102,7 +102,7 @@ class RuleNode:
         self.needs_alignment = self.uses_old and has_unordered_list(schema)
         self.items = _build_child(validations.get("items"), schema.get("items"))
         self.values = _build_child(validations.get("additionalProperties"), schema.get("additionalProperties"))
-        self.properties = _build_properties(validations, schema)
+        self.properties = _build_property_nodes(validations, schema)
         nested = (build_rule_node(subschema, schema) for subschema in validations.get("allOf") or ())
         self.all_of = [node for node in nested if node is not None]
 
@@ -134,7 +134,7 @@ def _build_child(validations: Any, schema: Any) -> RuleNode | None:
     return build_rule_node(validations, schema) if isinstance(validations, dict) and isinstance(schema, dict) else None
 
 
-def _build_properties(validations: JsonObject, schema: JsonObject) -> dict[str, RuleNode]:
+def _build_property_nodes(validations: JsonObject, schema: JsonObject) -> dict[str, RuleNode]:
     """Build the rule nodes of an object's properties. As upstream, properties without a CEL type are skipped."""
     declared, nodes = schema.get("properties") or {}, {}
     for name, inner in (validations.get("properties") or {}).items():
@@ -167,7 +167,7 @@ def uses_old_self(environment: Environment, source: str) -> bool:
     """Return whether a valid expression refers to `oldSelf`."""
     if "oldSelf" not in source:
         return False
-    _, tree = environment.checked_tree(source)
+    _, tree = environment.compile_to_tree(source)
     return any(reference.name == "oldSelf" for reference in tree.references.values())
 
 
@@ -305,7 +305,7 @@ class _RuleEvaluator:
             variables = values
             if rule.optional_old:
                 variables = values | {"oldSelf": OptionalValue(old is not None, values.get("oldSelf"))}
-            result = self._run(rule.program, variables)
+            result = self._run_program(rule.program, variables)
             if self._budget.exhausted:
                 self._abort(path, node.type, OUT_OF_BUDGET)
             if isinstance(result, EvaluationError):
@@ -313,7 +313,7 @@ class _RuleEvaluator:
             elif result is not True:
                 self._add_violation(node, path, rule, variables, correlation)
 
-    def _run(self, program: Program, variables: JsonObject) -> Any:
+    def _run_program(self, program: Program, variables: JsonObject) -> Any:
         """Return the value of an expression, or its `EvaluationError`."""
         report_work(5)  # Even an expression without cost takes time.
         try:
@@ -340,7 +340,7 @@ class _RuleEvaluator:
     ) -> None:
         if rule.field:
             path = rule.field if path == NIL_PATH else f"{path}.{rule.field}"
-        message = "" if rule.message is None else self._run(rule.message, variables)
+        message = "" if rule.message is None else self._run_program(rule.message, variables)
         if self._budget.exhausted:
             self._abort(path, node.type, OUT_OF_BUDGET.replace("validation", "messageExpression evaluation", 1))
         if isinstance(message, EvaluationError) and str(message) == LIMIT_EXCEEDED:

@@ -51,13 +51,13 @@ def _join_cost(values: list[Any], separator: str = "") -> int:
     return ceil(length * 2 * TRAVERSAL_FACTOR)
 
 
-def _new_list_cost(length: float) -> int:
+def _list_creation_cost(length: float) -> int:
     return max(0, int(length)) + 1 + LIST_COST
 
 
 def _sort_cost(values: list[Any]) -> int:
     factor = 2 + TRAVERSAL_FACTOR if values and type(values[0]) in (str, bytes) else 2
-    return _new_list_cost(len(values) ** 2 * factor)
+    return _list_creation_cost(len(values) ** 2 * factor)
 
 
 CALL_COSTS: dict[str, Callable[..., int]] = {
@@ -74,10 +74,10 @@ CALL_COSTS: dict[str, Callable[..., int]] = {
     "join": _join_cost,
     "check": lambda *_: AUTHZ_CHECK_COST,
     "validate": lambda _, text: _scan_cost(text),  # Upstream also multiplies by a factor that depends on the format.
-    "lists.range": _new_list_cost,
-    "reverse": lambda values: _new_list_cost(len(values)),
-    "slice": lambda values, start, end: _new_list_cost(min(len(values), end - start)),
-    "flatten": lambda values, depth=1: _new_list_cost(len(values) * depth),
+    "lists.range": _list_creation_cost,
+    "reverse": lambda values: _list_creation_cost(len(values)),
+    "slice": lambda values, start, end: _list_creation_cost(min(len(values), end - start)),
+    "flatten": lambda values, depth=1: _list_creation_cost(len(values) * depth),
     "distinct": _sort_cost,
 }
 

@@ -174,11 +174,11 @@ def _decode_type(serialized: bytes) -> Type:
     return DYN
 
 
-def _simple_decoder(kind: str) -> Callable[[Message, int], Type]:
+def _build_simple_type_decoder(kind: str) -> Callable[[Message, int], Type]:
     return lambda message, number: Type(kind)
 
 
-def _enum_decoder(names: tuple[str, ...]) -> Callable[[Message, int], Type]:
+def _build_enum_type_decoder(names: tuple[str, ...]) -> Callable[[Message, int], Type]:
     def decoder(message: Message, number: int) -> Type:
         value = message.number(number)
         return Type(names[value] if value < len(names) else "dyn")
@@ -186,11 +186,11 @@ def _enum_decoder(names: tuple[str, ...]) -> Callable[[Message, int], Type]:
     return decoder
 
 
-def _named_decoder(kind: str) -> Callable[[Message, int], Type]:
+def _build_named_type_decoder(kind: str) -> Callable[[Message, int], Type]:
     return lambda message, number: Type(kind, name=message.text(number))
 
 
-def _parametrized_decoder(kind: str, *numbers: int) -> Callable[[Message, int], Type]:
+def _build_generic_type_decoder(kind: str, *numbers: int) -> Callable[[Message, int], Type]:
     def decoder(message: Message, number: int) -> Type:
         inner = read(message.raw(number))
         return Type(kind, tuple(_decode_type(inner.raw(param)) for param in numbers))
@@ -204,18 +204,18 @@ def _decode_opaque(message: Message, number: int) -> Type:
 
 
 _TYPE_DECODERS: dict[int, Callable[[Message, int], Type]] = {
-    1: _simple_decoder("dyn"),
-    2: _simple_decoder("null"),
-    3: _enum_decoder(_PRIMITIVES),
-    4: _enum_decoder(_PRIMITIVES),  # a wrapper, such as google.protobuf.Int64Value
-    5: _enum_decoder(_WELL_KNOWN),
-    6: _parametrized_decoder("list", 1),
-    7: _parametrized_decoder("map", 1, 2),
-    8: _simple_decoder("function"),
-    9: _named_decoder("message"),
-    10: _named_decoder("type_param"),
-    11: _simple_decoder("type"),
-    12: _simple_decoder("error"),
+    1: _build_simple_type_decoder("dyn"),
+    2: _build_simple_type_decoder("null"),
+    3: _build_enum_type_decoder(_PRIMITIVES),
+    4: _build_enum_type_decoder(_PRIMITIVES),  # a wrapper, such as google.protobuf.Int64Value
+    5: _build_enum_type_decoder(_WELL_KNOWN),
+    6: _build_generic_type_decoder("list", 1),
+    7: _build_generic_type_decoder("map", 1, 2),
+    8: _build_simple_type_decoder("function"),
+    9: _build_named_type_decoder("message"),
+    10: _build_named_type_decoder("type_param"),
+    11: _build_simple_type_decoder("type"),
+    12: _build_simple_type_decoder("error"),
     14: _decode_opaque,
 }
 

@@ -40,11 +40,15 @@ class EventStrategy(Strategy):
         return not context.resource_type.group
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        errors = _validate_legacy(obj, context)
-        return errors + _validate_names(obj["metadata"]) + _validate_strict(obj) if _is_strict(context) else errors
+        errors = _validate_legacy_event(obj, context)
+        return (
+            errors + _validate_subdomain_name(obj["metadata"]) + _validate_strict_event(obj)
+            if _is_strict(context)
+            else errors
+        )
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        errors = _validate_legacy(obj, context)
+        errors = _validate_legacy_event(obj, context)
         if not _is_strict(context):
             return errors
         if obj.get("series") != old.get("series"):
@@ -75,7 +79,7 @@ def _is_strict(context: WriteContext) -> bool:
     return context.resource_type.group == "events.k8s.io"
 
 
-def _validate_legacy(event: JsonObject, context: WriteContext) -> list[FieldError]:
+def _validate_legacy_event(event: JsonObject, context: WriteContext) -> list[FieldError]:
     """Validate the Event rules that core/v1 and events.k8s.io share.
 
     Events with an `eventTime` must also identify their reporter.
@@ -83,12 +87,14 @@ def _validate_legacy(event: JsonObject, context: WriteContext) -> list[FieldErro
     namespace = event["metadata"].get("namespace", "")
     object_namespace = (event.get("involvedObject") or {}).get("namespace", "")
     if event.get("eventTime"):
-        errors = _validate_involved_object(object_namespace, namespace, ("default", "kube-system"), False)
-        return errors + _validate_report(event, "reportingController" if _is_strict(context) else "reportingComponent")
-    return _validate_involved_object(object_namespace, namespace, ("", "default"), True)
+        errors = _validate_involved_object_namespace(object_namespace, namespace, ("default", "kube-system"), False)
+        return errors + _validate_reporting_fields(
+            event, "reportingController" if _is_strict(context) else "reportingComponent"
+        )
+    return _validate_involved_object_namespace(object_namespace, namespace, ("", "default"), True)
 
 
-def _validate_involved_object(
+def _validate_involved_object_namespace(
     object_namespace: str, namespace: str, default_namespaces: tuple[str, ...], must_match: bool
 ) -> list[FieldError]:
     """Validate an event's namespace. Events for cluster-scoped objects must be in `default_namespaces`."""
@@ -96,7 +102,7 @@ def _validate_involved_object(
     return [] if valid else [invalid_value("involvedObject.namespace", object_namespace, _MISMATCH_MSG)]
 
 
-def _validate_report(event: JsonObject, controller_path: str) -> list[FieldError]:
+def _validate_reporting_fields(event: JsonObject, controller_path: str) -> list[FieldError]:
     """Validate the reporter, action, reason and message of an event that has an `eventTime`."""
     errors: list[FieldError] = []
     controller = event.get("reportingComponent", "")
@@ -117,7 +123,7 @@ def _validate_max_length(key: str, value: str, length: int) -> list[FieldError]:
     return [invalid_value(key, "", f"can have at most {length} characters")]
 
 
-def _validate_names(metadata: JsonObject) -> list[FieldError]:
+def _validate_subdomain_name(metadata: JsonObject) -> list[FieldError]:
     """Validate that the name is a DNS subdomain, which events.k8s.io requires but core/v1 does not."""
     prefix, name = metadata.get("generateName") or "", metadata.get("name", "")
     errors = [
@@ -127,7 +133,7 @@ def _validate_names(metadata: JsonObject) -> list[FieldError]:
     return errors + validate_format(name, validate_dns1123_subdomain, "metadata.name") if name else errors
 
 
-def _validate_strict(event: JsonObject) -> list[FieldError]:
+def _validate_strict_event(event: JsonObject) -> list[FieldError]:
     errors = _validate_series(event)
     if not event.get("eventTime"):
         errors.append(required("eventTime"))

@@ -19,7 +19,7 @@ DEPRECATED_NODE_LABELS = {
 }
 
 
-def term_warnings(term: JsonObject, path: str, *, check_values: bool = False) -> list[str]:
+def selector_term_warnings(term: JsonObject, path: str, *, check_values: bool = False) -> list[str]:
     """Return warnings for deprecated keys in a node selector term, and optionally for invalid values."""
     warnings: list[str] = []
     for index, expr in enumerate(term.get("matchExpressions") or ()):
@@ -45,13 +45,13 @@ def node_affinity_warnings(affinity: JsonObject | None, path: str) -> list[str]:
     return [
         text
         for index, term in enumerate(terms)
-        for text in term_warnings(term, f"{path}.required.nodeSelectorTerms[{index}]")
+        for text in selector_term_warnings(term, f"{path}.required.nodeSelectorTerms[{index}]")
     ]
 
 
 def selector_warnings(selector: JsonObject | None, path: str) -> list[str]:
     """Return warnings for deprecated node labels in a label selector."""
-    warnings = term_warnings(selector or {}, path)
+    warnings = selector_term_warnings(selector or {}, path)
     labels = (selector or {}).get("matchLabels") or ()
     return warnings + [
         f"{path}.matchLabels.{key}: {text}" for key, text in DEPRECATED_NODE_LABELS.items() if key in labels

@@ -81,10 +81,10 @@ def _pod_usage(pod: JsonObject, usage: ResourceList) -> ResourceList:
     if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
         return {name: amount for name, amount in usage.items() if name.startswith("count/")}
     requests, limits = pod_requests_and_limits(pod["spec"])
-    return usage | _compute_usage(requests, limits)
+    return usage | _request_and_limit_usage(requests, limits)
 
 
-def _compute_usage(requests: Mapping[str, Any], limits: Mapping[str, Any]) -> dict[str, Any]:
+def _request_and_limit_usage(requests: Mapping[str, Any], limits: Mapping[str, Any]) -> dict[str, Any]:
     """Map requests and limits to quota resource names. Extended resources are counted only by requests."""
     usage: dict[str, Any] = {}
     for name, amount in requests.items():
@@ -110,7 +110,7 @@ def find_missing_resources(names: Iterable[str], spec: JsonObject) -> dict[str, 
     missing: dict[str, set[str]] = {}
     for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
         declared = container.get("resources") or {}
-        present = _compute_usage(declared.get("requests") or {}, declared.get("limits") or {})
+        present = _request_and_limit_usage(declared.get("requests") or {}, declared.get("limits") or {})
         for name in required - present.keys():
             missing.setdefault(name, set()).add(container.get("name", ""))
     return {name: sorted(missing[name]) for name in sorted(missing)}

@@ -16,7 +16,12 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.core.pod.validation.resources import OBJECT_COUNT_RESOURCES, is_extended, is_huge_page, is_native
+from kube32_sim.apis.core.pod.validation.resources import (
+    OBJECT_COUNT_RESOURCES,
+    is_extended_resource,
+    is_huge_page,
+    is_native_resource,
+)
 from kube32_sim.apis.validation import validate_format
 
 _LIMIT_FIELDS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
@@ -57,13 +62,13 @@ def validate_container_resource_name(name: str, path: str) -> list[FieldError]:
     if "/" not in name:
         if name not in _COMPUTE_RESOURCES and not is_huge_page(name):
             errors.append(invalid_value(path, name, "must be a standard resource for containers"))
-    elif "kubernetes.io/" not in name and not is_extended(name):
+    elif "kubernetes.io/" not in name and not is_extended_resource(name):
         errors.append(invalid_value(path, name, "doesn't follow extended resource name standard"))
     return errors
 
 
 def _may_overcommit(name: str) -> bool:
-    return is_native(name) and not is_huge_page(name)
+    return is_native_resource(name) and not is_huge_page(name)
 
 
 def validate_non_negative_quantity(value: Any, path: str) -> list[FieldError]:
@@ -251,7 +256,7 @@ def _validate_quantities(values: JsonObject, path: str) -> list[FieldError]:
     for name in sorted(values):
         subpath, value = f"{path}[{name}]", values[name]
         errors += _validate_quota_name(name, subpath) + validate_non_negative_quantity(value, subpath)
-        if (name in OBJECT_COUNT_RESOURCES or is_extended(name)) and to_nanos(value) % quantity.NANO:
+        if (name in OBJECT_COUNT_RESOURCES or is_extended_resource(name)) and to_nanos(value) % quantity.NANO:
             errors.append(invalid_value(subpath, str(value), _INTEGER_MSG))
     return errors
 

@@ -66,7 +66,7 @@ def _generate_key() -> RSAPrivateKey:
     return rsa.generate_private_key(public_exponent=65537, key_size=2048)
 
 
-def new_key() -> bytes:
+def generate_key_pem() -> bytes:
     """Generate a private key in PEM format."""
     from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 

@@ -29,7 +29,7 @@ MANAGED_BY, MANAGER = "endpointslice.kubernetes.io/managed-by", "endpointslice-c
 
 
 @dataclass(slots=True, eq=False)
-class _Slice:
+class _PlannedSlice:
     """A slice being planned. `uids` are its current pods; `ports` and `members` are its desired content."""
 
     name: str
@@ -68,7 +68,9 @@ def build_numbered_slices(
     base = service["metadata"]["name"]
     names = chain([base], (name for number in count(1) if not is_service(name := f"{base}-{number}")))
     slices = [
-        _build_slice(service, _Slice(next(names), family, (), ports, sorted(members, key=lambda entry: entry.order)))
+        _build_slice(
+            service, _PlannedSlice(next(names), family, (), ports, sorted(members, key=lambda entry: entry.order))
+        )
         for family in ip_families(service)
         for ports, members in sorted(group_by_ports(entries, family).items()) or [((), [])]
     ]
@@ -81,9 +83,9 @@ def _owner_uid(obj: JsonObject) -> str:
     return next((owner["uid"] for owner in obj["metadata"].get("ownerReferences") or ()), "")
 
 
-def _parse_slice(obj: JsonObject) -> _Slice:
+def _parse_slice(obj: JsonObject) -> _PlannedSlice:
     uids = [(endpoint.get("targetRef") or {}).get("uid", "") for endpoint in obj.get("endpoints") or ()]
-    return _Slice(obj["metadata"]["name"], obj["addressType"], uids)
+    return _PlannedSlice(obj["metadata"]["name"], obj["addressType"], uids)
 
 
 def generate_names(metadata: JsonObject, taken: set[str]) -> Iterator[str]:
@@ -107,27 +109,27 @@ def _generate_suffix(uid: str, number: int) -> str:
 
 
 def _assign_slices(
-    family: str, groups: dict[Ports, list[PodEndpoint]], existing: Sequence[_Slice], names: Iterator[str]
-) -> list[_Slice]:
+    family: str, groups: dict[Ports, list[PodEndpoint]], existing: Sequence[_PlannedSlice], names: Iterator[str]
+) -> list[_PlannedSlice]:
     """Assign the endpoints of one IP family, grouped by ports, to existing or new slices."""
     slices_by_ports, spare = _match_existing_slices(groups, existing)
-    result: list[_Slice] = []
+    result: list[_PlannedSlice] = []
     for ports, entries in sorted(groups.items()):
         slices = slices_by_ports.get(ports, [])
         result += _fill_slices(family, ports, entries, slices, spare, names)
-    return result or [_reuse_or_create(family, spare, names)]
+    return result or [_reuse_or_create_slice(family, spare, names)]
 
 
 def _match_existing_slices(
-    groups: dict[Ports, list[PodEndpoint]], existing: Sequence[_Slice]
-) -> tuple[dict[Ports, list[_Slice]], list[_Slice]]:
+    groups: dict[Ports, list[PodEndpoint]], existing: Sequence[_PlannedSlice]
+) -> tuple[dict[Ports, list[_PlannedSlice]], list[_PlannedSlice]]:
     """Match existing slices to port sets and return `(slices by ports, spare slices)`.
 
     A slice belongs to the port set that most of its pods now have. It is spare if none of its pods is still an
     endpoint.
     """
     ports_by_uid = {entry.uid: ports for ports, entries in groups.items() for entry in entries}
-    slices_by_ports: dict[Ports, list[_Slice]] = {}
+    slices_by_ports: dict[Ports, list[_PlannedSlice]] = {}
     spare = []
     for slice_ in existing:
         counts = Counter(ports_by_uid[uid] for uid in slice_.uids if uid in ports_by_uid)
@@ -143,10 +145,10 @@ def _fill_slices(
     family: str,
     ports: Ports,
     entries: list[PodEndpoint],
-    slices: list[_Slice],
-    spare: list[_Slice],
+    slices: list[_PlannedSlice],
+    spare: list[_PlannedSlice],
     names: Iterator[str],
-) -> list[_Slice]:
+) -> list[_PlannedSlice]:
     """Distribute endpoints that have the same ports across slices, and return those slices.
 
     An endpoint stays in its current slice. New endpoints go to the fullest slices with free capacity, and then to spare
@@ -166,7 +168,7 @@ def _fill_slices(
         slice_.members += unassigned[:free]
         unassigned = unassigned[free:]
     while unassigned:
-        slice_ = _reuse_or_create(family, spare, names)
+        slice_ = _reuse_or_create_slice(family, spare, names)
         slice_.members, unassigned = unassigned[:MAX_ENDPOINTS_PER_SLICE], unassigned[MAX_ENDPOINTS_PER_SLICE:]
         result.append(slice_)
     for slice_ in result:
@@ -175,12 +177,12 @@ def _fill_slices(
     return result
 
 
-def _reuse_or_create(family: str, spare: list[_Slice], names: Iterator[str]) -> _Slice:
+def _reuse_or_create_slice(family: str, spare: list[_PlannedSlice], names: Iterator[str]) -> _PlannedSlice:
     """Return a spare empty slice, or create a new one."""
-    return spare.pop(0) if spare else _Slice(next(names), family)
+    return spare.pop(0) if spare else _PlannedSlice(next(names), family)
 
 
-def _build_slice(service: JsonObject, slice_: _Slice) -> JsonObject:
+def _build_slice(service: JsonObject, slice_: _PlannedSlice) -> JsonObject:
     metadata = service["metadata"]
     labels = {
         **metadata.get("labels", {}),

@@ -32,7 +32,9 @@ def find_blockers(pod: JsonObject, blob: JsonObject | None) -> list[str]:
     `blob` is the Blob that holds the pod's inline Wasm module, if any.
     """
     annotations = annotations_of(pod)
-    blockers = [f"grant {name}" for container in pod["spec"]["containers"] for name in _list_grants(container)]
+    blockers = [
+        f"grant {name}" for container in pod["spec"]["containers"] for name in _iter_hardware_dependencies(container)
+    ]
     if annotations.get("kube32.io/i2c-device"):
         blockers.append("grant kube32.io/i2c-device")
     for volume in pod["spec"].get("volumes", ()):
@@ -47,7 +49,7 @@ def find_blockers(pod: JsonObject, blob: JsonObject | None) -> list[str]:
     return list(dict.fromkeys(blockers))
 
 
-def _list_grants(container: JsonObject) -> Iterator[str]:
+def _iter_hardware_dependencies(container: JsonObject) -> Iterator[str]:
     resources = container.get("resources", {})
     for name in (*resources.get("requests", ()), *resources.get("limits", ())):
         if name.startswith(_HARDWARE_PREFIXES) and name not in _PORTABLE_RESOURCES:

@@ -19,14 +19,14 @@ _PREFIX = "io.k8s.metrics.pkg.apis.metrics.v1beta1"
 
 
 def _print_metrics(obj: JsonObject) -> Sequence[Cell]:
-    def total(resource: str) -> str:
+    def format_total_usage(resource: str) -> str:
         amounts = (quantity.parse(part["usage"].get(resource, "0")) for part in obj.get("containers", [obj]))
         return reduce(quantity.add, amounts, quantity.parse("0")).text
 
-    return name_of(obj), total("cpu"), total("memory"), obj["window"]
+    return name_of(obj), format_total_usage("cpu"), format_total_usage("memory"), obj["window"]
 
 
-def _build_type(kind: str, plural: str, *, namespaced: bool) -> ResourceType:
+def _build_resource_type(kind: str, plural: str, *, namespaced: bool) -> ResourceType:
     columns = build_table(
         _print_metrics,
         NAME,
@@ -40,12 +40,12 @@ def _build_type(kind: str, plural: str, *, namespaced: bool) -> ResourceType:
     )
 
 
-NODE_METRICS = _build_type("NodeMetrics", "nodes", namespaced=False)
-POD_METRICS = _build_type("PodMetrics", "pods", namespaced=True)
+NODE_METRICS = _build_resource_type("NodeMetrics", "nodes", namespaced=False)
+POD_METRICS = _build_resource_type("PodMetrics", "pods", namespaced=True)
 
 
 def _build_definitions() -> dict[str, JsonObject]:
-    def array(name: str) -> JsonObject:
+    def array_schema(name: str) -> JsonObject:
         return {"description": f"A list of {name}.", "items": {"$ref": f"#/$defs/{_PREFIX}.{name}"}, "type": "array"}
 
     amount = {"$ref": "#/$defs/io.k8s.apimachinery.pkg.api.resource.Quantity"}
@@ -61,9 +61,9 @@ def _build_definitions() -> dict[str, JsonObject]:
     definitions = {f"{_PREFIX}.ContainerMetrics": container}
     for kind, subject, fields in (
         ("NodeMetrics", "a node", {**sample, "usage": usage}),
-        ("PodMetrics", "a pod", {**sample, "containers": array("ContainerMetrics")}),
-        ("NodeMetricsList", "nodes", {"metadata": list_meta, "items": array("NodeMetrics")}),
-        ("PodMetricsList", "pods", {"metadata": list_meta, "items": array("PodMetrics")}),
+        ("PodMetrics", "a pod", {**sample, "containers": array_schema("ContainerMetrics")}),
+        ("NodeMetricsList", "nodes", {"metadata": list_meta, "items": array_schema("NodeMetrics")}),
+        ("PodMetricsList", "pods", {"metadata": list_meta, "items": array_schema("PodMetrics")}),
     ):
         definitions[f"{_PREFIX}.{kind}"] = {
             **object_schema(f"Resource usage of {subject}.", type_meta | fields),

@@ -136,7 +136,7 @@ def _print_priority_level(obj: JsonObject) -> Sequence[Cell]:
     )
 
 
-def _format_available(obj: JsonObject) -> str:
+def _format_availability(obj: JsonObject) -> str:
     for condition in nested_map(obj, "status").get("conditions") or ():
         if condition.get("type") == "Available":
             status, reason = condition.get("status", ""), condition.get("reason")
@@ -147,7 +147,7 @@ def _format_available(obj: JsonObject) -> str:
 def _print_api_service(obj: JsonObject) -> Sequence[Cell]:
     service = nested_map(obj, "spec").get("service")
     location = "Local" if service is None else f"{service.get('namespace', '')}/{service.get('name', '')}"
-    return name_of(obj), location, _format_available(obj), age_of(obj)
+    return name_of(obj), location, _format_availability(obj), age_of(obj)
 
 
 _BINDING_COLUMNS = build_table(

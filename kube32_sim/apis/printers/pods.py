@@ -48,7 +48,7 @@ def _termination_reason(terminated: JsonObject, prefix: str = "") -> str:
     return f"{prefix}ExitCode:{terminated.get('exitCode') or 0}"
 
 
-def _init_reason(status: JsonObject, index: int, total: int) -> str:
+def _init_container_reason(status: JsonObject, index: int, total: int) -> str:
     state = nested_map(status, "state")
     if (terminated := state.get("terminated")) is not None:
         return _termination_reason(terminated, "Init:")
@@ -58,7 +58,7 @@ def _init_reason(status: JsonObject, index: int, total: int) -> str:
     return f"Init:{index}/{total}"
 
 
-def _summarize_init(summary: _PodSummary, sidecars: _PodSummary, pod: JsonObject) -> bool:
+def _summarize_init_containers(summary: _PodSummary, sidecars: _PodSummary, pod: JsonObject) -> bool:
     """Add init container statuses to `summary`, and return whether the pod is still initializing.
 
     Processing stops at the first init container that has neither succeeded nor started as a sidecar. Restarts of
@@ -75,7 +75,7 @@ def _summarize_init(summary: _PodSummary, sidecars: _PodSummary, pod: JsonObject
         if terminated is not None and not terminated.get("exitCode"):
             continue
         if not (sidecar and status.get("started")):
-            summary.reason = _init_reason(status, index, len(containers))
+            summary.reason = _init_container_reason(status, index, len(containers))
             return True
         summary.ready += bool(status.get("ready"))
     return False
@@ -111,12 +111,12 @@ def _is_gated(status: JsonObject) -> bool:
     return any(c.get("type") == "PodScheduled" and c.get("reason") == "SchedulingGated" for c in conditions)
 
 
-def _summarize(pod: JsonObject) -> _PodSummary:
+def _summarize_pod(pod: JsonObject) -> _PodSummary:
     status = nested_map(pod, "status")
     phase = status.get("phase") or ""
     summary = _PodSummary("SchedulingGated" if _is_gated(status) else status.get("reason") or phase)
     sidecars = _PodSummary("")
-    initializing = bool(status.get("initContainerStatuses")) and _summarize_init(summary, sidecars, pod)
+    initializing = bool(status.get("initContainerStatuses")) and _summarize_init_containers(summary, sidecars, pod)
     if not initializing or _is_condition_true(status, "Initialized"):
         # After initialization, restarts of init containers count only if they are sidecars.
         summary.restarts, summary.last_restart = sidecars.restarts, sidecars.last_restart
@@ -150,7 +150,7 @@ def _format_pod_ip(status: JsonObject) -> str:
 
 def _print_pod(pod: JsonObject) -> Sequence[Cell]:
     spec, status = nested_map(pod, "spec"), nested_map(pod, "status")
-    summary = _summarize(pod)
+    summary = _summarize_pod(pod)
     total = len(spec.get("containers") or ()) + sum(map(_is_sidecar, spec.get("initContainers") or ()))
     return (
         name_of(pod),
@@ -174,7 +174,7 @@ _SUCCEEDED = {
 _FAILED = {"type": "Completed", "status": "True", "reason": "Failed", "message": "The pod failed."}
 
 
-def _pod_conditions(pod: JsonObject) -> Sequence[JsonObject]:
+def _pod_row_conditions(pod: JsonObject) -> Sequence[JsonObject]:
     phase = nested_map(pod, "status").get("phase")
     if phase == "Succeeded":
         return (_SUCCEEDED,)
@@ -200,7 +200,7 @@ COLUMNS = {
             string_column("Readiness Gates", "The number of satisfied readiness gates out of the total.", wide=True),
         ),
         _print_pod,
-        _pod_conditions,
+        _pod_row_conditions,
     ),
     ("", "PodTemplate"): build_table(
         _print_pod_template,

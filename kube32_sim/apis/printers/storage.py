@@ -34,7 +34,7 @@ _ACCESS_MODE_ABBREVIATIONS = {
 }
 
 
-def _format_modes(modes: Sequence[str] | None) -> str:
+def _format_access_modes(modes: Sequence[str] | None) -> str:
     return ",".join(short for mode, short in _ACCESS_MODE_ABBREVIATIONS.items() if mode in (modes or ()))
 
 
@@ -53,7 +53,7 @@ def _print_volume(obj: JsonObject) -> Sequence[Cell]:
     return (
         name_of(obj),
         nested_map(spec, "capacity").get("storage", "0"),
-        _format_modes(spec.get("accessModes")),
+        _format_access_modes(spec.get("accessModes")),
         spec.get("persistentVolumeReclaimPolicy", ""),
         _format_phase(obj),
         "" if claim is None else f"{claim.get('namespace', '')}/{claim.get('name', '')}",
@@ -73,7 +73,7 @@ def _print_claim(obj: JsonObject) -> Sequence[Cell]:
         _format_phase(obj),
         volume,
         nested_map(status, "capacity").get("storage", "0") if volume else "",
-        _format_modes(status.get("accessModes")) if volume else "",
+        _format_access_modes(status.get("accessModes")) if volume else "",
         get_storage_class(obj),
         spec.get("volumeAttributesClassName", "<unset>"),
         age_of(obj),

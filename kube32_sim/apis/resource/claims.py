@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.errors import (
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.conditions import validate_conditions
-from kube32_sim.apis.core.pod.validation.resources import is_extended
+from kube32_sim.apis.core.pod.validation.resources import is_extended_resource
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.volume.sources import validate_driver_name
 from kube32_sim.apis.ip_validation import parse_cidr_sloppy, parse_ip_sloppy
@@ -61,7 +61,7 @@ def validate_device_class(spec: JsonObject) -> list[FieldError]:
     """Validate the spec of a DeviceClass."""
     errors = validate_list(spec.get("selectors"), _MAX_ITEMS, _validate_selector, "spec.selectors")
     errors += validate_list(spec.get("config"), _MAX_ITEMS, partial(_validate_config, ()), "spec.config")
-    if (name := spec.get("extendedResourceName")) is not None and not is_extended(name):
+    if (name := spec.get("extendedResourceName")) is not None and not is_extended_resource(name):
         errors.append(invalid_value("spec.extendedResourceName", name, "must be a valid extended resource name"))
     return errors
 
@@ -83,7 +83,7 @@ def _request_names(spec: JsonObject) -> set[str]:
     )
 
 
-def _validate_reference(requests: Collection[str], name: str, path: str) -> list[FieldError]:
+def _validate_request_reference(requests: Collection[str], name: str, path: str) -> list[FieldError]:
     parts = name.split("/")
     if len(parts) > 2:
         return [invalid_value(path, name, _NO_REQUEST_MSG)]
@@ -91,12 +91,14 @@ def _validate_reference(requests: Collection[str], name: str, path: str) -> list
     return errors if name in requests else [*errors, invalid_value(path, name, _NO_REQUEST_MSG)]
 
 
-def _validate_references(requests: Collection[str], parent: JsonObject, path: str) -> list[FieldError]:
-    return validate_set(parent.get("requests"), _MAX_ITEMS, partial(_validate_reference, requests), f"{path}.requests")
+def _validate_request_references(requests: Collection[str], parent: JsonObject, path: str) -> list[FieldError]:
+    return validate_set(
+        parent.get("requests"), _MAX_ITEMS, partial(_validate_request_reference, requests), f"{path}.requests"
+    )
 
 
 def _validate_constraint(requests: Collection[str], constraint: JsonObject, path: str) -> list[FieldError]:
-    errors = _validate_references(requests, constraint, path)
+    errors = _validate_request_references(requests, constraint, path)
     field = "matchAttribute" if "matchAttribute" in constraint else "distinctAttribute"
     if (name := constraint.get(field)) is None:
         reason = 'exactly one of "matchAttribute" or "distinctAttribute" is required, but multiple fields are set'
@@ -109,7 +111,7 @@ def _validate_constraint(requests: Collection[str], constraint: JsonObject, path
 
 
 def _validate_config(requests: Collection[str], config: JsonObject, path: str) -> list[FieldError]:
-    errors = _validate_references(requests, config, path)
+    errors = _validate_request_references(requests, config, path)
     if (opaque := config.get("opaque")) is None:
         return [*errors, required(f"{path}.opaque")]
     errors += validate_driver_name(opaque.get("driver", ""), f"{path}.opaque.driver")
@@ -206,7 +208,7 @@ def _validate_consumer(consumer: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_allocation(allocation: JsonObject, requests: Collection[str]) -> list[FieldError]:
     def validate_result(result: JsonObject, path: str) -> list[FieldError]:
-        errors = _validate_reference(requests, result.get("request", ""), f"{path}.request")
+        errors = _validate_request_reference(requests, result.get("request", ""), f"{path}.request")
         errors += _validate_device_id(result, path) + validate_binding_conditions(result, path)
         return errors + _validate_share_id(result, path)
 

@@ -169,11 +169,11 @@ def _validate_request_policy(policy: JsonObject, capacity: str, path: str) -> li
         return []
     if "default" not in policy:
         return [required(f"{path}.default", f"required when {field} is defined")]
-    check = _validate_values if field == "validValues" else _validate_range
+    check = _validate_allowed_values if field == "validValues" else _validate_allowed_range
     return check(policy[field], policy["default"], capacity, f"{path}.{field}")
 
 
-def _validate_values(values: list[str], default: str, capacity: str, path: str) -> list[FieldError]:
+def _validate_allowed_values(values: list[str], default: str, capacity: str, path: str) -> list[FieldError]:
     def validate_option(value: str, item_path: str) -> list[FieldError]:
         reason = f"option is larger than capacity value: {capacity}"
         return [invalid_value(item_path, value, reason)] if to_nanos(value) > to_nanos(capacity) else []
@@ -190,7 +190,7 @@ def _validate_values(values: list[str], default: str, capacity: str, path: str) 
     return errors
 
 
-def _validate_range(limits: JsonObject, default: str, capacity: str, path: str) -> list[FieldError]:
+def _validate_allowed_range(limits: JsonObject, default: str, capacity: str, path: str) -> list[FieldError]:
     low, high, step = limits.get("min"), limits.get("max"), limits.get("step")
     if low is None:
         return [required(f"{path}.min", "required when validRange is defined")]

@@ -26,12 +26,12 @@ from kube32_sim.apis.validation import (
 _ADMIN_LABEL = "resource.kubernetes.io/admin-access"
 
 
-def _requests(spec: JsonObject) -> Sequence[JsonObject]:
+def _get_device_requests(spec: JsonObject) -> Sequence[JsonObject]:
     return (spec.get("devices") or {}).get("requests") or ()
 
 
 def _default_requests(spec: JsonObject) -> None:
-    for request in _requests(spec):
+    for request in _get_device_requests(spec):
         for option in filter(None, (request.get("exactly"), *request.get("firstAvailable", ()))):
             if option.setdefault("allocationMode", "ExactCount") == "ExactCount" and not option.get("count"):
                 option["count"] = 1
@@ -56,7 +56,7 @@ def _validate_admin_access(items: Sequence[JsonObject], path: str, context: Writ
 
 
 def _validate_admin_requests(spec: JsonObject, context: WriteContext) -> list[FieldError]:
-    requests = [request.get("exactly", {}) for request in _requests(spec)]
+    requests = [request.get("exactly", {}) for request in _get_device_requests(spec)]
     return _validate_admin_access(requests, "spec.devices.requests", context)
 
 

@@ -100,7 +100,7 @@ def validate_binding_conditions(device: JsonObject, path: str) -> list[FieldErro
     success, failure = "bindingConditions", "bindingFailureConditions"
     errors = []
     for field in (success, failure):
-        errors += validate_list(device.get(field), _MAX_BINDING_CONDITIONS, _validate_type, f"{path}.{field}")
+        errors += validate_list(device.get(field), _MAX_BINDING_CONDITIONS, _validate_condition_type, f"{path}.{field}")
     errors += validate_unique(device.get(success, ()), f"{path}.{success}")
     successes, seen = set(device.get(success, ())), set()
     for index, name in enumerate(device.get(failure, ())):
@@ -116,5 +116,5 @@ def validate_binding_conditions(device: JsonObject, path: str) -> list[FieldErro
     return errors
 
 
-def _validate_type(name: str, path: str) -> list[FieldError]:
+def _validate_condition_type(name: str, path: str) -> list[FieldError]:
     return validate_format(name, names.validate_qualified_name, path)

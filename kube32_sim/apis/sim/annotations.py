@@ -29,7 +29,7 @@ ASSUME_SECRETS_FOR = PREFIX + "assume-secrets-for"  # on a Namespace: the instal
 FOREVER = "forever"  # value of `run-seconds`
 
 
-def is_task(metadata: Mapping[str, Any]) -> bool:
+def is_job_or_hook_pod(metadata: Mapping[str, Any]) -> bool:
     """Return whether a pod belongs to a Job, was orphaned by one, or is a Helm hook.
 
     Such pods exit on their own, even without the `run-seconds` annotation.
@@ -41,7 +41,7 @@ def is_task(metadata: Mapping[str, Any]) -> bool:
     return any(owner.get("kind") == "Job" for owner in metadata.get("ownerReferences") or ())
 
 
-def installation_of(pod: Mapping[str, Any], account: Mapping[str, Any] | None) -> str:
+def get_installation_name(pod: Mapping[str, Any], account: Mapping[str, Any] | None) -> str:
     """Return the name of the installation, such as a Helm release, that a pod belongs to.
 
     This is the `app.kubernetes.io/instance` label of the pod, or else of its ServiceAccount `account`. Without that
@@ -107,7 +107,7 @@ def parse_exit_code(text: str) -> int | None:
     return int(text) if is_number and int(text) <= 255 else None
 
 
-def is_usage(text: str) -> bool:
+def is_non_negative_quantity(text: str) -> bool:
     """Return whether `text` is a valid non-negative quantity."""
     return quantity.is_quantity(text) and quantity.parse(text).nanos >= 0
 
@@ -120,7 +120,9 @@ class ValueRule(NamedTuple):
 
 
 _SECONDS = ValueRule(lambda text: parse_seconds(text) is not None, "not a valid number of seconds")
-_USAGE_RULES = dict.fromkeys((CPU_USAGE, MEMORY_USAGE), ValueRule(is_usage, "not a quantity such as 250m or 48Ki"))
+_USAGE_RULES = dict.fromkeys(
+    (CPU_USAGE, MEMORY_USAGE), ValueRule(is_non_negative_quantity, "not a quantity such as 250m or 48Ki")
+)
 
 KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
     "Pod": {

@@ -92,7 +92,7 @@ def _build_placement_schema() -> JsonObject:
     )
 
 
-def _workload_schema() -> JsonObject:
+def _build_workload_schema() -> JsonObject:
     return object_schema(
         "The effect of the manifests on an existing workload.",
         {
@@ -129,5 +129,5 @@ def definitions() -> dict[str, JsonObject]:
         "SchedulingPreviewPlacement": _build_placement_schema(),
         "SchedulingPreviewNode": _build_node_result_schema(),
         "SchedulingPreviewVictim": _build_victim_schema(),
-        "SchedulingPreviewWorkload": _workload_schema(),
+        "SchedulingPreviewWorkload": _build_workload_schema(),
     }

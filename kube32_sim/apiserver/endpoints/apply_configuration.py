@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.serializer import field_validation as strictness
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value, undecodable_body_error
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.decoding import decode_custom
+from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 
 
 def _parse(data: bytes) -> tuple[Any, list[str]]:
@@ -82,7 +82,7 @@ class ApplyConfiguration:
         """Decode the merged object against the resource's schema. Raise a 400 ApiError on a type mismatch."""
         resource_type = self._resource_type
         if not resource_type.schema:
-            return decode_custom(obj, resource_type.kind, resource_type, keep_nulls=True)[0]
+            return decode_custom_resource(obj, resource_type.kind, resource_type, keep_nulls=True)[0]
         try:
             decoded, unknown = decode_value(
                 obj, resource_type.schema, lenient=resource_type.lenient, warnings=self.warnings

@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.serializer.decode import (
 )
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.decoding import decode_custom
+from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.endpoints.patch import Patcher
 
 __all__ = ["Patcher", "build_body_type", "create_patcher", "decode_body", "decode_untyped"]
@@ -239,7 +239,7 @@ def _require_type_meta(body: _ParsedBody, resource_type: ResourceType) -> None:
 
 def _decode(body: _ParsedBody, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
     if not resource_type.schema:
-        return decode_custom(body.value, body.kind, resource_type)
+        return decode_custom_resource(body.value, body.kind, resource_type)
     try:
         return decode_value(
             body.value,

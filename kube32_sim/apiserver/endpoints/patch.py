@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.decoding import coerce_custom
+from kube32_sim.apis.apiextensions.decoding import coerce_custom_resource
 
 _PATCH_TYPES = {
     "application/json-patch+json": "json",
@@ -128,7 +128,7 @@ class Patcher:
         try:
             jsontext.encode_within_limits(patched)
             if not resource_type.schema:
-                return coerce_custom(patched, error_context.kind_of(resource_type), resource_type)
+                return coerce_custom_resource(patched, error_context.kind_of(resource_type), resource_type)
             self._check_type(error_context)
             obj, unknown = decode_value(
                 patched,

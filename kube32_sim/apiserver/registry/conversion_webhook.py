@@ -49,7 +49,9 @@ class ConversionWebhook:
 
     async def to_storage(self, obj: JsonObject) -> JsonObject:
         storage = next(iter(self._versions.values()))
-        return storage.migrate(storage.mark_version(await self._convert(obj, self._version.api_version, storage)))
+        return storage.migrate(
+            storage.with_version_marker(await self._convert(obj, self._version.api_version, storage))
+        )
 
     async def _convert(self, obj: JsonObject, source: str, target: CustomVersion) -> JsonObject:
         obj = orjson.loads(orjson.dumps(obj))

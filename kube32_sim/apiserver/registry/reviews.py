@@ -69,17 +69,17 @@ def _review_self_subject(obj: JsonObject, context: ReviewContext) -> JsonObject:
 
 
 def _review_self_access(obj: JsonObject, context: ReviewContext) -> JsonObject:
-    _raise_if_invalid(authorization.validate_self_access(obj))
+    _raise_if_invalid(authorization.validate_self_access_review(obj))
     return _authorize(obj["spec"], context.user, context)
 
 
 def _review_subject_access(obj: JsonObject, context: ReviewContext) -> JsonObject:
-    _raise_if_invalid(authorization.validate_subject_access(obj))
+    _raise_if_invalid(authorization.validate_subject_access_review(obj))
     return _authorize(obj["spec"], _parse_user(obj["spec"]), context)
 
 
 def _review_local_access(obj: JsonObject, context: ReviewContext) -> JsonObject:
-    _raise_if_invalid(authorization.validate_local_access(obj))
+    _raise_if_invalid(authorization.validate_local_access_review(obj))
     return _authorize(obj["spec"], _parse_user(obj["spec"]), context)
 
 

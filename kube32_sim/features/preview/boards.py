@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.node_state import node_type_name, reports_free_resources, simulated_node_type
-from kube32_sim.apis.core.pod.state import is_finished, is_unsettled
+from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.kube32 import node_resources
@@ -54,7 +54,7 @@ def group_reported_pods_by_node(pods: Iterable[JsonObject]) -> dict[str, list[Js
     by_node: dict[str, list[JsonObject]] = {}
     for pod in pods:
         node = pod["spec"].get("nodeName", "")
-        if node and not is_finished(pod) and not is_unsettled(pod.get("status") or {}):
+        if node and not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}):
             by_node.setdefault(node, []).append(pod)
     return by_node
 
@@ -157,7 +157,7 @@ class KubeletAdmission:
 
 
 def _is_running(pod: JsonObject) -> bool:
-    return not is_unsettled(pod.get("status") or {})
+    return not is_pending_or_waiting(pod.get("status") or {})
 
 
 def _node_type(node: JsonObject) -> NodeType | None:

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import container_requests_or_limits, pod_totals
+from kube32_sim.apis.core.pod.requests import container_requests_or_limits, effective_pod_requests
 
 MAX_AMOUNT = 2**53  # Larger amounts are capped, so that sums and percentages fit in 64 bits.
 SCORING_DEFAULTS = {"cpu": "100m", "memory": "200Mi"}
@@ -23,10 +23,10 @@ def pod_requests(spec: JsonObject, defaults: Mapping[str, str] | None = None) ->
 
     def container_nanos(container: JsonObject) -> dict[str, int]:
         requests = container_requests_or_limits(container)
-        # `pod_totals` also passes the overhead and the pod-level resources, which have no image.
+        # `effective_pod_requests` also passes the overhead and the pod-level resources, which have no image.
         return _parse_nanos({**defaults, **requests} if defaults and "image" in container else requests)
 
-    return _round_up(pod_totals(spec, container_nanos, {}))
+    return _round_up(effective_pod_requests(spec, container_nanos, {}))
 
 
 def resized_resources(container: JsonObject, container_status: JsonObject, status: JsonObject) -> JsonObject | None:

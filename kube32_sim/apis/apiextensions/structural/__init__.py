@@ -19,7 +19,7 @@ from kube32_sim.apis.apiextensions.structural.embedded import (
     coerce_metadata,
     drop_malformed_metadata,
     is_embedded,
-    validate_embedded,
+    validate_embedded_resource,
 )
 from kube32_sim.apis.apiextensions.structural.fast_validation import FastValidator
 from kube32_sim.apis.apiextensions.structural.managed_fields import shape_of_object
@@ -27,7 +27,7 @@ from kube32_sim.apis.apiextensions.structural.pruning import Pruner
 from kube32_sim.apis.apiextensions.structural.validation import (
     NIL_PATH,
     is_set_or_map,
-    validate_list,
+    validate_list_uniqueness,
     validate_object,
     validate_value,
 )
@@ -67,11 +67,13 @@ class StructuralSchema:
         except RecursionError:
             raise DecodeError(MAX_DEPTH_MSG) from None
         unknown.sort()
-        if self._embedded is not None:
+        if self._embedded_resource_visitor is not None:
             dropped: list[str] = []
             if stored:
-                self._embedded.visit(result, "", lambda _, value, __: drop_malformed_metadata(value))
-            self._embedded.visit(result, "", lambda _, value, path: dropped.extend(coerce_metadata(value, path)))
+                self._embedded_resource_visitor.visit(result, "", lambda _, value, __: drop_malformed_metadata(value))
+            self._embedded_resource_visitor.visit(
+                result, "", lambda _, value, path: dropped.extend(coerce_metadata(value, path))
+            )
             unknown += sorted(dropped)
         return result, unknown
 
@@ -86,7 +88,7 @@ class StructuralSchema:
         """
         if self._defaulter is None:
             return
-        if self._defaults_metadata and "metadata" in obj:
+        if self._has_metadata_defaults and "metadata" in obj:
             obj["metadata"] = deep_copy(obj["metadata"])
         self._defaulter.apply(obj, defaulting.DefaultingBudget(MAX_VALUES))
 
@@ -99,13 +101,17 @@ class StructuralSchema:
         excess fields at the root. With `only_status`, the status is the root, and embedded resources are not checked.
         """
         try:
-            errors = [] if self._checker.is_valid(obj) else self._collect_errors(obj, old, only_status)
+            errors = [] if self._fast_validator.is_valid(obj) else self._collect_errors(obj, old, only_status)
         except RecursionError:
             return [invalid_value(NIL_PATH, "", MAX_DEPTH_MSG)]
-        if self._embedded is not None and not only_status:
-            self._embedded.visit(obj, "", lambda _, value, path: errors.extend(validate_embedded(value, path)))
-        if self._lists is not None and (old is None or not _validate_unique_items(self._lists, old)):
-            errors += _validate_unique_items(self._lists, obj)
+        if self._embedded_resource_visitor is not None and not only_status:
+            self._embedded_resource_visitor.visit(
+                obj, "", lambda _, value, path: errors.extend(validate_embedded_resource(value, path))
+            )
+        if self._unique_list_visitor is not None and (
+            old is None or not _validate_unique_items(self._unique_list_visitor, old)
+        ):
+            errors += _validate_unique_items(self._unique_list_visitor, obj)
         return errors
 
     def _collect_errors(self, obj: JsonObject, old: JsonObject | None, only_status: bool) -> list[FieldError]:
@@ -116,7 +122,7 @@ class StructuralSchema:
             path = "status"
             schema, obj, old = (schema.get("properties") or {}).get(path, {}), obj[path], (old or {}).get(path)
         result = validate_value(schema, obj) if old is None else validate_object(schema, obj, old)
-        return [violation.error(path) for violation in result.violations.values()]
+        return [violation.to_field_error(path) for violation in result.violations.values()]
 
     def shape(self) -> Shape:
         """Return the object's shape for field ownership tracking."""
@@ -139,7 +145,7 @@ class StructuralSchema:
         return defaulting.has_defaults(self._schema)
 
     @cached_property
-    def _defaults_metadata(self) -> bool:
+    def _has_metadata_defaults(self) -> bool:
         return defaulting.has_defaults((self._schema.get("properties") or {}).get("metadata") or {})
 
     @cached_property
@@ -153,15 +159,15 @@ class StructuralSchema:
         return result
 
     @cached_property
-    def _checker(self) -> FastValidator:
+    def _fast_validator(self) -> FastValidator:
         return FastValidator(self._validation_schema)
 
     @cached_property
-    def _embedded(self) -> Visitor | None:
+    def _embedded_resource_visitor(self) -> Visitor | None:
         return build_visitor(self._schema, is_embedded)
 
     @cached_property
-    def _lists(self) -> Visitor | None:
+    def _unique_list_visitor(self) -> Visitor | None:
         return build_visitor(self._schema, is_set_or_map)
 
     @cached_property
@@ -175,5 +181,5 @@ def _copy_unpruned(obj: JsonObject) -> JsonObject:
 
 def _validate_unique_items(lists: Visitor, obj: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
-    lists.visit(obj, "", lambda schema, value, path: errors.extend(validate_list(schema, value, path)))
+    lists.visit(obj, "", lambda schema, value, path: errors.extend(validate_list_uniqueness(schema, value, path)))
     return errors

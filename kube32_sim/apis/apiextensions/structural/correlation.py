@@ -35,21 +35,21 @@ class CorrelatedObject:
         Return None if the list is not of type `map` or no old item matches.
         """
         schema = items_schema(self._schema)
-        if not self._is_map or schema is None or not isinstance(self.new, list) or not isinstance(self.old, list):
+        if not self._is_map_list or schema is None or not isinstance(self.new, list) or not isinstance(self.old, list):
             return None
         if self._old_items is None:
             self._old_items = {}
             for old in self.old:
-                if (key := self._key(old)) is not None:
+                if (key := self._item_key(old)) is not None:
                     self._old_items.setdefault(key, old)
-        old_item = self._old_items.get(self._key(self.new[index]) or ())
+        old_item = self._old_items.get(self._item_key(self.new[index]) or ())
         return None if old_item is None else CorrelatedObject(schema, self.new[index], old_item)
 
     @property
-    def _is_map(self) -> bool:
+    def _is_map_list(self) -> bool:
         return self._schema.get("x-kubernetes-list-type") == "map"
 
-    def _key(self, item: Any) -> tuple[Any, ...] | None:
+    def _item_key(self, item: Any) -> tuple[Any, ...] | None:
         keys = self._schema.get("x-kubernetes-list-map-keys") or ()
         if not isinstance(item, dict) or any(isinstance(item.get(key), dict | list | None) for key in keys):
             return None
@@ -59,14 +59,14 @@ class CorrelatedObject:
     def equal(self) -> bool:
         """Whether the value is unchanged. A field without a schema counts as changed."""
         if self._equal is None:
-            self._equal = self._compare()
+            self._equal = self._values_equal()
         return self._equal
 
-    def _compare(self) -> bool:
+    def _values_equal(self) -> bool:
         new, old = self.new, self.old
         if isinstance(new, dict) and isinstance(old, dict):
             return len(new) == len(old) and all(_is_unchanged(self.field(name)) for name in new)
-        if isinstance(new, list) and isinstance(old, list) and self._is_map and new and old:
+        if isinstance(new, list) and isinstance(old, list) and self._is_map_list and new and old:
             return len(new) == len(old) and all(_is_unchanged(self.item(index)) for index in range(len(new)))
         return deep_equal(new, old)
 

@@ -58,7 +58,9 @@ class Defaulter:
         self._children = [(name, child) for name, child in defaulters.items() if child is not None]
         additional, items = additional_properties(schema), items_schema(schema)
         self._additional = None if additional is None else build_defaulter(additional)
-        self._items = None if items is None else Defaulter(items) if _defaults_null(items) else build_defaulter(items)
+        self._items = (
+            None if items is None else Defaulter(items) if _should_default_null(items) else build_defaulter(items)
+        )
 
     @property
     def is_noop(self) -> bool:
@@ -99,21 +101,21 @@ class Defaulter:
         """Replace each non-nullable null with its default, if it has one."""
         for name in [name for name, item in value.items() if item is None]:
             child = child_schema(self._schema, name)
-            if child is not None and _defaults_null(child):
+            if child is not None and _should_default_null(child):
                 budget.spend(count_values(child["default"]))
                 value[name] = deep_copy(child["default"])
 
     def _apply_to_items(self, value: list[Any], budget: DefaultingBudget) -> None:
         items = items_schema(self._schema) or {}
         for index, item in enumerate(value):
-            if item is None and _defaults_null(items):
+            if item is None and _should_default_null(items):
                 budget.spend(count_values(items["default"]))
                 value[index] = deep_copy(items["default"])
             if self._items is not None:
                 self._items.apply(value[index], budget)
 
 
-def _defaults_null(schema: JsonObject) -> bool:
+def _should_default_null(schema: JsonObject) -> bool:
     """Return whether a null value is replaced by the default."""
     return not schema.get("nullable") and schema.get("default") is not None
 

@@ -70,7 +70,7 @@ def _is_decodable(metadata: JsonObject) -> bool:
     return True
 
 
-def validate_embedded(value: Any, path: str) -> list[FieldError]:
+def validate_embedded_resource(value: Any, path: str) -> list[FieldError]:
     """Validate the apiVersion, kind and metadata of an embedded resource."""
     if not isinstance(value, dict):
         return []

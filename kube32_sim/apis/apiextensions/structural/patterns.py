@@ -136,11 +136,11 @@ class _Program(Protocol):
 @lru_cache(maxsize=4096)
 def compile_matcher(pattern: str) -> Callable[[str], bool]:
     """Return a predicate that searches a string for `pattern`. Raise `PatternError` if it is invalid."""
-    program = _compile_small(pattern)
+    program = _compile_small_pattern(pattern)
     if program is not None:
         return partial(_matches, program)
-    _compile_large(pattern)
-    return lambda text: _matches(_compile_large(pattern), text)
+    _compile_large_pattern(pattern)
+    return lambda text: _matches(_compile_large_pattern(pattern), text)
 
 
 def find_all(pattern: str, text: str) -> Iterator[str]:
@@ -148,7 +148,7 @@ def find_all(pattern: str, text: str) -> Iterator[str]:
 
     As in Go, an empty match directly after the previous match is ignored.
     """
-    program = _compile_small(pattern) or _compile_large(pattern)
+    program = _compile_small_pattern(pattern) or _compile_large_pattern(pattern)
     data, previous_end = _replace_surrogates(text).encode(), -1  # RE2's wrapper is much slower on `str`.
     for match in program.finditer(data):
         start, end = match.span()
@@ -168,12 +168,12 @@ def _replace_surrogates(text: str) -> str:
 
 
 @lru_cache(maxsize=4096)
-def _compile_small(pattern: str) -> _Program | None:
+def _compile_small_pattern(pattern: str) -> _Program | None:
     return _compile(pattern, _SMALL_MEMORY_LIMIT)
 
 
 @lru_cache(maxsize=16)
-def _compile_large(pattern: str) -> _Program:
+def _compile_large_pattern(pattern: str) -> _Program:
     program = _compile(pattern, _LARGE_MEMORY_LIMIT)
     if program is None:
         raise PatternError(TOO_LARGE, pattern)

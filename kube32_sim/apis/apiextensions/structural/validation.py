@@ -77,7 +77,7 @@ class SchemaViolation:
     value: Any = None
     valid: Any = None
 
-    def error(self, base: str) -> FieldError:
+    def to_field_error(self, base: str) -> FieldError:
         """Convert to a field error. `base` is the path of the validated value, or "" for a whole object."""
         name = "" if self.code is ViolationCode.PATHLESS or self.name == "." else self.name.removeprefix(".")
         path = ".".join(part for part in (base, name) if part) or NIL_PATH
@@ -102,29 +102,29 @@ def _to_json(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False, sort_keys=True)
 
 
-def wrong_type(name: str, expected: str, value: str) -> SchemaViolation:
+def type_violation(name: str, expected: str, value: str) -> SchemaViolation:
     message = f"{name} in body must be of type {expected}: {quote(value)}"
     return SchemaViolation(ViolationCode.TYPE, name, message, value)
 
 
-def missing(name: str) -> SchemaViolation:
+def required_violation(name: str) -> SchemaViolation:
     return SchemaViolation(ViolationCode.REQUIRED, name, f"{name} in body is required")
 
 
-def not_in_enum(name: str, value: Any, allowed: EnumValues) -> SchemaViolation:
+def enum_violation(name: str, value: Any, allowed: EnumValues) -> SchemaViolation:
     message = f"{name} in body should be one of {allowed.formatted}"
     return SchemaViolation(ViolationCode.ENUM, name, message, value, allowed.values)
 
 
-def too_many_items(name: str, message: str, value: int, maximum: int) -> SchemaViolation:
+def too_many_items_violation(name: str, message: str, value: int, maximum: int) -> SchemaViolation:
     return SchemaViolation(ViolationCode.TOO_MANY, name, f"{name} in body {message}", value, maximum)
 
 
-def invalid(name: str, message: str, value: Any) -> SchemaViolation:
+def invalid_value_violation(name: str, message: str, value: Any) -> SchemaViolation:
     return SchemaViolation(ViolationCode.INVALID, name, f"{name} in body {message}", value)
 
 
-def pathless(message: str) -> SchemaViolation:
+def pathless_violation(message: str) -> SchemaViolation:
     return SchemaViolation(ViolationCode.PATHLESS, "", message)
 
 
@@ -143,7 +143,7 @@ def validate_string(schema: JsonObject, value: str, name: str) -> list[SchemaVio
     format_name = known_format(schema)
     check_format = get_format_checker(format_name) if format_name else None
     if check_format is not None and not check_format(value):
-        violations.append(wrong_type(name, format_name, value))
+        violations.append(type_violation(name, format_name, value))
     return violations
 
 
@@ -153,15 +153,15 @@ def _check_length_and_pattern(schema: JsonObject, value: str, name: str) -> Sche
         message = f"{name} in body should be at most {maximum} chars long"
         return SchemaViolation(ViolationCode.TOO_LONG, name, message, value, maximum)
     if minimum is not None and len(value) < minimum:
-        return invalid(name, f"should be at least {minimum} chars long", value)
+        return invalid_value_violation(name, f"should be at least {minimum} chars long", value)
     if not pattern:
         return None
     try:
         if compile_matcher(pattern)(value):
             return None
     except PatternError as error:
-        return invalid(name, f"should match '{pattern}, but pattern is invalid: {error}'", value)
-    return invalid(name, f"should match '{pattern}'", value)
+        return invalid_value_violation(name, f"should match '{pattern}, but pattern is invalid: {error}'", value)
+    return invalid_value_violation(name, f"should match '{pattern}'", value)
 
 
 def has_number_constraints(schema: JsonObject) -> bool:
@@ -177,7 +177,7 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
     kind = next((item for item in ("integer", "number") if item in types), "")
     violations = []
     if not _in_range(value, kind, format_name):
-        violations.append(_out_of_range("Checked", kind, format_name, name))
+        violations.append(_range_violation("Checked", kind, format_name, name))
     for key, subject, check in (
         ("multipleOf", "MultipleOf", _check_multiple_of),
         ("minimum", "Minimum boundary", _check_minimum),
@@ -188,7 +188,7 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
             continue
         exact = _in_range(bound, kind, format_name)
         if not exact:
-            violations.append(_out_of_range(subject, kind, format_name, name))
+            violations.append(_range_violation(subject, kind, format_name, name))
         exclusive = bool(schema.get(f"exclusive{key.capitalize()}"))
         violation = check(name, *_coerce_numbers(value, bound, exact=exact), exclusive)
         if violation is not None:
@@ -205,9 +205,9 @@ def _in_range(value: float, kind: str, format_name: str) -> bool:
     return format_name != "float" or abs(value) < _MAX_FLOAT32
 
 
-def _out_of_range(subject: str, kind: str, format_name: str, name: str) -> SchemaViolation:
+def _range_violation(subject: str, kind: str, format_name: str, name: str) -> SchemaViolation:
     format_text = f"with format {format_name}" if format_name else "(default format)"
-    return pathless(f"{subject} value must be of type {kind} {format_text} in {name}")
+    return pathless_violation(f"{subject} value must be of type {kind} {format_text} in {name}")
 
 
 def _coerce_numbers(value: float, bound: float, *, exact: bool) -> tuple[float, float]:
@@ -225,19 +225,25 @@ def _check_multiple_of(name: str, value: float, factor: float, _: bool) -> Schem
         is_valid = value % factor == 0
     else:
         is_valid = is_integral(1 / factor * value if factor < 1 else value / factor)
-    return None if is_valid else invalid(name, f"should be a multiple of {format_number(factor)}", value)
+    return (
+        None if is_valid else invalid_value_violation(name, f"should be a multiple of {format_number(factor)}", value)
+    )
 
 
 def _check_minimum(name: str, value: float, minimum: float, exclusive: bool) -> SchemaViolation | None:
     if value > minimum or (value == minimum and not exclusive):
         return None
-    return invalid(name, f"should be greater than {'' if exclusive else 'or equal to '}{format_number(minimum)}", value)
+    return invalid_value_violation(
+        name, f"should be greater than {'' if exclusive else 'or equal to '}{format_number(minimum)}", value
+    )
 
 
 def _check_maximum(name: str, value: float, maximum: float, exclusive: bool) -> SchemaViolation | None:
     if value < maximum or (value == maximum and not exclusive):
         return None
-    return invalid(name, f"should be less than {'' if exclusive else 'or equal to '}{format_number(maximum)}", value)
+    return invalid_value_violation(
+        name, f"should be less than {'' if exclusive else 'or equal to '}{format_number(maximum)}", value
+    )
 
 
 MAX_VISITS = 100_000  # stop after this many checks once an object is known to be invalid
@@ -335,7 +341,7 @@ def _validate_by_kind(
 def _validate_null(schema: JsonObject, name: str) -> ValidationResult:
     types = allowed_types(schema)
     if types and not schema.get("nullable"):
-        return ValidationResult([wrong_type(name, ",".join(types), "null")])
+        return ValidationResult([type_violation(name, ",".join(types), "null")])
     return ValidationResult((), 1)
 
 
@@ -349,17 +355,17 @@ def _validate_type(schema: JsonObject, value: Any, name: str) -> ValidationResul
         or (kind == "number" and "integer" in types and is_integral(value))
     )
     if format_name and kind not in ("string", "array") and not is_valid and value_format != format_name:
-        return ValidationResult([wrong_type(name, format_name, value_format)])
+        return ValidationResult([type_violation(name, format_name, value_format)])
     if format_name and kind in ("string", "array") and not numeric:
         return ValidationResult((), 1)
-    return ValidationResult((), 1) if is_valid else ValidationResult([wrong_type(name, ",".join(types), kind)])
+    return ValidationResult((), 1) if is_valid else ValidationResult([type_violation(name, ",".join(types), kind)])
 
 
 def _validate_enum(schema: JsonObject, value: Any, name: str) -> ValidationResult:
     values = schema.get("enum")
     if not values or value in (allowed := get_enum(values)):
         return ValidationResult()
-    return ValidationResult([not_in_enum(name, value, allowed)])
+    return ValidationResult([enum_violation(name, value, allowed)])
 
 
 def _validate_list(schema: JsonObject, value: list[Any], name: str, pair: CorrelatedObject | None) -> ValidationResult:
@@ -371,11 +377,13 @@ def _validate_list(schema: JsonObject, value: list[Any], name: str, pair: Correl
             result.add(validate_value(items, item, f"{name}[{index}]", pair.item(index) if pair is not None else None))
     minimum, maximum = schema.get("minItems"), schema.get("maxItems")
     if minimum is not None and len(value) < minimum:
-        result.add_violation(invalid(name, f"should have at least {minimum} items", len(value)))
+        result.add_violation(invalid_value_violation(name, f"should have at least {minimum} items", len(value)))
     if maximum is not None and len(value) > maximum:
-        result.add_violation(too_many_items(name, f"should have at most {maximum} items", len(value), maximum))
+        result.add_violation(
+            too_many_items_violation(name, f"should have at most {maximum} items", len(value), maximum)
+        )
     if schema.get("uniqueItems") and has_duplicates(value):
-        result.add_violation(invalid(name, "shouldn't contain duplicates", None))
+        result.add_violation(invalid_value_violation(name, "shouldn't contain duplicates", None))
     return result
 
 
@@ -389,9 +397,11 @@ def _validate_fields(
     result = ValidationResult()
     minimum, maximum = schema.get("minProperties"), schema.get("maxProperties")
     if minimum is not None and len(value) < minimum:
-        result.add_violation(invalid(name, f"should have at least {minimum} properties", len(value)))
+        result.add_violation(invalid_value_violation(name, f"should have at least {minimum} properties", len(value)))
     if maximum is not None and len(value) > maximum:
-        result.add_violation(too_many_items(name, f"should have at most {maximum} properties", len(value), maximum))
+        result.add_violation(
+            too_many_items_violation(name, f"should have at most {maximum} properties", len(value), maximum)
+        )
     properties, additional = schema.get("properties") or {}, additional_properties(schema)
     if additional is not None:
         for key in [key for key in value if key not in properties]:
@@ -406,7 +416,7 @@ def _validate_fields(
             result.add(validate_value(properties[key], item, path, _correlate_field(pair, name, key)))
     for key in schema.get("required") or ():
         if key not in value:
-            result.add_violation(missing(f"{name}.{key}"))
+            result.add_violation(required_violation(f"{name}.{key}"))
     return result
 
 
@@ -426,7 +436,7 @@ def _validate_combinators(schema: JsonObject, value: Any, name: str) -> Validati
             result.visits += sum(alternative.visits for alternative in results)
     negated = schema.get("not")
     if negated is not None and not _validate_value(negated, value, name, None).violations:
-        result.add_violation(pathless(f"{quote(name)} must not validate the schema (not)"))
+        result.add_violation(pathless_violation(f"{quote(name)} must not validate the schema (not)"))
     result.matches += 1
     return result
 
@@ -435,7 +445,7 @@ def _validate_any_of(results: list[ValidationResult], name: str) -> ValidationRe
     valid = next((item for item in results if not item.violations), None)
     if valid is not None:
         return valid
-    result = ValidationResult([pathless(f"{quote(name)} must validate at least one schema (anyOf)")])
+    result = ValidationResult([pathless_violation(f"{quote(name)} must validate at least one schema (anyOf)")])
     result.add(_best_match(results))
     return result
 
@@ -445,7 +455,9 @@ def _validate_one_of(results: list[ValidationResult], name: str) -> ValidationRe
     if len(valid) == 1:
         return valid[0]
     reason = f"Found {len(valid)} valid alternatives" if valid else "Found none valid"
-    result = ValidationResult([pathless(f"{quote(name)} must validate one and only one schema (oneOf). {reason}")])
+    result = ValidationResult(
+        [pathless_violation(f"{quote(name)} must validate one and only one schema (oneOf). {reason}")]
+    )
     if not valid:
         result.add(_best_match(results))
     return result
@@ -457,7 +469,7 @@ def _validate_all_of(results: list[ValidationResult], name: str) -> ValidationRe
         result.add(item)
     if result.violations:
         reason = ". None validated" if all(item.violations for item in results) else ""
-        result.add_violation(pathless(f"{quote(name)} must validate all the schemas (allOf){reason}"))
+        result.add_violation(pathless_violation(f"{quote(name)} must validate all the schemas (allOf){reason}"))
     return result
 
 
@@ -477,7 +489,7 @@ def is_set_or_map(schema: JsonObject) -> bool:
     return schema.get("x-kubernetes-list-type") in ("set", "map")
 
 
-def validate_list(schema: JsonObject, value: Any, path: str) -> list[FieldError]:
+def validate_list_uniqueness(schema: JsonObject, value: Any, path: str) -> list[FieldError]:
     """Check that the items of a set or map list are unique. This does not recurse into the items."""
     if not isinstance(value, list):
         return []

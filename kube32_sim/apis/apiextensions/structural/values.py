@@ -134,7 +134,7 @@ class EnumValues:
         self.texts = frozenset(value for value in values if isinstance(value, str))
         self._floats = frozenset(value for value in values if isinstance(value, float))
         self._integers = frozenset(value for value in values if type(value) is int)
-        self._others = frozenset(_key(value) for value in values if isinstance(value, bool | dict | list))
+        self._others = frozenset(_enum_key(value) for value in values if isinstance(value, bool | dict | list))
 
     def __contains__(self, value: Any) -> bool:
         """Test membership, converting a number to the enum's numeric type first. Null is never a member."""
@@ -144,14 +144,14 @@ class EnumValues:
             return value in self._integers or (bool(self._floats) and float(value) in self._floats)
         if isinstance(value, float):
             return value in self._floats or (abs(value) < 1 << 63 and int(value) in self._integers)
-        return value is not None and bool(self._others) and _key(value) in self._others
+        return value is not None and bool(self._others) and _enum_key(value) in self._others
 
     @cached_property
     def formatted(self) -> str:
         return format_value(self.values)
 
 
-def _key(value: Any) -> str:
+def _enum_key(value: Any) -> str:
     """Return a hashable key that distinguishes 1, 1.0 and true, as Go's DeepEqual does."""
     return json.dumps(value, sort_keys=True)
 

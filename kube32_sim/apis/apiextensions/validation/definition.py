@@ -96,7 +96,7 @@ class ApprovalState(Enum):
     MISSING = "Missing"
 
 
-def is_protected(group: str) -> bool:
+def is_protected_group(group: str) -> bool:
     """Return whether an API group is reserved for the Kubernetes project."""
     return group in ("k8s.io", "kubernetes.io") or group.endswith((".k8s.io", ".kubernetes.io"))
 
@@ -125,7 +125,7 @@ def _is_url(text: str) -> bool:
 
 def validate_approval(obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
     """Require a valid approval annotation in protected groups, unless an update leaves its state unchanged."""
-    if not is_protected(obj["spec"].get("group", "")):
+    if not is_protected_group(obj["spec"].get("group", "")):
         return []
     annotations = obj["metadata"].get("annotations")
     state, reason = get_approval_state(annotations)
@@ -180,11 +180,11 @@ def validate_deprecation(version: JsonObject, path: str) -> list[FieldError]:
     if text is None:
         return []
     misplaced = ["can only be set for deprecated versions"]
-    reasons = _validate_warning(text) if version.get("deprecated") else misplaced
+    reasons = _validate_warning_text(text) if version.get("deprecated") else misplaced
     return [invalid_value(f"{path}.deprecationWarning", text, reason) for reason in reasons]
 
 
-def _validate_warning(text: str) -> list[str]:
+def _validate_warning_text(text: str) -> list[str]:
     raw = text.encode("utf-8", "surrogatepass")
     reasons = ["must be <= 256 characters long"] if len(raw) > _MAX_WARNING_LENGTH else []
     if not text:
@@ -254,9 +254,9 @@ def build_ratchet_options(spec: JsonObject) -> RatchetOptions:
     old = schemas_by_version(spec)
     return RatchetOptions(
         ValidationOptions(
-            types=not _any_schema(spec, lambda node: bool(node.get("type")) and node["type"] not in TYPES),
-            atomic_sets=not _any_schema(spec, is_non_atomic_set),
-            map_keys=not _any_schema(spec, lambda node: bool(validate_list_keys(node, ""))),
+            types=not _any_schema_matches(spec, lambda node: bool(node.get("type")) and node["type"] not in TYPES),
+            atomic_sets=not _any_schema_matches(spec, is_non_atomic_set),
+            map_keys=not _any_schema_matches(spec, lambda node: bool(validate_list_keys(node, ""))),
         ),
         require_schemas=len(old) == len(spec.get("versions") or ()),
         old=old,
@@ -269,7 +269,7 @@ def schemas_by_version(spec: JsonObject) -> dict[str, JsonObject]:
     return {name: schema for name, schema in schemas.items() if schema is not None}
 
 
-def _any_schema(spec: JsonObject, predicate: Callable[[JsonObject], bool]) -> bool:
+def _any_schema_matches(spec: JsonObject, predicate: Callable[[JsonObject], bool]) -> bool:
     return any(predicate(node) for schema in iter_schemas(spec) for node in walk_schema(schema))
 
 
@@ -292,7 +292,7 @@ def validate_crd(obj: JsonObject) -> list[FieldError]:
         for field in ("generateName", "name")
         if metadata.get(field, expected) != expected
     ]
-    return errors + _validate_spec(spec, RatchetOptions()) + _validate_non_spec(obj, None)
+    return errors + _validate_spec(spec, RatchetOptions()) + _validate_non_spec_fields(obj, None)
 
 
 def validate_crd_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -302,7 +302,7 @@ def validate_crd_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
     if errors:
         errors = _validate_spec(spec, build_ratchet_options(old_spec))
     errors += _validate_immutable(spec, old_spec, is_condition_true(old, "Established"))
-    return errors + _validate_non_spec(obj, old)
+    return errors + _validate_non_spec_fields(obj, old)
 
 
 def validate_crd_status(obj: JsonObject) -> list[FieldError]:
@@ -310,7 +310,7 @@ def validate_crd_status(obj: JsonObject) -> list[FieldError]:
     return _validate_names((obj.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")
 
 
-def _validate_non_spec(obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
+def _validate_non_spec_fields(obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
     """Validate the status, the approval annotation and `preserveUnknownFields`."""
     spec, errors = obj["spec"], validate_crd_status(obj)
     errors += _validate_stored_versions((obj.get("status") or {}).get("storedVersions"), spec.get("versions") or [])
@@ -347,7 +347,7 @@ def _validate_spec(spec: JsonObject, ratchet: RatchetOptions) -> list[FieldError
     internal, preserve_unknown = to_internal(spec), bool(spec.get("preserveUnknownFields"))
     errors = _validate_group(spec.get("group", "")) + validate_one_of(spec, "spec", "scope", _SCOPES)
     errors += _validate_schemas_present(internal, ratchet, preserve_unknown)
-    if preserve_unknown and _any_schema(spec, lambda node: node.get("default") is not None):
+    if preserve_unknown and _any_schema_matches(spec, lambda node: node.get("default") is not None):
         reason = "must be false in order to use defaults in the schema"
         errors.append(invalid_value("spec.preserveUnknownFields", True, reason))
     for index, version in enumerate(internal.versions):
@@ -401,7 +401,7 @@ def _validate_version(
         errors += validate_schema(
             schema,
             f"{path}.schema.openAPIV3Schema",
-            status=_has_status(internal.subresources_of(version)),
+            status=_has_status_subresource(internal.subresources_of(version)),
             options=ratchet.options,
             old=ratchet.old.get(name),
         )
@@ -409,7 +409,9 @@ def _validate_version(
     errors += validate_each(
         version.get("additionalPrinterColumns"), _validate_column, f"{path}.additionalPrinterColumns"
     )
-    return errors + _validate_selectable(version.get("selectableFields") or [], schema, path, _NO_VERSION_SCHEMA_MSG)
+    return errors + _validate_selectable_fields(
+        version.get("selectableFields") or [], schema, path, _NO_VERSION_SCHEMA_MSG
+    )
 
 
 _NO_VERSION_SCHEMA_MSG = "may only be set when `version.schema.openAPIV3Schema` is not included"
@@ -417,7 +419,7 @@ _NO_VERSION_SCHEMA_MSG = "may only be set when `version.schema.openAPIV3Schema` 
 _NO_COMMON_SCHEMA_MSG = "may only be set when validations.schema is included"
 
 
-def _validate_selectable(
+def _validate_selectable_fields(
     fields: list[JsonObject], schema: JsonObject | None, path: str, no_schema_message: str
 ) -> list[FieldError]:
     if not fields:
@@ -427,7 +429,7 @@ def _validate_selectable(
     return validate_selectable_fields(fields, schema, f"{path}.selectableFields")
 
 
-def _has_status(subresources: JsonObject | None) -> bool:
+def _has_status_subresource(subresources: JsonObject | None) -> bool:
     return (subresources or {}).get("status") is not None
 
 
@@ -483,10 +485,10 @@ def _validate_shared_fields(internal: InternalSpec, ratchet: RatchetOptions) -> 
         errors += validate_schema(
             schema,
             "spec.validation.openAPIV3Schema",
-            status=any(map(_has_status, subresources)),
+            status=any(map(_has_status_subresource, subresources)),
             options=ratchet.options,
             old=ratchet.old.get(internal.version),
         )
     errors += validate_subresources(internal.subresources, "spec.subresources")
     errors += validate_each(internal.columns, _validate_column, "spec.additionalPrinterColumns")
-    return errors + _validate_selectable(internal.selectable, schema, "spec", _NO_COMMON_SCHEMA_MSG)
+    return errors + _validate_selectable_fields(internal.selectable, schema, "spec", _NO_COMMON_SCHEMA_MSG)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import FieldError, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.validation.formatting import format_rule
-from kube32_sim.apis.cel.cost import estimate
+from kube32_sim.apis.cel.cost import estimate_cost
 from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, sized_type
 from kube32_sim.apis.cel.environment import CompileError, Environment
 from kube32_sim.apis.cel.rules import EMBEDDED, RULES, validate_value
@@ -104,12 +104,12 @@ def _check_rule(
 ) -> list[FieldError]:
     optional = bool(rule.get("optionalOldSelf"))
     compiled = compiler.compile(rule["rule"], BOOL, optional=optional)
-    errors = budget.rule(f"{path}.rule", compiled.cost, compiler.sized, node.cardinality)
+    errors = budget.add_rule(f"{path}.rule", compiled.cost, compiler.sized, node.cardinality)
     if compiled.error:
         detail = "cel expression must evaluate to a bool" if compiled.error == _WRONG_TYPE else compiled.error
         errors.append(invalid_value(f"{path}.rule", format_rule(rule), detail))
     elif rule.get("messageExpression"):
-        errors += _check_message(compiler, rule, f"{path}.messageExpression", budget, optional=optional)
+        errors += _check_message_expression(compiler, rule, f"{path}.messageExpression", budget, optional=optional)
     if compiled.uses_old and node.uncorrelated:
         reason = f"oldSelf cannot be used on the uncorrelatable portion of the schema within {node.uncorrelated}"
         errors.append(invalid_value(f"{path}.rule", rule["rule"], reason))
@@ -119,12 +119,12 @@ def _check_rule(
     return errors
 
 
-def _check_message(
+def _check_message_expression(
     compiler: _RuleCompiler, rule: JsonObject, path: str, budget: CostBudget, *, optional: bool
 ) -> list[FieldError]:
     compiled = compiler.compile(rule["messageExpression"], STRING, optional=optional)
     if not compiled.error:
-        return budget.message_expression(path, compiled.cost)
+        return budget.add_message_expression(path, compiled.cost)
     if compiled.error == _WRONG_TYPE:
         return [invalid_value(path, format_rule(rule), "messageExpression must evaluate to a string")]
     return [invalid_value(path, format_rule(rule), f"messageExpression {compiled.error}")]
@@ -145,12 +145,12 @@ class _RuleCompiler:
     def compile(self, source: str, returns: CelType, *, optional: bool) -> _CompilationResult:
         environment = self._optional if optional else self._plain
         try:
-            kind, tree = environment.checked_tree(source)
+            kind, tree = environment.compile_to_tree(source)
         except CompileError as error:
             return _CompilationResult(0, f"compilation failed: {error}", False)
         if kind != returns:
             return _CompilationResult(0, _WRONG_TYPE, False)
-        return _CompilationResult(estimate(tree, self.sized).max, "", _uses_old_self(tree))
+        return _CompilationResult(estimate_cost(tree, self.sized).max, "", _uses_old_self(tree))
 
 
 def _uses_old_self(tree: Tree) -> bool:

@@ -67,7 +67,9 @@ def format_version(version: JsonObject) -> JsonObject:
         "Storage": bool(version.get("storage")),
         "Deprecated": bool(version.get("deprecated")),
         "DeprecationWarning": version.get("deprecationWarning"),
-        "Schema": None if schema is None else {"OpenAPIV3Schema": _format_optional(schema.get("openAPIV3Schema"))},
+        "Schema": None
+        if schema is None
+        else {"OpenAPIV3Schema": _format_optional_schema(schema.get("openAPIV3Schema"))},
         "Subresources": _format_subresources(version.get("subresources")),
         "AdditionalPrinterColumns": _format_columns(version.get("additionalPrinterColumns")),
         "SelectableFields": [{"JSONPath": item.get("jsonPath", "")} for item in version.get("selectableFields") or ()]
@@ -110,7 +112,7 @@ def format_schema(schema: JsonObject) -> JsonObject:
     return {go_name: _format_field(name, schema.get(name, zero)) for go_name, name, zero in _SCHEMA_FIELDS}
 
 
-def _format_optional(schema: JsonObject | None) -> JsonObject | None:
+def _format_optional_schema(schema: JsonObject | None) -> JsonObject | None:
     return None if schema is None else format_schema(schema)
 
 

@@ -268,7 +268,7 @@ class OpenApiValidator:
 
     def _visit_children(self, schema: JsonObject, path: str, position: _SchemaPosition, depth: int) -> None:
         inner = position._replace(is_root=False) if position.is_root else position
-        self._visit_additional(schema, path, inner, depth)
+        self._visit_additional_properties(schema, path, inner, depth)
         if properties := schema.get("properties"):
             self._visit_properties(properties, schema, path, position, depth)
         if schema.get("not") is not None:
@@ -288,7 +288,7 @@ class OpenApiValidator:
             if isinstance(child, dict):
                 self.visit(child, f"{path}.dependencies[{name}]", inner, depth)
 
-    def _visit_additional(self, schema: JsonObject, path: str, inner: _SchemaPosition, depth: int) -> None:
+    def _visit_additional_properties(self, schema: JsonObject, path: str, inner: _SchemaPosition, depth: int) -> None:
         values = schema.get("additionalProperties")
         if values is None:
             return

@@ -8,7 +8,7 @@ import orjson
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.structural.defaults import validate_defaults
+from kube32_sim.apis.apiextensions.structural.default_validation import validate_defaults
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.validation.formatting import GO_NAMES, format_schema
 from kube32_sim.apis.apiextensions.validation.nodes import MAX_DEPTH, iter_schemas, walk_schema
@@ -89,7 +89,7 @@ def _check_encoded_rules(schema: bytes, path: str, old: bytes | None) -> tuple[F
     return tuple(check_schema_rules(orjson.loads(schema), path, None if old is None else orjson.loads(old)))
 
 
-def format_warnings(spec: JsonObject, old: JsonObject | None) -> list[str]:
+def unknown_format_warnings(spec: JsonObject, old: JsonObject | None) -> list[str]:
     """Return a warning for each unknown string format that the old spec did not already use."""
     old_formats = _find_unknown_formats(old) if old else {}
     return [f'unrecognized format "{name}"' for name in _find_unknown_formats(spec) if name not in old_formats]

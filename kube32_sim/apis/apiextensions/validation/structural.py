@@ -72,7 +72,7 @@ def _validate_invariants(schema: JsonObject, path: str, level: str, errors: list
         if isinstance(values, dict):
             _validate_invariants(values, f"{path}.additionalProperties", _FIELD, errors)
     firsts = [child.get("anyOf") for child in (schema.get("allOf") or ())[:1]]
-    _validate_values(
+    _validate_value_constraints(
         schema, path, errors, schema.get("anyOf") == _INT_OR_STRING_ANY_OF, _INT_OR_STRING_ANY_OF in firsts
     )
     _validate_type(schema, path, level, errors)
@@ -85,7 +85,7 @@ def _validate_invariants(schema: JsonObject, path: str, level: str, errors: list
             if schema.get(key)
         ]
     if schema.get(EMBEDDED):
-        _validate_embedded(schema, path, errors)
+        _validate_embedded_resource(schema, path, errors)
 
 
 def _validate_type(schema: JsonObject, path: str, level: str, errors: list[FieldError]) -> None:
@@ -101,7 +101,7 @@ def _validate_type(schema: JsonObject, path: str, level: str, errors: list[Field
         errors.append(invalid_value(f"{path}.type", kind, "must be object at the root"))
 
 
-def _validate_embedded(schema: JsonObject, path: str, errors: list[FieldError]) -> None:
+def _validate_embedded_resource(schema: JsonObject, path: str, errors: list[FieldError]) -> None:
     if schema.get("additionalProperties") is not None:
         reason = "must not be used if x-kubernetes-embedded-resource is set"
         errors.append(forbidden_field(f"{path}.additionalProperties", reason))
@@ -144,7 +144,7 @@ _OMIT_EMPTY_FIELDS = frozenset(
 )
 
 
-def _validate_values(
+def _validate_value_constraints(
     schema: JsonObject, path: str, errors: list[FieldError], skip_any_of: bool, skip_first_any_of: bool
 ) -> None:
     """Validate a schema's `pattern`, allOf, anyOf, oneOf and not, appending any errors to `errors`.
@@ -162,11 +162,11 @@ def _validate_values(
         if key == "anyOf" and skip_any_of:
             continue
         for index, child in enumerate(schema.get(key) or ()):
-            _validate_nested(
+            _validate_combinator_schema(
                 child, f"{path}.{key}[{index}]", errors, key == "allOf" and index == 0 and skip_first_any_of
             )
     if schema.get("not") is not None:
-        _validate_nested(schema["not"], f"{path}.not", errors)
+        _validate_combinator_schema(schema["not"], f"{path}.not", errors)
 
 
 def _pattern_error(pattern: str) -> str:
@@ -178,14 +178,16 @@ def _pattern_error(pattern: str) -> str:
     return ""
 
 
-def _validate_nested(schema: JsonObject, path: str, errors: list[FieldError], skip_any_of: bool = False) -> None:
+def _validate_combinator_schema(
+    schema: JsonObject, path: str, errors: list[FieldError], skip_any_of: bool = False
+) -> None:
     """Validate a schema inside a combinator, which may constrain values but not define structure."""
-    _validate_values(schema, path, errors, skip_any_of, False)
+    _validate_value_constraints(schema, path, errors, skip_any_of, False)
     if schema.get("items") is not None:
-        _validate_nested(schema["items"], f"{path}.items", errors)
+        _validate_combinator_schema(schema["items"], f"{path}.items", errors)
     properties = schema.get("properties") or {}
     for name, child in properties.items():
-        _validate_nested(child, f"{path}.properties[{name}]", errors)
+        _validate_combinator_schema(child, f"{path}.properties[{name}]", errors)
     for key, reason in _FORBIDDEN_NESTED:
         if schema.get(key):
             errors.append(forbidden_field(f"{path}.{key}", f"{reason} to be structural"))

@@ -153,7 +153,7 @@ def _is_global_unicast(address: Address) -> bool:
     return not special and str(address) != "255.255.255.255"
 
 
-def _ip_predicate(name: str, id: str, predicate: Callable[[Address], bool]) -> Overload:
+def _ip_predicate_overload(name: str, id: str, predicate: Callable[[Address], bool]) -> Overload:
     return method(name, id, (IP,), "bool", lambda value: predicate(ipaddress.ip_address(value.text)))
 
 
@@ -163,11 +163,11 @@ OVERLOADS: list[Overload] = [
     function("ip.isCanonical", "ip_is_canonical", ("string",), "bool", lambda text: str(_parse_address(text)) == text),
     function("string", "ip_to_string", (IP,), "string", lambda value: value.text),
     method("family", "ip_family", (IP,), "int", lambda value: ipaddress.ip_address(value.text).version),
-    _ip_predicate("isUnspecified", "ip_is_unspecified", lambda address: address.is_unspecified),
-    _ip_predicate("isLoopback", "ip_is_loopback", lambda address: address.is_loopback),
-    _ip_predicate("isLinkLocalMulticast", "ip_is_link_local_multicast", is_link_local_multicast),
-    _ip_predicate("isLinkLocalUnicast", "ip_is_link_local_unicast", lambda address: address.is_link_local),
-    _ip_predicate("isGlobalUnicast", "ip_is_global_unicast", _is_global_unicast),
+    _ip_predicate_overload("isUnspecified", "ip_is_unspecified", lambda address: address.is_unspecified),
+    _ip_predicate_overload("isLoopback", "ip_is_loopback", lambda address: address.is_loopback),
+    _ip_predicate_overload("isLinkLocalMulticast", "ip_is_link_local_multicast", is_link_local_multicast),
+    _ip_predicate_overload("isLinkLocalUnicast", "ip_is_link_local_unicast", lambda address: address.is_link_local),
+    _ip_predicate_overload("isGlobalUnicast", "ip_is_global_unicast", _is_global_unicast),
     function("cidr", "string_to_cidr", ("string",), CIDR, _new_cidr),
     function("isCIDR", "is_cidr", ("string",), "bool", lambda text: can_parse(_parse_cidr, text)),
     function("string", "cidr_to_string", (CIDR,), "string", lambda value: value.text),

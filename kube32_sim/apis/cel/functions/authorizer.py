@@ -75,7 +75,7 @@ def _for_service_account(value: OpaqueValue, namespace: str, name: str) -> Opaqu
     return _with_fields(AUTHORIZER, value, account=[namespace, name])
 
 
-def _check(value: OpaqueValue, verb: str) -> OpaqueValue:
+def _check_authorization(value: OpaqueValue, verb: str) -> OpaqueValue:
     fields = json.loads(value.text)
     source = _authorizers_by_id[fields.pop("authorizer")]
     account = fields.pop("account", None)
@@ -111,8 +111,8 @@ OVERLOADS: list[Overload] = [
            _for_service_account),
     method("resource", "groupcheck_resource", (GROUP_CHECK, "string"), RESOURCE_CHECK, _build_resource_check),
     *(_setter_overload(name, id, field) for name, (id, field) in _CHECK_SETTERS.items()),
-    method("check", "pathcheck_check", (PATH_CHECK, "string"), DECISION, _check),
-    method("check", "resourcecheck_check", (RESOURCE_CHECK, "string"), DECISION, _check),
+    method("check", "pathcheck_check", (PATH_CHECK, "string"), DECISION, _check_authorization),
+    method("check", "resourcecheck_check", (RESOURCE_CHECK, "string"), DECISION, _check_authorization),
     method("errored", "decision_errored", (DECISION,), "bool", lambda value: False),
     method("error", "decision_error", (DECISION,), "string", lambda value: ""),
     method("allowed", "decision_allowed", (DECISION,), "bool", lambda value: json.loads(value.text)["allowed"]),

@@ -36,7 +36,7 @@ def _validate_uuid(text: str) -> list[str]:
     return [] if _UUID.fullmatch(text) else ["does not match the UUID format"]
 
 
-def _validate_byte(text: str) -> list[str]:
+def _validate_base64(text: str) -> list[str]:
     try:
         base64.b64decode(text, validate=True)
     except (binascii.Error, ValueError):
@@ -77,7 +77,7 @@ VALIDATORS: dict[str, Callable[[str], list[str]]] = {
     "labelValue": names.validate_label_value,
     "uri": _validate_uri,
     "uuid": _validate_uuid,
-    "byte": _validate_byte,
+    "byte": _validate_base64,
     "date": _validate_date,
     "datetime": _validate_datetime,
 }

@@ -35,7 +35,7 @@ def _parse_prerelease(text: str) -> str:
     return text
 
 
-def _check_build(text: str) -> None:
+def _check_build_metadata(text: str) -> None:
     if not text:
         raise ValueError("Build meta data is empty")
     if not _WORD.fullmatch(text):
@@ -55,7 +55,7 @@ def _parse(text: str) -> OpaqueValue:
     number = _parse_number(patch, "patch")
     words = [_parse_prerelease(word) for word in prerelease.split(".")] if dash else []
     for word in build.split(".") if plus else ():
-        _check_build(word)
+        _check_build_metadata(word)
     return OpaqueValue(SEMVER, f"{major}.{minor}.{number}" + ("-" + ".".join(words) if words else ""))
 
 

@@ -125,13 +125,13 @@ def to_string(value: Any) -> str:
     return str(value)
 
 
-def _get_value(optional: OptionalValue) -> Any:
+def _unwrap_optional(optional: OptionalValue) -> Any:
     if not optional.present:
         raise ValueError("optional.none() dereference")
     return optional.value
 
 
-def _of_non_zero(value: Any) -> OptionalValue:
+def _optional_of_non_zero(value: Any) -> OptionalValue:
     is_zero = not value or equal(value, Duration(0)) or equal(value, ZERO_TIMESTAMP)
     return NONE if is_zero else OptionalValue(True, value)
 
@@ -170,8 +170,8 @@ BUILTINS = [
     builtin("bytes", ("string",), _to_bytes),
     builtin("bytes", ("bytes",), bytes),
     builtin("optional.of", ("~A",), lambda value: OptionalValue(True, value)),
-    builtin("optional.ofNonZeroValue", ("~A",), _of_non_zero),
+    builtin("optional.ofNonZeroValue", ("~A",), _optional_of_non_zero),
     builtin("optional.none", (), lambda: NONE),
     builtin("hasValue", ("optional_type",), lambda optional: optional.present),
-    builtin("value", ("optional_type",), _get_value),
+    builtin("value", ("optional_type",), _unwrap_optional),
 ]

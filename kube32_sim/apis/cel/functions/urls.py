@@ -125,17 +125,17 @@ def _to_url(text: str) -> OpaqueValue:
     return OpaqueValue(URL, text)
 
 
-def _unwrap(value: OpaqueValue) -> GoUrl:
+def _unwrap_url(value: OpaqueValue) -> GoUrl:
     return parse_request_uri(value.text)
 
 
 OVERLOADS: list[Overload] = [
     function("url", "string_to_url", ("string",), URL, _to_url),
     function("isURL", "is_url_string", ("string",), "bool", lambda text: can_parse(parse_request_uri, text)),
-    method("getScheme", "url_get_scheme", (URL,), "string", lambda value: _unwrap(value).scheme),
-    method("getHost", "url_get_host", (URL,), "string", lambda value: _unwrap(value).host),
-    method("getHostname", "url_get_hostname", (URL,), "string", lambda value: _unwrap(value).hostname),
-    method("getPort", "url_get_port", (URL,), "string", lambda value: _unwrap(value).port),
-    method("getEscapedPath", "url_get_escaped_path", (URL,), "string", lambda value: _unwrap(value).path),
-    method("getQuery", "url_get_query", (URL,), "map<string, list<string>>", lambda value: _unwrap(value).values()),
+    method("getScheme", "url_get_scheme", (URL,), "string", lambda value: _unwrap_url(value).scheme),
+    method("getHost", "url_get_host", (URL,), "string", lambda value: _unwrap_url(value).host),
+    method("getHostname", "url_get_hostname", (URL,), "string", lambda value: _unwrap_url(value).hostname),
+    method("getPort", "url_get_port", (URL,), "string", lambda value: _unwrap_url(value).port),
+    method("getEscapedPath", "url_get_escaped_path", (URL,), "string", lambda value: _unwrap_url(value).path),
+    method("getQuery", "url_get_query", (URL,), "map<string, list<string>>", lambda value: _unwrap_url(value).values()),
 ]

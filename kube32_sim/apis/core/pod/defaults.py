@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.validation.resources import aggregate_resources, is_huge_page, is_pod_level
+from kube32_sim.apis.core.pod.validation.resources import aggregate_resources, is_huge_page, is_pod_level_resource
 
 _IMAGE_REFERENCE_RE = re.compile(
     r"(?![^/:@]{248})"  # A repository has at most 255 characters, including the implied "library/".
@@ -75,7 +75,7 @@ def _default_pod_resources(spec: JsonObject) -> None:
         if name in ("cpu", "memory"):
             requests.setdefault(name, amount.text)
     for name, quantity in resources["limits"].items():
-        if is_pod_level(name):
+        if is_pod_level_resource(name):
             requests.setdefault(name, quantity)
     if not requests:
         del resources["requests"]
@@ -153,7 +153,7 @@ def default_pull_policy(image: str) -> str:
     Otherwise it is `IfNotPresent`.
     """
     match = _IMAGE_REFERENCE_RE(image)
-    if match is None or (image != image.lower() and _has_upper_name(image)):
+    if match is None or (image != image.lower() and _has_uppercase_repository(image)):
         return "IfNotPresent"
     tag = match["tag"]
     if tag is None:
@@ -161,7 +161,7 @@ def default_pull_policy(image: str) -> str:
     return "Always" if tag == "latest" else "IfNotPresent"
 
 
-def _has_upper_name(image: str) -> bool:
+def _has_uppercase_repository(image: str) -> bool:
     """Return whether the repository part of an image reference contains uppercase letters, which is invalid."""
     name = image.partition("@")[0]
     head, slash, path = name.partition("/")
@@ -200,12 +200,12 @@ def default_volume(volume: JsonObject) -> None:
         if field in volume:
             volume[field].setdefault("defaultMode", _DEFAULT_FILE_MODE)
     if "downwardAPI" in volume:
-        _default_downward_items(volume["downwardAPI"])
+        _default_downward_api_items(volume["downwardAPI"])
     for source in (volume.get("projected") or {}).get("sources") or ():
         if "serviceAccountToken" in source:
             source["serviceAccountToken"].setdefault("expirationSeconds", 3600)
         if "downwardAPI" in source:
-            _default_downward_items(source["downwardAPI"])
+            _default_downward_api_items(source["downwardAPI"])
         for kind in _DISABLED_PROJECTIONS:
             source.pop(kind, None)
     if "hostPath" in volume:
@@ -220,7 +220,7 @@ def default_volume(volume: JsonObject) -> None:
     _default_network_disks(volume)
 
 
-def _default_downward_items(source: JsonObject) -> None:
+def _default_downward_api_items(source: JsonObject) -> None:
     for item in source.get("items") or ():
         if reference := item.get("fieldRef"):
             reference.setdefault("apiVersion", "v1")

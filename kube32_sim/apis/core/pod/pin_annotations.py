@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 
-class _Syntax(NamedTuple):
+class _AnnotationSyntax(NamedTuple):
     """The required pin settings of an annotation, and the valid words or ranges of its optional settings."""
 
     pins: tuple[str, ...]
@@ -14,10 +14,10 @@ class _Syntax(NamedTuple):
 
 
 _SYNTAX = {
-    "kube32.io/i2c-bus-": _Syntax(("sda", "scl"), {"hz": ((1000, 1_000_000),)}),
-    "kube32.io/uart-": _Syntax(("tx", "rx"), {"baud": ((300, 5_000_000),)}),
-    "kube32.io/rmt-tx": _Syntax(("pin",), {"carrier": ("0", (10_000, 500_000)), "duty": ((1, 99),)}),
-    "kube32.io/rmt-rx": _Syntax(("pin",), {"active": ("low", "high"), "idle_us": ((1000, 32_767),)}),
+    "kube32.io/i2c-bus-": _AnnotationSyntax(("sda", "scl"), {"hz": ((1000, 1_000_000),)}),
+    "kube32.io/uart-": _AnnotationSyntax(("tx", "rx"), {"baud": ((300, 5_000_000),)}),
+    "kube32.io/rmt-tx": _AnnotationSyntax(("pin",), {"carrier": ("0", (10_000, 500_000)), "duty": ((1, 99),)}),
+    "kube32.io/rmt-rx": _AnnotationSyntax(("pin",), {"active": ("low", "high"), "idle_us": ((1000, 32_767),)}),
 }
 _DIGITS = "0123456789"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.validation.annotations import annotated_profiles
+from kube32_sim.apis.core.pod.validation.annotations import iter_app_armor_profiles
 
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -54,7 +54,7 @@ def _build_requirements(keys: Sequence[str], operator: str, labels: JsonObject) 
 def apply_app_armor_annotations(pod: JsonObject) -> None:
     """Copy AppArmor profiles from annotations to containers that do not set `appArmorProfile`."""
     annotations = pod["metadata"].get("annotations") or {}
-    for container, profile in annotated_profiles(annotations, pod["spec"]):
+    for container, profile in iter_app_armor_profiles(annotations, pod["spec"]):
         security = container.get("securityContext") or {}
         if profile is not None and security.get("appArmorProfile") is None:
             container["securityContext"] = {**security, "appArmorProfile": profile}

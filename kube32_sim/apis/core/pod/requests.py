@@ -20,7 +20,7 @@ def container_requests_or_limits(container: JsonObject) -> Mapping[str, Any]:
     return {**(resources.get("limits") or {}), **(resources.get("requests") or {})}
 
 
-def pod_totals(
+def effective_pod_requests(
     spec: JsonObject, amounts_of: Callable[[JsonObject], Amounts], defaults: Mapping[str, int] | None = None
 ) -> Amounts:
     """Return a pod's effective requests, including sidecars, pod-level resources and overhead.

@@ -16,7 +16,7 @@ def is_finished(pod: JsonObject) -> bool:
     return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
 
 
-def is_unsettled(status: JsonObject) -> bool:
+def is_pending_or_waiting(status: JsonObject) -> bool:
     """Return whether a pod status is Pending or has a waiting container.
 
     The resource usage that a board reports is assumed not to include such a pod.

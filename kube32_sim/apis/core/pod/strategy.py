@@ -65,10 +65,10 @@ class PodStrategy(Strategy):
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         obj["status"] = old.get("status", {})
         if context.subresource == "ephemeralcontainers":
-            obj["spec"] = _with_ephemeral(obj, old)
+            obj["spec"] = _with_ephemeral_containers(obj, old)
             obj["metadata"] = _preserve_metadata(obj, old)
         elif context.subresource == "resize":
-            obj["spec"] = _with_resources(obj, old)
+            obj["spec"] = _build_resized_spec(obj, old)
             obj["metadata"] = _preserve_metadata(obj, old)
         generation = old["metadata"].get("generation", 1)
         changed = obj["spec"] != old["spec"]
@@ -124,14 +124,14 @@ def _preserve_observed_generation(conditions: Sequence[JsonObject], old: Sequenc
             condition["observedGeneration"] = generation
 
 
-def _with_ephemeral(obj: JsonObject, old: JsonObject) -> JsonObject:
+def _with_ephemeral_containers(obj: JsonObject, old: JsonObject) -> JsonObject:
     spec = {key: value for key, value in old["spec"].items() if key != "ephemeralContainers"}
     if containers := obj["spec"].get("ephemeralContainers"):
         spec["ephemeralContainers"] = containers
     return spec
 
 
-def _with_resources(obj: JsonObject, old: JsonObject) -> JsonObject:
+def _build_resized_spec(obj: JsonObject, old: JsonObject) -> JsonObject:
     """Return the spec for a resize: the old spec with the resources and resize policies of `obj`.
 
     If the container names or their order changed, the new container list is used so that validation rejects it.

@@ -56,7 +56,7 @@ class ServiceStrategy(SpecStrategy):
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
         spec, old_spec = obj["spec"], old["spec"]
-        _preserve_allocated(spec, old_spec)
+        _preserve_allocated_values(spec, old_spec)
         _normalize_cluster_ips(spec, old_spec)
         _infer_families(spec, old_spec)
         _drop_type_dependent_fields(spec, old_spec)
@@ -111,7 +111,7 @@ def _node_ports(spec: JsonObject) -> set[int]:
     return {port["nodePort"] for port in spec.get("ports") or () if port.get("nodePort")}
 
 
-def _preserve_allocated(spec: JsonObject, old_spec: JsonObject) -> None:
+def _preserve_allocated_values(spec: JsonObject, old_spec: JsonObject) -> None:
     """Keep the allocated cluster IPs and node ports if an update omits them."""
     if _needs_cluster_ip(spec) and _needs_cluster_ip(old_spec):
         for field in ("clusterIP", "clusterIPs"):

@@ -122,7 +122,7 @@ def _validate_ips_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldEr
         errors.append(invalid_value(f"{path}[0]", None, "primary clusterIP can not be unset"))
     elif old and new[0] != old[0]:
         errors.append(invalid_value(f"{path}[0]", new, _IMMUTABLE_MSG))
-    return errors + _validate_downgrade(spec, new, old, "clusterIP")
+    return errors + _validate_single_stack_downgrade(spec, new, old, "clusterIP")
 
 
 def _validate_families_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
@@ -138,10 +138,12 @@ def _validate_families_update(spec: JsonObject, old_spec: JsonObject) -> list[Fi
         errors.append(invalid_value(path, new or None, "primary ipFamily can not be unset"))
     if new and old and new[0] != old[0]:
         errors.append(invalid_value(path, spec.get("clusterIPs"), _IMMUTABLE_MSG))
-    return errors + _validate_downgrade(spec, new, old, "ipFamily")
+    return errors + _validate_single_stack_downgrade(spec, new, old, "ipFamily")
 
 
-def _validate_downgrade(spec: JsonObject, new: list[str], old: list[str], field_name: str) -> list[FieldError]:
+def _validate_single_stack_downgrade(
+    spec: JsonObject, new: list[str], old: list[str], field_name: str
+) -> list[FieldError]:
     """Require `ipFamilyPolicy: SingleStack` when the secondary cluster IP or family is removed."""
     policy = spec.get("ipFamilyPolicy")
     if len(new) != 1 or len(old) < 2 or policy == "SingleStack":
@@ -173,7 +175,7 @@ def validate_service(service: JsonObject) -> list[FieldError]:
     ports, kind = spec.get("ports") or [], spec.get("type", "")
     if errors := validate_cluster_ips(spec):
         return errors
-    errors += _validate_topology(service["metadata"].get("annotations") or {})
+    errors += _validate_topology_annotations(service["metadata"].get("annotations") or {})
     if not ports and not is_headless(spec) and kind != "ExternalName":
         errors.append(required("spec.ports"))
     errors += _validate_type_fields(spec, kind)
@@ -189,13 +191,13 @@ def validate_service(service: JsonObject) -> list[FieldError]:
     errors += validate_one_of(spec, "spec", "type", TYPES)
     errors += _validate_port_numbers(ports, kind)
     errors += _validate_load_balancer(service, spec, kind)
-    return errors + _validate_traffic(spec, kind)
+    return errors + _validate_traffic_policies(spec, kind)
 
 
 TOPOLOGY_HINTS, TOPOLOGY_MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
 
 
-def _validate_topology(annotations: Mapping[str, str]) -> list[FieldError]:
+def _validate_topology_annotations(annotations: Mapping[str, str]) -> list[FieldError]:
     hints = annotations.get(TOPOLOGY_HINTS)
     if hints is None or annotations.get(TOPOLOGY_MODE, hints) == hints:
         return []
@@ -246,13 +248,13 @@ def _validate_session_affinity(spec: JsonObject) -> list[FieldError]:
     errors = validate_one_of(spec, "spec", "sessionAffinity", ("ClientIP", "None"))
     config, path = spec.get("sessionAffinityConfig"), "spec.sessionAffinityConfig"
     if spec.get("sessionAffinity") == "ClientIP":
-        errors += _validate_client_ip(config, path)
+        errors += _validate_client_ip_affinity(config, path)
     elif spec.get("sessionAffinity") == "None" and config is not None:
         errors.append(forbidden_field(path, "must not be set when session affinity is None"))
     return errors
 
 
-def _validate_client_ip(config: JsonObject | None, path: str) -> list[FieldError]:
+def _validate_client_ip_affinity(config: JsonObject | None, path: str) -> list[FieldError]:
     if config is None:
         return [required(path, "when session affinity type is ClientIP")]
     client = config.get("clientIP")
@@ -298,10 +300,10 @@ def _validate_load_balancer(service: JsonObject, spec: JsonObject, kind: str) ->
     )
     if spec.get("allocateLoadBalancerNodePorts") is not None and kind != "LoadBalancer":
         errors.append(forbidden_field("spec.allocateLoadBalancerNodePorts", _ONLY_LOAD_BALANCER_MSG))
-    return errors + _validate_balancer_class(spec)
+    return errors + _validate_load_balancer_class(spec)
 
 
-def _validate_balancer_class(spec: JsonObject) -> list[FieldError]:
+def _validate_load_balancer_class(spec: JsonObject) -> list[FieldError]:
     balancer, path = spec.get("loadBalancerClass"), "spec.loadBalancerClass"
     if balancer is None:
         return []
@@ -325,7 +327,7 @@ def _validate_source_ranges(annotations: Mapping[str, str], ranges: list[str] | 
     return errors
 
 
-def _validate_traffic(spec: JsonObject, kind: str) -> list[FieldError]:
+def _validate_traffic_policies(spec: JsonObject, kind: str) -> list[FieldError]:
     errors: list[FieldError] = []
     external = spec.get("externalTrafficPolicy", "")
     if is_externally_accessible(spec):
@@ -358,7 +360,7 @@ def validate_service_update(new: JsonObject, old: JsonObject) -> list[FieldError
     balancer = spec.get("loadBalancerClass")
     if old_spec.get("type") == spec.get("type") == "LoadBalancer" and balancer != old_spec.get("loadBalancerClass"):
         errors.append(invalid_value("spec.loadBalancerClass", balancer, "may not change once set"))
-    errors += _validate_balancer_class(spec)
+    errors += _validate_load_balancer_class(spec)
     checked = needs_health_check(spec) and needs_health_check(old_spec)
     if checked and spec.get("healthCheckNodePort", 0) != old_spec.get("healthCheckNodePort", 0):
         errors.append(forbidden_field("spec.healthCheckNodePort", IMMUTABLE_MSG))
@@ -384,11 +386,11 @@ def validate_service_status(service: JsonObject) -> list[FieldError]:
             errors.append(forbidden_field(f"{path}.ipMode", "may not be specified when `ip` is not set"))
         elif mode not in _IP_MODES:
             errors.append(not_supported(f"{path}.ipMode", mode, _IP_MODES))
-        errors += validate_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
+        errors += validate_load_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
     return errors
 
 
-def validate_balancer_host(host: str, path: str) -> list[FieldError]:
+def validate_load_balancer_host(host: str, path: str) -> list[FieldError]:
     if not host:
         return []
     errors = validate_format(host, names.validate_dns1123_subdomain, path)

@@ -71,7 +71,7 @@ def _validate_storage_os(source: JsonObject, path: str) -> list[FieldError]:
     return SOURCE_VALIDATORS["storageos"](without_secret, path) + _validate_secret_location(source, path)
 
 
-def _validate_local(source: JsonObject, path: str) -> list[FieldError]:
+def _validate_local_volume(source: JsonObject, path: str) -> list[FieldError]:
     text, subpath = source.get("path", ""), f"{path}.path"
     return validate_no_backsteps(text, subpath) if text else [required(subpath)]
 
@@ -81,11 +81,11 @@ def _validate_csi(source: JsonObject, path: str) -> list[FieldError]:
     errors += require_fields("volumeHandle")(source, path)
     for field in _CSI_SECRETS:
         if source.get(field) is not None:
-            errors += _validate_secret(source[field], f"{path}.{field}")
+            errors += _validate_secret_reference(source[field], f"{path}.{field}")
     return errors
 
 
-def _validate_secret(reference: JsonObject, path: str) -> list[FieldError]:
+def _validate_secret_reference(reference: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field, check in (("name", names.validate_dns1123_subdomain), ("namespace", names.validate_dns1123_label)):
         value, subpath = reference.get(field, ""), f"{path}.{field}"
@@ -103,7 +103,7 @@ _VALIDATORS: dict[str, Validator] = {
     "glusterfs": _validate_glusterfs,
     "cinder": _validate_cinder,
     "azureFile": _validate_azure_file,
-    "local": _validate_local,
+    "local": _validate_local_volume,
     "storageos": _validate_storage_os,
     "csi": _validate_csi,
 }

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 from kube32_sim.apis.core.node_labels import node_affinity_warnings
-from kube32_sim.apis.core.pod.validation.resources import is_native
+from kube32_sim.apis.core.pod.validation.resources import is_native_resource
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.quota_validation import to_nanos
 from kube32_sim.apis.core.volume.sources import SOURCES, get_sources, validate_sources
@@ -33,7 +33,7 @@ def validate_access_modes(spec: JsonObject, path: str) -> list[FieldError]:
     return errors
 
 
-def validate_positive(value: Any, path: str) -> list[FieldError]:
+def validate_positive_quantity(value: Any, path: str) -> list[FieldError]:
     return [invalid_value(path, str(value), _NOT_POSITIVE_MSG)] if to_nanos(value) <= 0 else []
 
 
@@ -53,7 +53,7 @@ def validate_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
     errors += validate_label_selector(spec.get("selector"), f"{path}.selector")
     errors += validate_access_modes(spec, f"{path}.accessModes")
     size, subpath = _requested_size(spec), f"{path}.resources[storage]"
-    errors += [required(subpath)] if size is None else validate_positive(size, subpath)
+    errors += [required(subpath)] if size is None else validate_positive_quantity(size, subpath)
     errors += validate_class_name(spec.get("storageClassName"), f"{path}.storageClassName")
     mode = spec.get("volumeMode")
     if mode is not None and mode not in VOLUME_MODES:
@@ -141,7 +141,7 @@ def validate_claim_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
         old_spec.pop("volumeAttributesClassName", None)
     if spec != old_spec:
         errors.append(forbidden_field("spec", _IMMUTABLE_SPEC_MSG))
-    errors += _validate_shrink(new, old)
+    errors += _validate_size_decrease(new, old)
     errors += validate_immutable(new["spec"].get("volumeMode"), old["spec"].get("volumeMode"), "volumeMode")
     return errors + _validate_attributes_class_update(new["spec"], old)
 
@@ -176,7 +176,7 @@ def _with_old_size(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
     return resources
 
 
-def _validate_shrink(new: JsonObject, old: JsonObject) -> list[FieldError]:
+def _validate_size_decrease(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Allow a storage request to shrink only to a size that exceeds the current capacity."""
     requested, previous = _size_in_nanos(_requested_size(new["spec"])), _size_in_nanos(_requested_size(old["spec"]))
     capacity = _size_in_nanos(((old.get("status") or {}).get("capacity") or {}).get("storage"))
@@ -225,7 +225,7 @@ def validate_claim_status(status: JsonObject) -> list[FieldError]:
 def _validate_claim_resource(name: str, path: str) -> list[FieldError]:
     if errors := validate_format(name, names.validate_qualified_name, path):
         return errors
-    return [not_supported(path, name, ("storage",))] if is_native(name) and name != "storage" else []
+    return [not_supported(path, name, ("storage",))] if is_native_resource(name) and name != "storage" else []
 
 
 def _validate_amount(value: str, path: str) -> list[FieldError]:
@@ -269,7 +269,7 @@ def validate_persistent_volume(obj: JsonObject) -> list[FieldError]:
         errors.append(not_supported("spec.persistentVolumeReclaimPolicy", policy, _RECLAIM_POLICIES))
     errors += _validate_node_affinity(spec.get("nodeAffinity"), "spec.nodeAffinity")
     errors += validate_sources(spec, obj["metadata"].get("name", ""), "spec")
-    if policy == "Recycle" and _is_root((spec.get("hostPath") or {}).get("path", "")):
+    if policy == "Recycle" and _is_root_path((spec.get("hostPath") or {}).get("path", "")):
         reason = "may not be 'recycle' for a hostPath mount of '/'"
         errors.append(forbidden_field("spec.persistentVolumeReclaimPolicy", reason))
     errors += validate_class_name(spec.get("storageClassName"), "spec.storageClassName")
@@ -279,7 +279,7 @@ def validate_persistent_volume(obj: JsonObject) -> list[FieldError]:
     return errors + _validate_attributes_class(spec)
 
 
-def _is_root(path: str) -> bool:
+def _is_root_path(path: str) -> bool:
     return bool(path) and posixpath.normpath(path) in ("/", "//")
 
 
@@ -289,7 +289,7 @@ def _validate_capacity(capacity: JsonObject) -> list[FieldError]:
         errors.append(not_supported("spec.capacity", dict(sorted(capacity.items())) or None, ("storage",)))
     for name in sorted(capacity):
         path, value = f"spec.capacity[{name}]", capacity[name]
-        errors += _validate_amount(value, path) + validate_positive(value, path)
+        errors += _validate_amount(value, path) + validate_positive_quantity(value, path)
     return errors
 
 
@@ -312,7 +312,7 @@ def _validate_attributes_class(spec: JsonObject) -> list[FieldError]:
     return errors
 
 
-def validate_inline(spec: JsonObject, path: str) -> list[FieldError]:
+def validate_inline_volume_spec(spec: JsonObject, path: str) -> list[FieldError]:
     """Validate the inline volume spec of a VolumeAttachment."""
     errors = [forbidden_field(f"{path}.{field}", _INLINE_MSG) for field in ("claimRef", "capacity") if field in spec]
     if spec.get("csi") is None:
@@ -341,7 +341,7 @@ def validate_persistent_volume_update(new: JsonObject, old: JsonObject) -> list[
     """
     spec, old_spec = new["spec"], old["spec"]
     errors: list[FieldError] = []
-    if _immutable_source(spec, old_spec) != get_sources(old_spec):
+    if _immutable_source_fields(spec, old_spec) != get_sources(old_spec):
         reason = "spec.persistentvolumesource is immutable after creation"
         errors.append(forbidden_field("spec.persistentvolumesource", reason))
     errors += validate_immutable(spec.get("volumeMode"), old_spec.get("volumeMode"), "volumeMode")
@@ -355,7 +355,7 @@ def validate_persistent_volume_update(new: JsonObject, old: JsonObject) -> list[
     return errors
 
 
-def _immutable_source(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
+def _immutable_source_fields(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
     """Return the new source without a newly added `controllerExpandSecretRef`, which is an allowed change."""
     source, added = get_sources(spec), "controllerExpandSecretRef"
     csi, previous = source.get("csi"), old_spec.get("csi")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS, RUN_SECONDS, is_task, validate_sim_annotations
+from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS, RUN_SECONDS, is_job_or_hook_pod, validate_sim_annotations
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 
 _PODS = ("", "pods")
@@ -49,7 +49,7 @@ def _collect_annotation_warnings(group_resource: tuple[str, str], kind: str, obj
 
 def _collect_completion_warnings(group_resource: tuple[str, str], obj: JsonObject) -> list[str]:
     """Return a warning if a standalone run-to-completion pod lacks `run-seconds` and will never exit."""
-    if group_resource != _PODS or obj["metadata"].get("ownerReferences") or is_task(obj["metadata"]):
+    if group_resource != _PODS or obj["metadata"].get("ownerReferences") or is_job_or_hook_pod(obj["metadata"]):
         return []
     return [f"{RUN_SECONDS} is not set: the containers run until the pod is deleted"] if _never_completes(obj) else []
 

@@ -127,7 +127,8 @@ def compile_common_fields(obj: JsonObject) -> CommonPolicyFields:
             spec.get("matchConditions") or (), params=params is not None, fail_open=fail_open
         ),
         "variables": {
-            item["name"]: compiler.add(item["name"], item["expression"]) for item in spec.get("variables") or ()
+            item["name"]: compiler.add_variable(item["name"], item["expression"])
+            for item in spec.get("variables") or ()
         },
     }
     return CommonPolicyFields(fields, compiler)

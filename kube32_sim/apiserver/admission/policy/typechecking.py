@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
-from kube32_sim.apis.cel.cost_sizes import escape, sized_type
+from kube32_sim.apis.cel.cost_sizes import escape_property_name, sized_type
 from kube32_sim.apis.cel.schema_types import to_cel_type
 from kube32_sim.apis.cel.types import (
     BOOL,
@@ -65,7 +65,7 @@ def _build_compiler(resource_type: ResourceType, params: CelType | None, spec: J
     types = {"object": kind, "oldObject": kind, **({"params": params} if params is not None else {})}
     compiler = ExpressionCompiler(params=params is not None, composed=True, types=types)
     for variable in spec.get("variables") or ():
-        compiler.add(variable["name"], variable["expression"])
+        compiler.add_variable(variable["name"], variable["expression"])
     return compiler
 
 
@@ -124,7 +124,7 @@ def _object_cel_type(key: str, ancestors: tuple[str, ...]) -> CelType:
         return DYN
     if not properties:
         return _schema_cel_type(definition, (*ancestors, key))
-    escaped = ((escape(name), inner) for name, inner in properties.items())
+    escaped = ((escape_property_name(name), inner) for name, inner in properties.items())
     fields = {name: _schema_cel_type(inner, (*ancestors, key)) for name, inner in escaped if name is not None}
     return object_type(key.replace(".", "_").replace("-", "_"), fields)
 

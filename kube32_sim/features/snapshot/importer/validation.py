@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import conversion
-from kube32_sim.apis.apiextensions.decoding import decode_custom
+from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
@@ -134,7 +134,7 @@ class ImportValidator:
         if resource_type.group_resource == CRD_RESOURCE:
             self._register_crd(obj)
         if resource_type.custom is not None:
-            obj = resource_type.custom.mark_version(obj)
+            obj = resource_type.custom.with_version_marker(obj)
         storage_type = (
             self.table.by_group_resource(resource_type.group_resource)
             if resource_type.custom is None
@@ -195,7 +195,7 @@ class ImportValidator:
             if resource_type.schema:
                 obj, unknown = decode_value(value, resource_type.schema, lenient=resource_type.lenient)
             else:
-                obj, unknown = decode_custom(value, kind, resource_type)
+                obj, unknown = decode_custom_resource(value, kind, resource_type)
         except DecodeError as error:
             raise InvalidObjectError(
                 [FieldError("FieldValueInvalid", "", f"{_display_name(kind, value)}: {error}")]

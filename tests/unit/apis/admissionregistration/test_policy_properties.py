@@ -26,7 +26,7 @@ SOURCES = st.lists(st.sampled_from(WORDS), max_size=12).map(" ".join) | st.text(
 @cache
 def compiler() -> ExpressionCompiler:
     result = ExpressionCompiler(params=True, composed=True)
-    result.add("x", "object.spec")
+    result.add_variable("x", "object.spec")
     return result
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import count
 from typing import Any
 
-from kube32_sim.apis.cel.cost import estimate
+from kube32_sim.apis.cel.cost import estimate_cost
 from kube32_sim.apis.cel.cost_sizes import Range, SizedType, sized_type
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apis.cel.tree import Tree, decode
@@ -46,7 +46,7 @@ def compile_tree(expression: str, schema: dict[str, Any] | None = None) -> Tree:
 
 
 def estimate_expression(expression: str, schema: dict[str, Any] | None = None) -> Range:
-    return estimate(compile_tree(expression, schema), _sized(schema) if schema else None)
+    return estimate_cost(compile_tree(expression, schema), _sized(schema) if schema else None)
 
 
 def _sized(schema: dict[str, Any]) -> SizedType:

@@ -42,7 +42,7 @@ def _messages(errors: list[Any]) -> list[str]:
     ],
 )
 def test_rule_over_limit_is_rejected_with_factor(cost: int, factor: str) -> None:
-    errors = CostBudget().rule(_RULE, cost, _TEXT, _ONCE)
+    errors = CostBudget().add_rule(_RULE, cost, _TEXT, _ONCE)
     assert _messages(errors) == [
         f"{_RULE}: Forbidden: estimated rule cost exceeds budget by factor of {factor} {_HINT}"
     ]
@@ -50,20 +50,20 @@ def test_rule_over_limit_is_rejected_with_factor(cost: int, factor: str) -> None
 
 
 def test_rule_at_cost_limit_is_accepted() -> None:
-    assert CostBudget().rule(_RULE, 10_000_000, _TEXT, _ONCE) == []
+    assert CostBudget().add_rule(_RULE, 10_000_000, _TEXT, _ONCE) == []
 
 
 def test_message_expression_over_limit_has_distinct_error() -> None:
     path = "x-kubernetes-validations[1].messageExpression"
-    errors = CostBudget().message_expression(path, 20_000_000)
+    errors = CostBudget().add_message_expression(path, 20_000_000)
     text = "estimated messageExpression cost exceeds budget by factor of 2.0x"
     assert _messages(errors) == [f"{path}: Forbidden: {text} {_HINT}"]
 
 
 def test_an_unchanged_schema_may_keep_an_expensive_rule() -> None:
     budget = CostBudget(per_expression=False)
-    assert budget.rule(_RULE, 50_000_000, _TEXT, _ONCE) == []
-    assert budget.message_expression(_RULE, 60_000_000) == []
+    assert budget.add_rule(_RULE, 50_000_000, _TEXT, _ONCE) == []
+    assert budget.add_message_expression(_RULE, 60_000_000) == []
     assert len(budget.validate_total("openAPIV3Schema")) == 3
 
 
@@ -100,7 +100,7 @@ def test_lists_and_maps_multiply_cardinality(ancestors: tuple[dict[str, Any], ..
 
 def test_rule_cost_is_multiplied_by_cardinality() -> None:
     budget = CostBudget()
-    budget.rule(_RULE, 3, _TEXT, Cardinality(20))
+    budget.add_rule(_RULE, 3, _TEXT, Cardinality(20))
     assert budget.total == 60
 
 
@@ -117,16 +117,16 @@ def test_rule_cost_is_multiplied_by_cardinality() -> None:
 )
 def test_unbounded_cardinality_is_limited_by_request_size(schema: dict[str, Any], times: int) -> None:
     budget = CostBudget()
-    budget.rule(_RULE, 1, _sized(schema), Cardinality(None))
+    budget.add_rule(_RULE, 1, _sized(schema), Cardinality(None))
     assert budget.total == times
 
 
 def test_total_cost_error_names_four_most_expensive_rules() -> None:
     budget = CostBudget()
     for index, millions in enumerate((9, 8, 10, 9.5, 0.5)):
-        assert budget.rule(f"rule{index}", int(millions * 1_000_000), _TEXT, _ONCE) == []
+        assert budget.add_rule(f"rule{index}", int(millions * 1_000_000), _TEXT, _ONCE) == []
     for _ in range(100):
-        budget.message_expression("cheap", 999_999)
+        budget.add_message_expression("cheap", 999_999)
     contributed = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
     total = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of"
     assert _messages(budget.validate_total("spec.validation.openAPIV3Schema")) == [
@@ -141,12 +141,12 @@ def test_total_cost_error_names_four_most_expensive_rules() -> None:
 def test_total_cost_at_limit_is_accepted() -> None:
     budget = CostBudget()
     for _ in range(10):
-        budget.rule(_RULE, 10_000_000, _TEXT, _ONCE)
+        budget.add_rule(_RULE, 10_000_000, _TEXT, _ONCE)
     assert budget.validate_total("openAPIV3Schema") == []
 
 
 def test_total_cost_does_not_overflow() -> None:
     budget = CostBudget()
-    budget.rule(_RULE, 2**63, _TEXT, Cardinality(4))
-    budget.rule(_RULE, 2**63, _TEXT, Cardinality(4))
+    budget.add_rule(_RULE, 2**63, _TEXT, Cardinality(4))
+    budget.add_rule(_RULE, 2**63, _TEXT, Cardinality(4))
     assert budget.total == 2**64 - 1

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, Range, SizedType, escape, sized_type
+from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, Range, SizedType, escape_property_name, sized_type
 
 _MAX_REQUEST_BYTES = 3 * 1024 * 1024
 
@@ -92,7 +92,7 @@ _SPEC = {
     ],
 )
 def test_path_resolves_to_nested_type(path: list[str], kind: str | None) -> None:
-    resolved = _sized(_SPEC).at(path)
+    resolved = _sized(_SPEC).resolve_path(path)
     assert (resolved and resolved.kind) == kind
 
 
@@ -108,18 +108,18 @@ def _root(**properties: Any) -> SizedType:
 
 def test_resource_root_gets_implicit_type_meta_and_name() -> None:
     root = _root(metadata={"type": "object"})
-    assert root.at(["self", "metadata", "name"]) == root.fields["kind"] == _sized({"type": "string"})
+    assert root.resolve_path(["self", "metadata", "name"]) == root.fields["kind"] == _sized({"type": "string"})
     assert root.min_bytes == 2 + len("kind") + 2 + 4
     inner = _sized({"type": "object", "properties": {"of": {"type": "object", "x-kubernetes-embedded-resource": True}}})
-    assert inner.at(["self", "of", "apiVersion"]) is not None
+    assert inner.resolve_path(["self", "of", "apiVersion"]) is not None
 
 
 def test_name_limit_applies_only_if_all_standard_fields_are_declared() -> None:
     text, name = {"type": "string"}, {"type": "string", "maxLength": 5}
     metadata = {"type": "object", "properties": {"name": name, "generateName": text}}
-    bounded = _root(kind=text, apiVersion=text, metadata=metadata).at(["self", "metadata", "name"])
+    bounded = _root(kind=text, apiVersion=text, metadata=metadata).resolve_path(["self", "metadata", "name"])
     assert bounded == _sized(name)
-    overruled = _root(kind=text, metadata=metadata).at(["self", "metadata", "name"])
+    overruled = _root(kind=text, metadata=metadata).resolve_path(["self", "metadata", "name"])
     assert overruled == _sized(text)
 
 
@@ -140,7 +140,7 @@ def test_name_limit_applies_only_if_all_standard_fields_are_declared() -> None:
     ],
 )
 def test_property_names_are_escaped_as_identifiers(name: str, identifier: str | None) -> None:
-    assert escape(name) == identifier
+    assert escape_property_name(name) == identifier
 
 
 def test_arithmetic_does_not_overflow_and_rounds_up() -> None:

@@ -23,7 +23,7 @@ _is_integer = re.compile(r"-?[0-9]+").fullmatch
 _MAX_NUMBER_LENGTH = 12
 
 
-def is_deletion_cost(text: str) -> bool:
+def is_valid_deletion_cost(text: str) -> bool:
     """Return whether `text` is a 32-bit integer without a plus sign or leading zeros."""
     if not _is_integer(text) or len(text) > _MAX_NUMBER_LENGTH or (text[0] == "0" and text != "0"):
         return False
@@ -39,7 +39,7 @@ def validate_pod_annotations(
         reason = "must set spec.nodeName if mirror pod annotation is set"
         errors.append(invalid_value(f"{path}[{MIRROR_POD_ANNOTATION}]", annotations[MIRROR_POD_ANNOTATION], reason))
     cost = annotations.get(DELETION_COST)
-    if cost is not None and DELETION_COST not in exempt and not is_deletion_cost(cost):
+    if cost is not None and DELETION_COST not in exempt and not is_valid_deletion_cost(cost):
         errors.append(invalid_value(f"{path}[{DELETION_COST}]", cost, "must be a 32bit integer"))
     if SECCOMP_POD in annotations:
         errors += _validate_seccomp(annotations[SECCOMP_POD], f"{path}.{SECCOMP_POD}")
@@ -82,7 +82,9 @@ def _parse_app_armor_profile(annotation: str) -> JsonObject | None:
     return None
 
 
-def annotated_profiles(annotations: JsonObject, spec: JsonObject) -> Iterator[tuple[JsonObject, JsonObject | None]]:
+def iter_app_armor_profiles(
+    annotations: JsonObject, spec: JsonObject
+) -> Iterator[tuple[JsonObject, JsonObject | None]]:
     """Yield `(container, profile)` for the containers that have an AppArmor annotation.
 
     Annotations that match the pod-level `appArmorProfile` are skipped, as are Windows pods. `profile` is None if the

@@ -77,7 +77,7 @@ def validate_containers(containers: Sequence[JsonObject], pod: PodContext, path:
         if name in seen:
             errors.append(duplicate(f"{subpath}.name", name))
         seen.add(name)
-        errors += _validate_hooks(container, pod, subpath)
+        errors += _validate_hooks_and_probes(container, pod, subpath)
         errors += _validate_restart_policy(container, subpath)
     return errors + validate_host_port_conflicts(containers, path)
 
@@ -125,7 +125,7 @@ def validate_init_containers(
             seen.add(name)
         errors += validate_host_port_conflicts([container], path)
         if container.get("restartPolicy") == "Always":
-            errors += _validate_hooks(container, pod, subpath)
+            errors += _validate_hooks_and_probes(container, pod, subpath)
         else:
             errors += [
                 forbidden_field(f"{subpath}.{field}", _NOT_FOR_INIT_MSG)
@@ -218,7 +218,7 @@ def validate_image_whitespace(container: JsonObject, path: str) -> list[FieldErr
     return [invalid_value(f"{path}.image", image, "must not have leading or trailing whitespace")]
 
 
-def _validate_hooks(container: JsonObject, pod: PodContext, path: str) -> list[FieldError]:
+def _validate_hooks_and_probes(container: JsonObject, pod: PodContext, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if lifecycle := container.get("lifecycle"):
         errors += validate_lifecycle(lifecycle, pod.grace, f"{path}.lifecycle")

@@ -61,11 +61,11 @@ def validate_env(variables: Sequence[JsonObject], path: str) -> list[FieldError]
         elif reasons := validate_env_var_name(name):
             errors += [invalid_value(f"{path}[{index}].name", name, reason) for reason in reasons]
         if "valueFrom" in variable:
-            errors += _validate_source(variable, f"{path}[{index}].valueFrom")
+            errors += _validate_value_from(variable, f"{path}[{index}].valueFrom")
     return errors
 
 
-def _validate_source(variable: JsonObject, path: str) -> list[FieldError]:
+def _validate_value_from(variable: JsonObject, path: str) -> list[FieldError]:
     source = variable["valueFrom"] or {}
     errors: list[FieldError] = []
     if "fieldRef" in source:
@@ -106,7 +106,7 @@ def _validate_file_reference(reference: JsonObject, path: str) -> list[FieldErro
     return errors + validate_no_backsteps(reference["path"], f"{path}.path")
 
 
-def validate_file_volumes(spec: JsonObject, path: str) -> list[FieldError]:
+def validate_file_key_ref_volumes(spec: JsonObject, path: str) -> list[FieldError]:
     """Validate that every `fileKeyRef` refers to an `emptyDir` volume of the pod."""
     errors: list[FieldError] = []
     volumes: dict[str, JsonObject] | None = None

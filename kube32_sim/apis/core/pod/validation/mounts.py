@@ -46,11 +46,11 @@ def validate_mounts(
         if target in device_paths:
             reason = "must not already exist as a path in volumeDevices"
             errors.append(invalid_value(f"{item_path}.mountPath", target, reason))
-        errors += _validate_options(mount, container, item_path, path)
+        errors += _validate_mount_options(mount, container, item_path, path)
     return errors
 
 
-def _validate_options(mount: JsonObject, container: JsonObject, item_path: str, path: str) -> list[FieldError]:
+def _validate_mount_options(mount: JsonObject, container: JsonObject, item_path: str, path: str) -> list[FieldError]:
     """Validate the optional fields of a mount. As upstream, most error paths omit the mount's index."""
     errors: list[FieldError] = []
     fields = [field for field in ("subPath", "subPathExpr") if mount.get(field)]

@@ -45,18 +45,22 @@ def is_huge_page(name: str) -> bool:
     return name.startswith(_HUGE_PAGES)
 
 
-def is_native(name: str) -> bool:
+def is_native_resource(name: str) -> bool:
     """Return whether a resource name has no domain or is in the `kubernetes.io` domain."""
     return "/" not in name or "kubernetes.io/" in name
 
 
-def is_extended(name: str) -> bool:
-    return not is_native(name) and not name.startswith("requests.") and not validate_qualified_name(f"requests.{name}")
+def is_extended_resource(name: str) -> bool:
+    return (
+        not is_native_resource(name)
+        and not name.startswith("requests.")
+        and not validate_qualified_name(f"requests.{name}")
+    )
 
 
 def is_overcommit_allowed(name: str) -> bool:
     """Return whether the limit of a resource may be omitted or exceed its request."""
-    return (is_native(name) and not is_huge_page(name)) or leniency.is_limit_optional(name)
+    return (is_native_resource(name) and not is_huge_page(name)) or leniency.is_limit_optional(name)
 
 
 NameValidator = Callable[[str, str], list[FieldError]]
@@ -75,7 +79,7 @@ def _resource_name_errors(name: str) -> tuple[str, ...]:
     if "/" not in name:
         if name not in _CONTAINER_RESOURCES and not is_huge_page(name):
             reasons.append("must be a standard resource for containers")
-    elif not is_native(name) and not is_extended(name):
+    elif not is_native_resource(name) and not is_extended_resource(name):
         reasons.append("doesn't follow extended resource name standard")
     return tuple(reasons)
 
@@ -85,7 +89,7 @@ def validate_quantity(name: str, amount: Quantity, path: str) -> list[FieldError
     errors: list[FieldError] = []
     if amount.nanos < 0:
         errors.append(invalid_value(path, amount.text, NON_NEGATIVE_MSG))
-    if amount.nanos % NANO and (name in OBJECT_COUNT_RESOURCES or is_extended(name)):
+    if amount.nanos % NANO and (name in OBJECT_COUNT_RESOURCES or is_extended_resource(name)):
         errors.append(invalid_value(path, amount.text, "must be an integer"))
     return errors
 
@@ -101,10 +105,10 @@ def validate_resources(
     requests = parse_resource_list(resources.get("requests"))
     errors: list[FieldError] = []
     for name, amount in limits.items():
-        errors += _validate_entry(name, amount, f"{path}.limits", validate_name)
+        errors += _validate_resource_entry(name, amount, f"{path}.limits", validate_name)
         errors += _validate_huge_pages(name, amount, f"{path}.limits")
     for name, amount in requests.items():
-        errors += _validate_entry(name, amount, f"{path}.requests", validate_name)
+        errors += _validate_resource_entry(name, amount, f"{path}.requests", validate_name)
         errors += _validate_against_limit(name, amount, limits.get(name), path)
         errors += _validate_huge_pages(name, amount, f"{path}.requests")
     names = limits.keys() | requests.keys()
@@ -113,7 +117,7 @@ def validate_resources(
     return errors + _validate_claims(resources.get("claims") or (), claims, f"{path}.claims")
 
 
-def _validate_entry(name: str, amount: Quantity, path: str, validate_name: NameValidator) -> list[FieldError]:
+def _validate_resource_entry(name: str, amount: Quantity, path: str, validate_name: NameValidator) -> list[FieldError]:
     subpath = f"{path}[{name}]"
     reasons = validate_name(name, subpath)
     if not reasons and amount.nanos >= 0 and name in _CONTAINER_RESOURCES:
@@ -238,10 +242,10 @@ def _validate_pod_resource_name(name: str, path: str) -> list[FieldError]:
         reasons.append("must be a standard resource type or fully qualified")
     if reasons:
         return [invalid_value(path, name, reason) for reason in reasons]
-    return [] if is_pod_level(name) else [not_supported(path, name, ("cpu", _HUGE_PAGES, "memory"))]
+    return [] if is_pod_level_resource(name) else [not_supported(path, name, ("cpu", _HUGE_PAGES, "memory"))]
 
 
-def is_pod_level(name: str) -> bool:
+def is_pod_level_resource(name: str) -> bool:
     """Return whether a resource is supported in pod-level `spec.resources`."""
     return name in ("cpu", "memory") or is_huge_page(name)
 
@@ -256,11 +260,11 @@ def aggregate_resources(spec: JsonObject, kind: str) -> dict[str, Quantity]:
     for container in spec.get("initContainers") or ():
         combined = dict(sidecars)
         _add_resources(combined, _parse_resources(container, kind))
-        _max_resources(init_peak, combined)
+        _update_max_resources(init_peak, combined)
         if container.get("restartPolicy") == "Always":
             sidecars = combined
     _add_resources(total, sidecars)
-    _max_resources(total, init_peak)
+    _update_max_resources(total, init_peak)
     return total
 
 
@@ -273,7 +277,7 @@ def _add_resources(total: dict[str, Quantity], amounts: Mapping[str, Quantity]) 
         total[name] = add(total[name], amount) if name in total else amount
 
 
-def _max_resources(total: dict[str, Quantity], amounts: Mapping[str, Quantity]) -> None:
+def _update_max_resources(total: dict[str, Quantity], amounts: Mapping[str, Quantity]) -> None:
     for name, amount in amounts.items():
         if name not in total or total[name].nanos < amount.nanos:
             total[name] = amount

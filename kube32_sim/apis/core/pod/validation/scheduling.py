@@ -161,7 +161,7 @@ def _validate_pod_term(term: JsonObject, path: str) -> list[FieldError]:
     keys, mismatch_keys = term.get("matchLabelKeys") or (), term.get("mismatchLabelKeys") or ()
     errors += _validate_label_keys(keys, term.get("labelSelector"), f"{path}.matchLabelKeys")
     errors += _validate_label_keys(mismatch_keys, term.get("labelSelector"), f"{path}.mismatchLabelKeys")
-    errors += _validate_merged_keys(keys, term.get("labelSelector"), path)
+    errors += _validate_merged_label_keys(keys, term.get("labelSelector"), path)
     reason, excluded = "exists in both matchLabelKeys and mismatchLabelKeys", set(mismatch_keys)
     errors += [
         invalid_value(f"{path}.matchLabelKeys[{i}]", key, reason) for i, key in enumerate(keys) if key in excluded
@@ -172,7 +172,7 @@ def _validate_pod_term(term: JsonObject, path: str) -> list[FieldError]:
     return errors + validate_format(topology, validate_qualified_name, f"{path}.topologyKey")
 
 
-def _validate_merged_keys(keys: Sequence[str], selector: JsonObject | None, path: str) -> list[FieldError]:
+def _validate_merged_label_keys(keys: Sequence[str], selector: JsonObject | None, path: str) -> list[FieldError]:
     """Reject `matchLabelKeys` entries that occur more than once in the label selector.
 
     One occurrence is allowed, because `merge_label_keys` adds a requirement for the key before validation.
@@ -200,7 +200,7 @@ def _validate_label_keys(keys: Sequence[str], selector: JsonObject | None, path:
     ]
 
 
-def validate_spread(constraints: Sequence[JsonObject], path: str) -> list[FieldError]:
+def validate_spread_constraints(constraints: Sequence[JsonObject], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     remaining = Counter((item.get("topologyKey", ""), item.get("whenUnsatisfiable", "")) for item in constraints)
     for index, constraint in enumerate(constraints):
@@ -234,7 +234,7 @@ def _validate_spread_options(constraint: JsonObject, action: str, path: str) -> 
             errors.append(not_supported(f"{path}.{field}", constraint[field], ("Honor", "Ignore")))
     keys, selector = constraint.get("matchLabelKeys") or (), constraint.get("labelSelector")
     errors += _validate_label_keys(keys, selector, f"{path}.matchLabelKeys")
-    errors += _validate_merged_keys(keys, selector, path)
+    errors += _validate_merged_label_keys(keys, selector, path)
     return errors + validate_label_selector(constraint.get("labelSelector"), f"{path}.labelSelector")
 
 

@@ -130,10 +130,10 @@ def validate_operating_system(spec: JsonObject, path: str) -> list[FieldError]:
         return [required(f"{path}.os.name")]
     if name not in ("linux", "windows"):
         return [not_supported(f"{path}.os", name, ("linux", "windows"))]
-    return _validate_linux(spec, path) if name == "linux" else _validate_windows(spec, path)
+    return _validate_linux_pod(spec, path) if name == "linux" else _validate_windows_pod(spec, path)
 
 
-def _validate_linux(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_linux_pod(spec: JsonObject, path: str) -> list[FieldError]:
     parents = [(spec, path), *all_containers(spec, path)]
     return [
         forbidden_field(f"{subpath}.securityContext.windowsOptions", _NOT_ON_LINUX_MSG)
@@ -142,7 +142,7 @@ def _validate_linux(spec: JsonObject, path: str) -> list[FieldError]:
     ]
 
 
-def _validate_windows(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_windows_pod(spec: JsonObject, path: str) -> list[FieldError]:
     security = spec.get("securityContext") or {}
     errors: list[FieldError] = []
     for setting in _LINUX_ONLY_POD_FIELDS.split():
@@ -173,7 +173,7 @@ def validate_pod_security(spec: JsonObject, path: str) -> list[FieldError]:
     subpath = f"{path}.securityContext"
     errors: list[FieldError] = []
     for field in ("fsGroup", "runAsUser", "runAsGroup"):
-        errors += _validate_id(security, field, subpath)
+        errors += _validate_user_or_group_id(security, field, subpath)
     for index, group in enumerate(security.get("supplementalGroups") or ()):
         errors += validate_format(group, validate_user_or_group_id, f"{subpath}.supplementalGroups[{index}]")
     if spec.get("shareProcessNamespace") and spec.get("hostPID"):
@@ -196,7 +196,7 @@ def validate_pod_security(spec: JsonObject, path: str) -> list[FieldError]:
 def validate_container_security(security: JsonObject, host_users: bool, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field in ("runAsUser", "runAsGroup"):
-        errors += _validate_id(security, field, path)
+        errors += _validate_user_or_group_id(security, field, path)
     if "procMount" in security:
         errors += _validate_enum(security, "procMount", ("Default", "Unmasked"), path)
         if security["procMount"] == "Unmasked" and host_users:
@@ -217,7 +217,7 @@ def validate_container_security(security: JsonObject, host_users: bool, path: st
     return errors + _validate_app_armor(security.get("appArmorProfile"), f"{path}.appArmorProfile")
 
 
-def _validate_id(security: JsonObject, field: str, path: str) -> list[FieldError]:
+def _validate_user_or_group_id(security: JsonObject, field: str, path: str) -> list[FieldError]:
     value = security.get(field)
     if value is None:
         return []

@@ -32,7 +32,7 @@ from kube32_sim.apis.core.pod.validation.containers import (
     validate_image_whitespace,
     validate_init_containers,
 )
-from kube32_sim.apis.core.pod.validation.env import validate_file_volumes
+from kube32_sim.apis.core.pod.validation.env import validate_file_key_ref_volumes
 from kube32_sim.apis.core.pod.validation.resources import (
     validate_pod_resource_claims,
     validate_pod_resources,
@@ -42,7 +42,7 @@ from kube32_sim.apis.core.pod.validation.scheduling import (
     validate_affinity,
     validate_readiness_gates,
     validate_scheduling_gates,
-    validate_spread,
+    validate_spread_constraints,
     validate_tolerations,
 )
 from kube32_sim.apis.core.pod.validation.security import (
@@ -101,7 +101,7 @@ def validate_pod_object(pod: JsonObject, exempt: Collection[str] = ()) -> list[F
             reason = "static pods do not support resource claims"
             errors += [forbidden_field("[]", reason) for _ in spec.get("resourceClaims") or ()]
     named = any("ephemeral" in volume for volume in spec.get("volumes") or ())  # Claim names include the pod name.
-    if named or not _is_valid(orjson.dumps(spec)):
+    if named or not _is_valid_encoded_spec(orjson.dumps(spec)):
         errors += validate_pod_spec(spec, "spec", pod_name=metadata.get("name", ""), is_pod=True)
     if not spec.get("serviceAccountName") and "volumes" in spec:
         errors += _validate_token_volumes(spec)
@@ -111,7 +111,7 @@ def validate_pod_object(pod: JsonObject, exempt: Collection[str] = ()) -> list[F
 
 
 @lru_cache(maxsize=256)
-def _is_valid(spec: bytes) -> bool:
+def _is_valid_encoded_spec(spec: bytes) -> bool:
     """Return whether a JSON-encoded pod spec is valid. Cached because the pods of a workload share a spec."""
     return not validate_pod_spec(orjson.loads(spec), "spec", is_pod=True)
 
@@ -165,9 +165,9 @@ def validate_pod_spec(spec: JsonObject, path: str, *, pod_name: str = "", is_pod
     if selector := spec.get("nodeSelector"):
         errors += validate_labels(selector, f"{path}.nodeSelector")
     errors += validate_pod_security(spec, path)
-    errors += _validate_placement(spec, path)
-    errors += _validate_names(spec, path)
-    return errors + _validate_remaining_fields(spec, path) + validate_file_volumes(spec, path)
+    errors += _validate_scheduling_and_host_fields(spec, path)
+    errors += _validate_names_and_deadline(spec, path)
+    return errors + _validate_priority_and_runtime_fields(spec, path) + validate_file_key_ref_volumes(spec, path)
 
 
 def _validate_container_lists(spec: JsonObject, context: PodContext, path: str) -> list[FieldError]:
@@ -193,7 +193,7 @@ def _validate_host_ports(spec: JsonObject, path: str, is_pod: bool) -> list[Fiel
     ]
 
 
-def _validate_placement(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_scheduling_and_host_fields(spec: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if affinity := spec.get("affinity"):
         errors += validate_affinity(affinity, f"{path}.affinity")
@@ -204,14 +204,14 @@ def _validate_placement(spec: JsonObject, path: str) -> list[FieldError]:
     if gates := spec.get("schedulingGates"):
         errors += validate_scheduling_gates(gates, f"{path}.schedulingGates")
     if constraints := spec.get("topologySpreadConstraints"):
-        errors += validate_spread(constraints, f"{path}.topologySpreadConstraints")
+        errors += validate_spread_constraints(constraints, f"{path}.topologySpreadConstraints")
     errors += validate_host_process(spec, path) + validate_host_users(spec, path)
     if spec.get("hostnameOverride") is not None:
         errors += _validate_hostname_override(spec["hostnameOverride"], spec, f"{path}.hostnameOverride")
     return errors
 
 
-def _validate_names(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_names_and_deadline(spec: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field in ("serviceAccountName", "nodeName"):
         if value := spec.get(field):
@@ -236,7 +236,7 @@ def _validate_hostname_override(name: str, spec: JsonObject, path: str) -> list[
     return errors + validate_format(name, validate_dns1123_subdomain, path)
 
 
-def _validate_remaining_fields(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_priority_and_runtime_fields(spec: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if tolerations := spec.get("tolerations"):
         errors += validate_tolerations(tolerations, f"{path}.tolerations")
@@ -271,7 +271,7 @@ def validate_dns_config(config: JsonObject | None, policy: str, path: str) -> li
     if config is None:
         return []
     errors = _validate_nameservers(config.get("nameservers") or [], f"{path}.nameservers")
-    errors += _validate_searches(config.get("searches") or [], f"{path}.searches")
+    errors += _validate_search_domains(config.get("searches") or [], f"{path}.searches")
     return errors + [
         required(f"{path}.options[{index}]", "must not be empty")
         for index, option in enumerate(config.get("options") or ())
@@ -286,7 +286,7 @@ def _validate_nameservers(servers: list[str], path: str) -> list[FieldError]:
     return errors + validate_each(servers, validate_ip, path)
 
 
-def _validate_searches(searches: list[str], path: str) -> list[FieldError]:
+def _validate_search_domains(searches: list[str], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if len(searches) > MAX_SEARCH_PATHS:
         errors.append(invalid_value(path, searches, f"must not have more than {MAX_SEARCH_PATHS} search paths"))

@@ -47,19 +47,19 @@ def validate_pod_status(new: JsonObject, old: JsonObject) -> list[FieldError]:
             errors.append(forbidden_field("status.nominatedNodeName", reason))
     errors += _validate_generation(status, "status")
     errors += validate_immutable(status.get("qosClass", ""), old_status.get("qosClass", ""), "status.qosClass")
-    if not can_restart_all(spec):
+    if not can_restart_all_containers(spec):
         for field, spec_field in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
             errors += _validate_transitions(status, old_status, field, spec, spec_field)
     errors += _validate_transitions(status, old_status, _STATUS_FIELDS[2], spec, "")
     errors += _validate_claims(status.get("resourceClaimStatuses") or (), spec)
     if (claim := status.get("extendedResourceClaimStatus")) is not None:
-        errors += _validate_extended_claim(claim, spec)
+        errors += _validate_extended_resource_claim(claim, spec)
     errors += _validate_addresses(status.get("podIPs") or (), old_status.get("podIPs") or (), "status.podIPs")
     errors += _validate_host_addresses(status, old_status)
     for field in _STATUS_FIELDS:
-        errors += _validate_users(status.get(field) or (), spec, f"status.{field}")
+        errors += _validate_container_users(status.get(field) or (), spec, f"status.{field}")
     for field, spec_field in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
-        errors += _validate_allocated(status.get(field) or (), spec.get(spec_field) or (), f"status.{field}")
+        errors += _validate_allocated_resources(status.get(field) or (), spec.get(spec_field) or (), f"status.{field}")
     return errors + [
         forbidden_field(f"status.{_STATUS_FIELDS[2]}[{index}].allocatedResourcesStatus", _NO_ALLOCATION_MSG)
         for index, item in enumerate(status.get(_STATUS_FIELDS[2]) or ())
@@ -108,7 +108,7 @@ def _validate_transitions(
     return errors
 
 
-def can_restart_all(spec: JsonObject) -> bool:
+def can_restart_all_containers(spec: JsonObject) -> bool:
     """Return whether any container has a `RestartAllContainers` rule."""
     return any(
         rule.get("action") == "RestartAllContainers"
@@ -150,7 +150,7 @@ def _validate_claims(statuses: Sequence[JsonObject], spec: JsonObject) -> list[F
     return errors
 
 
-def _validate_extended_claim(status: JsonObject, spec: JsonObject) -> list[FieldError]:
+def _validate_extended_resource_claim(status: JsonObject, spec: JsonObject) -> list[FieldError]:
     """Validate that `extendedResourceClaimStatus` maps existing container requests to claim requests."""
     path, mappings = "status.extendedResourceClaimStatus", status.get("requestMappings") or ()
     errors = [] if mappings else [required(f"{path}.requestMappings", "at least one request mapping is required")]
@@ -206,7 +206,7 @@ def _validate_host_addresses(status: JsonObject, old: JsonObject) -> list[FieldE
     return errors + _validate_addresses(addresses, old.get("hostIPs") or (), "status.hostIPs")
 
 
-def _validate_users(statuses: Sequence[JsonObject], spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_container_users(statuses: Sequence[JsonObject], spec: JsonObject, path: str) -> list[FieldError]:
     windows = (spec.get("os") or {}).get("name") == "windows"
     errors: list[FieldError] = []
     for index, status in enumerate(statuses):
@@ -229,7 +229,7 @@ def _iter_ids(user: JsonObject, path: str) -> Iterator[tuple[str, int]]:
         yield f"{path}.supplementalGroups[{index}]", group
 
 
-def _validate_allocated(
+def _validate_allocated_resources(
     statuses: Sequence[JsonObject], containers: Sequence[JsonObject], path: str
 ) -> list[FieldError]:
     """Validate each container's `allocatedResourcesStatus` against its requests and claims."""
@@ -240,12 +240,12 @@ def _validate_allocated(
         for number, resource in enumerate(status.get("allocatedResourcesStatus") or ()):
             subpath = f"{path}[{index}].allocatedResourcesStatus[{number}]"
             if container is not None:
-                errors += _validate_requested(resource.get("name", ""), container, f"{subpath}.name")
-            errors += _validate_health(resource.get("resources") or (), f"{subpath}.resources")
+                errors += _validate_resource_is_requested(resource.get("name", ""), container, f"{subpath}.name")
+            errors += _validate_resource_health(resource.get("resources") or (), f"{subpath}.resources")
     return errors
 
 
-def _validate_requested(name: str, container: JsonObject, path: str) -> list[FieldError]:
+def _validate_resource_is_requested(name: str, container: JsonObject, path: str) -> list[FieldError]:
     resources = container.get("resources") or {}
     if name.startswith("claim:"):
         names = {
@@ -261,7 +261,7 @@ def _validate_requested(name: str, container: JsonObject, path: str) -> list[Fie
     return [] if name in names else [invalid_value(path, name, reason)]
 
 
-def _validate_health(resources: Sequence[JsonObject], path: str) -> list[FieldError]:
+def _validate_resource_health(resources: Sequence[JsonObject], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     seen: set[str] = set()
     for index, resource in enumerate(resources):

@@ -14,7 +14,7 @@ from kube32_sim.apis.core.pod.validation.annotations import (
     APP_ARMOR,
     DELETION_COST,
     MIRROR_POD_ANNOTATION,
-    is_deletion_cost,
+    is_valid_deletion_cost,
     validate_pod_annotations,
 )
 from kube32_sim.apis.core.pod.validation.containers import validate_image_whitespace
@@ -49,13 +49,13 @@ def validate_pod_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
         errors += new_errors
         if new_errors and len(spec.get(field) or ()) != len(old_spec.get(field) or ()):
             return errors
-    new_errors = _validate_deadline(spec.get("activeDeadlineSeconds"), old_spec.get("activeDeadlineSeconds"))
+    new_errors = _validate_deadline_update(spec.get("activeDeadlineSeconds"), old_spec.get("activeDeadlineSeconds"))
     errors += new_errors
     if new_errors and spec.get("activeDeadlineSeconds") is not None:
         return errors
     errors += _validate_toleration_changes(spec.get("tolerations") or [], old_spec.get("tolerations") or [])
     errors += _validate_gate_changes(spec.get("schedulingGates") or (), old_spec.get("schedulingGates") or ())
-    reverted, new_errors = _revert_updatable(spec, old_spec)
+    reverted, new_errors = _revert_updatable_fields(spec, old_spec)
     errors += new_errors
     changed = format_diff(reverted, old_spec)
     if changed:
@@ -67,7 +67,7 @@ def validate_pod_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
 def ratcheted_annotations(old: JsonObject) -> frozenset[str]:
     """Return the keys of annotations that may remain invalid because they are invalid in the old pod."""
     cost = (old["metadata"].get("annotations") or {}).get(DELETION_COST)
-    return frozenset((DELETION_COST,)) if cost is not None and not is_deletion_cost(cost) else frozenset()
+    return frozenset((DELETION_COST,)) if cost is not None and not is_valid_deletion_cost(cost) else frozenset()
 
 
 def validate_annotation_changes(new: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -98,7 +98,7 @@ def _validate_container_changes(new: Sequence[JsonObject], old: Sequence[JsonObj
     return errors
 
 
-def _validate_deadline(new: int | None, old: int | None) -> list[FieldError]:
+def _validate_deadline_update(new: int | None, old: int | None) -> list[FieldError]:
     path = "spec.activeDeadlineSeconds"
     if new is None:
         reason = "must not update from a positive integer to nil value"
@@ -136,7 +136,7 @@ def _validate_gate_changes(new: Sequence[JsonObject], old: Sequence[JsonObject])
     ]
 
 
-def _revert_updatable(spec: JsonObject, old: JsonObject) -> tuple[JsonObject, list[FieldError]]:
+def _revert_updatable_fields(spec: JsonObject, old: JsonObject) -> tuple[JsonObject, list[FieldError]]:
     """Return `(reverted spec, errors)`, with the updatable fields of `spec` reset to their old values.
 
     Any remaining difference from `old` is a forbidden change. The errors describe invalid changes to the node selector
@@ -150,31 +150,31 @@ def _revert_updatable(spec: JsonObject, old: JsonObject) -> tuple[JsonObject, li
                 for current, before in zip(spec[field], old.get(field) or (), strict=True)
             ]
     for field in ("activeDeadlineSeconds", "schedulingGates", "tolerations"):
-        _restore(reverted, old, field)
+        _restore_field(reverted, old, field)
     if old.get("terminationGracePeriodSeconds", 0) < 0 and spec.get("terminationGracePeriodSeconds") == 1:
-        _restore(reverted, old, "terminationGracePeriodSeconds")
-    errors = _restore_gated(reverted, old) if old.get("schedulingGates") else []
+        _restore_field(reverted, old, "terminationGracePeriodSeconds")
+    errors = _revert_node_constraints(reverted, old) if old.get("schedulingGates") else []
     return reverted, errors
 
 
-def _restore(reverted: JsonObject, old: JsonObject, field: str) -> None:
+def _restore_field(reverted: JsonObject, old: JsonObject, field: str) -> None:
     reverted.pop(field, None)
     if field in old:
         reverted[field] = old[field]
 
 
-def _restore_gated(reverted: JsonObject, old: JsonObject) -> list[FieldError]:
+def _revert_node_constraints(reverted: JsonObject, old: JsonObject) -> list[FieldError]:
     """Revert the node selector and node affinity of a gated pod, and validate that they were only narrowed."""
     errors: list[FieldError] = []
     selector, before = reverted.get("nodeSelector") or {}, old.get("nodeSelector") or {}
     if any(selector.get(key) != value for key, value in before.items()):
         reason = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
         errors.append(invalid_value("spec.nodeSelector", format_map(selector), reason))
-    _restore(reverted, old, "nodeSelector")
+    _restore_field(reverted, old, "nodeSelector")
     affinity = dict(reverted.get("affinity") or {})
     current, previous = affinity.pop("nodeAffinity", None), (old.get("affinity") or {}).get("nodeAffinity")
     if current != previous:
-        errors += _validate_narrowed(current or {}, previous or {})
+        errors += _validate_affinity_only_narrowed(current or {}, previous or {})
         if previous is not None:
             affinity["nodeAffinity"] = previous
         reverted.pop("affinity", None)
@@ -183,7 +183,7 @@ def _restore_gated(reverted: JsonObject, old: JsonObject) -> list[FieldError]:
     return errors
 
 
-def _validate_narrowed(new: JsonObject, old: JsonObject) -> list[FieldError]:
+def _validate_affinity_only_narrowed(new: JsonObject, old: JsonObject) -> list[FieldError]:
     field = "requiredDuringSchedulingIgnoredDuringExecution"
     path = f"spec.affinity.nodeAffinity.{field}.nodeSelectorTerms"
     terms = (new.get(field) or {}).get("nodeSelectorTerms") or []
@@ -247,7 +247,7 @@ def validate_resize(new: JsonObject, old: JsonObject) -> list[FieldError]:
     if old.get("status", {}).get("qosClass", qos_class(old_spec)) != qos_class(spec):
         reason = "Pod QOS Class may not change as a result of resizing"
         errors.append(invalid_value("spec", new.get("status", {}).get("qosClass", ""), reason))
-    errors += _validate_pod_level(spec, old_spec)
+    errors += _validate_pod_level_resize(spec, old_spec)
     list_errors = [
         error
         for field in ("containers", "initContainers")
@@ -261,12 +261,14 @@ def validate_resize(new: JsonObject, old: JsonObject) -> list[FieldError]:
     }
     for field, field_pairs in pairs.items():
         for index, (current, previous) in enumerate(field_pairs):
-            errors += _validate_not_removed(current, previous, f"spec.{field}[{index}].resources")
+            errors += _validate_resources_not_removed(current, previous, f"spec.{field}[{index}].resources")
     for current, previous in pairs["containers"]:
-        errors += _validate_unchanged(current, previous, "spec", "only cpu and memory resources are mutable")
+        errors += _validate_only_cpu_memory_changed(
+            current, previous, "spec", "only cpu and memory resources are mutable"
+        )
     reason = "only cpu and memory resources for init or sidecar containers are mutable"
     for index, (current, previous) in enumerate(pairs["initContainers"]):
-        errors += _validate_unchanged(current, previous, f"spec.initContainers[{index}]", reason)
+        errors += _validate_only_cpu_memory_changed(current, previous, f"spec.initContainers[{index}]", reason)
     return errors
 
 
@@ -280,12 +282,12 @@ def _validate_same_containers(new: Sequence[JsonObject], old: Sequence[JsonObjec
     ]
 
 
-def _validate_pod_level(new: JsonObject, old: JsonObject) -> list[FieldError]:
+def _validate_pod_level_resize(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Validate a resize of pod-level resources."""
     resources, before = new.get("resources"), old.get("resources")
     if before is not None and resources is None:
         return [forbidden_field("spec.resources", "pod-level resources cannot be removed")]
-    errors = _validate_not_removed(new, old, "spec.resources", "pod-level resource")
+    errors = _validate_resources_not_removed(new, old, "spec.resources", "pod-level resource")
     immutable = {
         field: {key: value for key, value in _strip_resizable_resources(item)["resources"].items() if value}
         for field, item in (("new", new), ("old", old))
@@ -295,7 +297,9 @@ def _validate_pod_level(new: JsonObject, old: JsonObject) -> list[FieldError]:
     return errors
 
 
-def _validate_not_removed(new: JsonObject, old: JsonObject, path: str, subject: str = "resource") -> list[FieldError]:
+def _validate_resources_not_removed(
+    new: JsonObject, old: JsonObject, path: str, subject: str = "resource"
+) -> list[FieldError]:
     resources, before = new.get("resources") or {}, old.get("resources") or {}
     return [
         forbidden_field(f"{path}.{kind}", f"{subject} {kind} cannot be removed")
@@ -304,7 +308,7 @@ def _validate_not_removed(new: JsonObject, old: JsonObject, path: str, subject: 
     ]
 
 
-def _validate_unchanged(new: JsonObject, old: JsonObject, path: str, reason: str) -> list[FieldError]:
+def _validate_only_cpu_memory_changed(new: JsonObject, old: JsonObject, path: str, reason: str) -> list[FieldError]:
     """Reject changes to anything but CPU and memory. As upstream, a container that has claims is always rejected."""
     unchanged = _strip_resizable_resources(new) == _strip_resizable_resources(old)
     return [] if unchanged and "claims" not in old.get("resources", {}) else [forbidden_field(path, reason)]

@@ -74,7 +74,7 @@ def _validate_nfs(source: JsonObject, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_byte(source: JsonObject, field: str, low: int, path: str) -> list[FieldError]:
+def _validate_byte_range(source: JsonObject, field: str, low: int, path: str) -> list[FieldError]:
     value = source.get(field) or 0
     if 0 <= value <= _MAX_BYTE:
         return []
@@ -83,7 +83,7 @@ def _validate_byte(source: JsonObject, field: str, low: int, path: str) -> list[
 
 def _build_disk_validator(field: str) -> Validator:
     def check(source: JsonObject, path: str) -> list[FieldError]:
-        return require_fields(field)(source, path) + _validate_byte(source, "partition", 1, path)
+        return require_fields(field)(source, path) + _validate_byte_range(source, "partition", 1, path)
 
     return check
 
@@ -110,7 +110,7 @@ def validate_iscsi_target(source: JsonObject, path: str, prefix_error: str) -> l
         if source.get("iqn")
         else [required(f"{path}.iqn")]
     )
-    errors += _validate_byte(source, "lun", 0, path)
+    errors += _validate_byte_range(source, "lun", 0, path)
     if (source.get("chapAuthDiscovery") or source.get("chapAuthSession")) and source.get("secretRef") is None:
         errors.append(required(f"{path}.secretRef"))
     return errors
@@ -181,7 +181,7 @@ def _validate_fibre_channel(source: JsonObject, path: str) -> list[FieldError]:
     if names and source.get("lun") is None:
         errors.append(required(f"{path}.lun", "lun is required if targetWWNs is specified"))
     elif names:
-        errors += _validate_byte(source, "lun", 0, path)
+        errors += _validate_byte_range(source, "lun", 0, path)
     return errors
 
 

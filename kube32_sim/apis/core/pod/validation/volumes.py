@@ -99,19 +99,19 @@ def _validate_empty_dir(source: JsonObject, path: str) -> list[FieldError]:
     return []
 
 
-def _validate_mode(source: JsonObject, field: str, path: str) -> list[FieldError]:
+def _validate_file_mode(source: JsonObject, field: str, path: str) -> list[FieldError]:
     mode = source.get(field)
     return [] if mode is None or 0 <= mode <= 0o777 else [invalid_value(f"{path}.{field}", mode, _INVALID_MODE_MSG)]
 
 
-def _validate_items(source: JsonObject, path: str) -> list[FieldError]:
+def _validate_key_to_path_items(source: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for index, item in enumerate(source.get("items") or ()):
         subpath = f"{path}.items[{index}]"
         if not item.get("key"):
             errors.append(required(f"{subpath}.key"))
         errors += _validate_file_path(item.get("path", ""), f"{subpath}.path")
-        errors += _validate_mode(item, "mode", subpath)
+        errors += _validate_file_mode(item, "mode", subpath)
     return errors
 
 
@@ -121,22 +121,22 @@ def _validate_file_path(text: str, path: str) -> list[FieldError]:
 
 def _validate_secret(source: JsonObject, path: str) -> list[FieldError]:
     errors = [] if source.get("secretName") else [required(f"{path}.secretName")]
-    return errors + _validate_mode(source, "defaultMode", path) + _validate_items(source, path)
+    return errors + _validate_file_mode(source, "defaultMode", path) + _validate_key_to_path_items(source, path)
 
 
 def _validate_config_map(source: JsonObject, path: str) -> list[FieldError]:
     errors = [] if source.get("name") else [required(f"{path}.name")]
-    return errors + _validate_mode(source, "defaultMode", path) + _validate_items(source, path)
+    return errors + _validate_file_mode(source, "defaultMode", path) + _validate_key_to_path_items(source, path)
 
 
-def _validate_downward(source: JsonObject, path: str) -> list[FieldError]:
-    errors = _validate_mode(source, "defaultMode", path)
+def _validate_downward_api(source: JsonObject, path: str) -> list[FieldError]:
+    errors = _validate_file_mode(source, "defaultMode", path)
     for item in source.get("items") or ():
-        errors += _validate_downward_file(item, path)
+        errors += _validate_downward_api_file(item, path)
     return errors
 
 
-def _validate_downward_file(item: JsonObject, path: str) -> list[FieldError]:
+def _validate_downward_api_file(item: JsonObject, path: str) -> list[FieldError]:
     errors = _validate_file_path(item.get("path", ""), f"{path}.path")
     if "fieldRef" in item:
         errors += validate_field_reference(item["fieldRef"], VOLUME_FIELDS, f"{path}.fieldRef")
@@ -147,11 +147,11 @@ def _validate_downward_file(item: JsonObject, path: str) -> list[FieldError]:
         errors += validate_resource_reference(item["resourceFieldRef"], True, f"{path}.resourceFieldRef")
     else:
         errors.append(required(path, "one of fieldRef and resourceFieldRef is required"))
-    return errors + _validate_mode(item, "mode", path)
+    return errors + _validate_file_mode(item, "mode", path)
 
 
-def _validate_projected(source: JsonObject, path: str) -> list[FieldError]:
-    errors = _validate_mode(source, "defaultMode", path)
+def _validate_projected_volume(source: JsonObject, path: str) -> list[FieldError]:
+    errors = _validate_file_mode(source, "defaultMode", path)
     seen: set[str] = set()
     for index, projection in enumerate(source.get("sources") or ()):
         subpath = f"{path}.sources[{index}]"
@@ -160,10 +160,12 @@ def _validate_projected(source: JsonObject, path: str) -> list[FieldError]:
                 errors += _validate_projected_items(projection[kind] or {}, seen, f"{subpath}.{kind}", path)
         if "downwardAPI" in projection:
             for item in (projection["downwardAPI"] or {}).get("items") or ():
-                errors += _validate_downward_file(item, f"{subpath}.downwardAPI")
+                errors += _validate_downward_api_file(item, f"{subpath}.downwardAPI")
                 errors += _validate_unique_path(item.get("path", ""), item.get("path", ""), seen, path)
         if "serviceAccountToken" in projection:
-            errors += _validate_token(projection["serviceAccountToken"] or {}, f"{subpath}.serviceAccountToken", path)
+            errors += _validate_token_projection(
+                projection["serviceAccountToken"] or {}, f"{subpath}.serviceAccountToken", path
+            )
         if len(projection) > 1:
             errors.append(forbidden_field(subpath, "may not specify more than 1 volume type per source"))
     return errors
@@ -172,7 +174,7 @@ def _validate_projected(source: JsonObject, path: str) -> list[FieldError]:
 def _validate_projected_items(source: JsonObject, seen: set[str], subpath: str, path: str) -> list[FieldError]:
     name = source.get("name", "")
     errors = [] if name else [required(f"{subpath}.name")]
-    errors += _validate_items(source, subpath)
+    errors += _validate_key_to_path_items(source, subpath)
     for item in source.get("items") or ():
         errors += _validate_unique_path(item.get("path", ""), name, seen, path)
     return errors
@@ -185,7 +187,7 @@ def _validate_unique_path(target: str, reported_value: str, seen: set[str], path
     return []
 
 
-def _validate_token(source: JsonObject, subpath: str, path: str) -> list[FieldError]:
+def _validate_token_projection(source: JsonObject, subpath: str, path: str) -> list[FieldError]:
     seconds = source.get("expirationSeconds", 0)
     errors: list[FieldError] = []
     if seconds < 600:
@@ -207,7 +209,7 @@ def _validate_csi(source: JsonObject, path: str) -> list[FieldError]:
     return errors
 
 
-def _validate_ephemeral(source: JsonObject, path: str) -> list[FieldError]:
+def _validate_ephemeral_volume(source: JsonObject, path: str) -> list[FieldError]:
     template = source.get("volumeClaimTemplate")
     if template is None:
         return [required(f"{path}.volumeClaimTemplate")]
@@ -240,9 +242,9 @@ _VALIDATORS: dict[str, Callable[[JsonObject, str], list[FieldError]]] = {
     "emptyDir": _validate_empty_dir,
     "secret": _validate_secret,
     "configMap": _validate_config_map,
-    "downwardAPI": _validate_downward,
-    "projected": _validate_projected,
+    "downwardAPI": _validate_downward_api,
+    "projected": _validate_projected_volume,
     "csi": _validate_csi,
-    "ephemeral": _validate_ephemeral,
+    "ephemeral": _validate_ephemeral_volume,
     "image": _validate_image,
 }

@@ -11,12 +11,12 @@ import orjson
 from kube32_sim.apimachinery.quantity import NANO, parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
-from kube32_sim.apis.core.node_labels import DEPRECATED_NODE_LABELS, term_warnings
+from kube32_sim.apis.core.node_labels import DEPRECATED_NODE_LABELS, selector_term_warnings
 from kube32_sim.apis.core.pod.validation.annotations import (
     APP_ARMOR,
     SECCOMP_CONTAINER,
     SECCOMP_POD,
-    annotated_profiles,
+    iter_app_armor_profiles,
 )
 from kube32_sim.apis.core.pod.validation.security import all_containers
 from kube32_sim.apis.core.volume.validation import claim_warnings
@@ -78,7 +78,7 @@ def app_armor_warnings(pod: JsonObject) -> list[str]:
     """Return a deprecation warning for each AppArmor annotation without a corresponding `appArmorProfile`."""
     return [
         f"metadata.annotations[{APP_ARMOR}{container.get('name', '')}]: {_APP_ARMOR_WARNING}"
-        for container, _ in annotated_profiles(pod["metadata"].get("annotations") or {}, pod["spec"])
+        for container, _ in iter_app_armor_profiles(pod["metadata"].get("annotations") or {}, pod["spec"])
         if (container.get("securityContext") or {}).get("appArmorProfile") is None
     ]
 
@@ -169,9 +169,9 @@ def _placement_warnings(spec: JsonObject, path: str) -> list[str]:
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     subpath = f"{path}.affinity.nodeAffinity"
     for index, term in enumerate((affinity.get(_REQUIRED) or {}).get("nodeSelectorTerms") or ()):
-        warnings += term_warnings(term, f"{subpath}.{_REQUIRED}.nodeSelectorTerms[{index}]")
+        warnings += selector_term_warnings(term, f"{subpath}.{_REQUIRED}.nodeSelectorTerms[{index}]")
     for index, term in enumerate(affinity.get(_PREFERRED) or ()):
-        warnings += term_warnings(
+        warnings += selector_term_warnings(
             term.get("preference") or {}, f"{subpath}.{_PREFERRED}[{index}].preference", check_values=True
         )
     for index, constraint in enumerate(spec.get("topologySpreadConstraints") or ()):
@@ -314,9 +314,11 @@ def overlapping_path_warnings(volumes: Iterable[JsonObject]) -> list[str]:
             source = volume.get(kind)
             if source and source.get("items"):
                 files = ((path, "") for path in _item_paths(source))
-                warnings += _find_overlaps(files, f"{_describe_volume(volume)} ({_describe_source(kind, source)})", [])
+                warnings += _collect_overlap_warnings(
+                    files, f"{_describe_volume(volume)} ({_describe_source(kind, source)})", []
+                )
         if projected := volume.get("projected"):
-            warnings += _projected_warnings(projected.get("sources") or (), _describe_volume(volume))
+            warnings += _projected_volume_warnings(projected.get("sources") or (), _describe_volume(volume))
     return warnings
 
 
@@ -336,13 +338,13 @@ def _item_paths(source: JsonObject) -> list[str]:
     return [item.get("path", "") for item in source.get("items") or ()]
 
 
-def _projected_warnings(sources: Iterable[JsonObject], prefix: str) -> list[str]:
+def _projected_volume_warnings(sources: Iterable[JsonObject], prefix: str) -> list[str]:
     warnings: list[str] = []
     seen: list[tuple[str, str]] = []
     for source in sources:
         if not source:
             warnings.append(f"{prefix} (Projected) has no sources provided")
-        warnings += _find_overlaps(
+        warnings += _collect_overlap_warnings(
             ((path, f" ({name})") for path, name in _iter_projected_paths(source)), f"{prefix} (Projected)", seen
         )
     return warnings
@@ -366,7 +368,7 @@ def _iter_projected_paths(source: JsonObject) -> Iterator[tuple[str, str]]:
         )
 
 
-def _find_overlaps(files: Iterable[tuple[str, str]], prefix: str, seen: list[tuple[str, str]]) -> list[str]:
+def _collect_overlap_warnings(files: Iterable[tuple[str, str]], prefix: str, seen: list[tuple[str, str]]) -> list[str]:
     """Return a warning for each overlap between `(path, origin)` entries, and add the entries to `seen`."""
     warnings: list[str] = []
     for full, origin in islice(files, _MAX_PATHS - len(seen)):

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.structural.defaults import validate_defaults
+from kube32_sim.apis.apiextensions.structural.default_validation import validate_defaults
 
 STRING = {"type": "string"}
 EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True}

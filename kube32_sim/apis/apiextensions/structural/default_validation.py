@@ -10,7 +10,7 @@ from kube32_sim.apis.apiextensions.structural.embedded import (
     MalformedMetadataError,
     coerce_metadata,
     is_embedded,
-    validate_embedded,
+    validate_embedded_resource,
 )
 from kube32_sim.apis.apiextensions.structural.pruning import META_FIELDS, Pruner
 from kube32_sim.apis.apiextensions.structural.validation import validate_value
@@ -25,10 +25,10 @@ _AS_RESOURCE = {"x-kubernetes-embedded-resource": True}
 def validate_defaults(schema: JsonObject, path: str) -> list[FieldError]:
     """Validate every default in a root schema. `path` is the schema's location in the CRD."""
     root = {**schema, **_AS_RESOURCE}
-    return _validate_node(root, path, root, (), inside_meta=False)
+    return _validate_subschema_defaults(root, path, root, (), inside_meta=False)
 
 
-def _validate_node(
+def _validate_subschema_defaults(
     schema: JsonObject, path: str, root: JsonObject, steps: Steps, *, inside_meta: bool
 ) -> list[FieldError]:
     """Validate defaults recursively. `steps` is the path from `root`, the innermost enclosing resource."""
@@ -37,16 +37,18 @@ def _validate_node(
     errors: list[FieldError] = []
     if schema.get("default") is not None:
         default = schema["default"]
-        meta_errors = _validate_meta(root, steps, default, f"{path}.default") if inside_meta else None
+        meta_errors = _validate_metadata_default(root, steps, default, f"{path}.default") if inside_meta else None
         errors += _validate_value(schema, default, f"{path}.default") if meta_errors is None else meta_errors
         if meta_errors == []:
             errors += _validate_against_schema(schema, default, f"{path}.default")
     items = items_schema(schema)
     if items is not None:
-        errors += _validate_node(items, f"{path}.items", root, (*steps, 0), inside_meta=inside_meta)
+        errors += _validate_subschema_defaults(items, f"{path}.items", root, (*steps, 0), inside_meta=inside_meta)
     for name, child in (schema.get("properties") or {}).items():
         inside = inside_meta or (is_embedded(schema) and name in META_FIELDS)
-        errors += _validate_node(child, f"{path}.properties[{name}]", root, (*steps, name), inside_meta=inside)
+        errors += _validate_subschema_defaults(
+            child, f"{path}.properties[{name}]", root, (*steps, name), inside_meta=inside
+        )
     return errors
 
 
@@ -66,7 +68,7 @@ def _validate_value(schema: JsonObject, default: Any, path: str) -> list[FieldEr
 
 
 def _validate_against_schema(schema: JsonObject, default: Any, path: str) -> list[FieldError]:
-    return [violation.error(path) for violation in validate_value(schema, default).violations.values()]
+    return [violation.to_field_error(path) for violation in validate_value(schema, default).violations.values()]
 
 
 def _validate_resource(schema: JsonObject, value: Any, path: str) -> list[FieldError]:
@@ -76,11 +78,13 @@ def _validate_resource(schema: JsonObject, value: Any, path: str) -> list[FieldE
     dropped: list[str] = []
     if visitor is not None:
         visitor.visit(value, path, lambda _, item, item_path: dropped.extend(coerce_metadata(item, item_path)))
-        visitor.visit(value, path, lambda _, item, item_path: errors.extend(validate_embedded(item, item_path)))
+        visitor.visit(
+            value, path, lambda _, item, item_path: errors.extend(validate_embedded_resource(item, item_path))
+        )
     return errors
 
 
-def _validate_meta(root: JsonObject, steps: Steps, default: Any, path: str) -> list[FieldError]:
+def _validate_metadata_default(root: JsonObject, steps: Steps, default: Any, path: str) -> list[FieldError]:
     """Validate a default inside metadata by building a minimal resource around it."""
     value = deep_copy(default)
     for step in reversed(steps):
