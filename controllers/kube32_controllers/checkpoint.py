@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from kube32_controllers.scheduler import build_scheduled_condition
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -58,43 +58,47 @@ class CheckpointController(Controller):
         phase = checkpoint["status"].get("phase")
         replaced = pod is not None and annotations_of(pod).get(RESTORE_FROM) == name
         if pod and replaced and phase == "Completed":  # The server stopped before it removed the annotation.
-            return ReconcileResult((_remove_restore_annotation(pod),))
+            return ReconcileResult((_build_remove_restore_annotation_patch(pod),))
         if phase in FINISHED_PHASES:
-            expiry = _time_of(checkpoint, "finishedAt") + RETENTION
+            expiry = _get_status_time(checkpoint, "finishedAt") + RETENTION
             if now < expiry:
                 return ReconcileResult(requeue_at=expiry)
             return ReconcileResult((Delete(CHECKPOINTS, namespace, name, checkpoint["metadata"]["uid"]),))
         if pod is None:
-            return ReconcileResult((_finish(checkpoint, "Failed", f"pod {pod_name} not found", now),))
+            return ReconcileResult((_build_final_status_patch(checkpoint, "Failed", f"pod {pod_name} not found", now),))
         # The phase is still Saving if the server stopped right after replacing the pod.
         if phase == "Moving" or (phase == "Saving" and replaced):
             return _track_move(checkpoint, pod, lister, now)
         other = lister.get(CHECKPOINTS, namespace, annotations_of(pod).get(RESTORE_FROM, ""))
         if other is not None and other["status"].get("phase") in ("Saving", "Moving"):
             return ReconcileResult(requeue_at=now + 1)
-        return ReconcileResult(self._start(checkpoint, pod, lister, now))
+        return ReconcileResult(self._plan_checkpoint(checkpoint, pod, lister, now))
 
-    def _start(self, checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float) -> tuple[Action, ...]:
+    def _plan_checkpoint(
+        self, checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float
+    ) -> tuple[Action, ...]:
         spec, digest = checkpoint["spec"], annotations_of(pod).get(WASM_SHA256, "")
-        if problem := _check_source(spec, pod, lister):
-            return _reject(checkpoint, pod, problem, now)
+        if problem := _find_source_problem(spec, pod, lister):
+            return _build_failure_actions(checkpoint, pod, problem, now)
         if blockers := find_blockers(pod, lister.get(BLOBS, "", digest)):
-            return _reject(checkpoint, pod, f"the pod cannot be {spec['action'].lower()}d", now, blockers)
+            return _build_failure_actions(
+                checkpoint, pod, f"the pod cannot be {spec['action'].lower()}d", now, blockers
+            )
         source = pod["spec"]["nodeName"]
         facts = {"nodeName": source, "takenAt": rfc3339(now), "imageSha256": digest}
         if spec["action"] == "Save":
-            saving = patch_status(CHECKPOINTS, checkpoint, phase="Saving", **facts)
+            saving = build_status_patch(CHECKPOINTS, checkpoint, phase="Saving", **facts)
             saved = _build_event(checkpoint, pod, "Checkpointed", f"saved on node {source}")
-            return saving, _finish(checkpoint, "Saved", "", now), saved
+            return saving, _build_final_status_patch(checkpoint, "Saved", "", now), saved
         target, problem = self._select_target(spec.get("target", {}), pod)
         if not target:
-            return _reject(checkpoint, pod, f"no node fits: {problem}", now)
+            return _build_failure_actions(checkpoint, pod, f"no node fits: {problem}", now)
         message = f"moving from node {source} to node {target}"
         outcome = {"targetNode": target, "newPodName": name_of(pod), "message": message}
         return (
-            patch_status(CHECKPOINTS, checkpoint, phase="Saving", **facts, **outcome),
+            build_status_patch(CHECKPOINTS, checkpoint, phase="Saving", **facts, **outcome),
             _build_recreate_action(checkpoint, pod, target, now, restore=True),
-            patch_status(CHECKPOINTS, checkpoint, phase="Moving"),
+            build_status_patch(CHECKPOINTS, checkpoint, phase="Moving"),
             _build_event(checkpoint, pod, "Moving", message),
         )
 
@@ -117,7 +121,7 @@ class CheckpointController(Controller):
         return min(scores, key=lambda name: (-scores[name], name)), ""
 
 
-def _check_source(spec: JsonObject, pod: JsonObject, lister: Lister) -> str:
+def _find_source_problem(spec: JsonObject, pod: JsonObject, lister: Lister) -> str:
     """Return the reason why the pod cannot be checkpointed on its current node, or "" if it can."""
     if not is_running(pod):
         return f"pod {name_of(pod)} is not running"
@@ -139,23 +143,31 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
     node, or left to the scheduler if that node is not ready.
     """
     if annotations_of(pod).get(RESTORE_FROM) != name_of(checkpoint) or is_terminating(pod):
-        return ReconcileResult(_reject(checkpoint, pod, "the pod was changed or deleted during the move", now))
+        return ReconcileResult(
+            _build_failure_actions(checkpoint, pod, "the pod was changed or deleted during the move", now)
+        )
     source, target = checkpoint["status"].get("nodeName", ""), checkpoint["status"].get("targetNode", "")
     if is_running(pod):
         message = f"moved from node {source} to node {target}"
         moved = _build_event(checkpoint, pod, "Moved", message)
-        return ReconcileResult((_finish(checkpoint, "Completed", message, now), _remove_restore_annotation(pod), moved))
-    deadline = _time_of(checkpoint, "takenAt") + MOVE_TIMEOUT
+        return ReconcileResult(
+            (
+                _build_final_status_patch(checkpoint, "Completed", message, now),
+                _build_remove_restore_annotation_patch(pod),
+                moved,
+            )
+        )
+    deadline = _get_status_time(checkpoint, "takenAt") + MOVE_TIMEOUT
     if not is_finished(pod) and now < deadline:
         return ReconcileResult(requeue_at=deadline)
     reason = pod["status"].get("reason", "it exited") if is_finished(pod) else f"timed out after {MOVE_TIMEOUT}s"
     message = f"the pod did not run on node {target}: {reason}"
     back = _build_recreate_action(checkpoint, pod, source if _is_node_ready(source, lister) else "", now, restore=False)
     failed = _build_event(checkpoint, pod, "MoveFailed", message)
-    return ReconcileResult((back, _finish(checkpoint, "Failed", message, now), failed))
+    return ReconcileResult((back, _build_final_status_patch(checkpoint, "Failed", message, now), failed))
 
 
-def _remove_restore_annotation(pod: JsonObject) -> Patch:
+def _build_remove_restore_annotation_patch(pod: JsonObject) -> Patch:
     return Patch(PODS, pod["metadata"]["namespace"], name_of(pod), {"metadata": {"annotations": {RESTORE_FROM: None}}})
 
 
@@ -179,7 +191,7 @@ def _build_recreate_action(checkpoint: JsonObject, pod: JsonObject, node: str, n
     )
 
 
-def _reject(
+def _build_failure_actions(
     checkpoint: JsonObject, pod: JsonObject, message: str, now: float, blockers: Sequence[str] = ()
 ) -> tuple[Action, ...]:
     """Return the actions that mark a Checkpoint as failed and emit a warning event.
@@ -188,7 +200,7 @@ def _reject(
     """
     reason = "MoveFailed" if checkpoint["spec"]["action"] == "Move" else "CheckpointFailed"
     event = _build_event(checkpoint, pod, reason, "; ".join((message, *blockers)))
-    actions = _finish(checkpoint, "Failed", message, now, blockers), event
+    actions = _build_final_status_patch(checkpoint, "Failed", message, now, blockers), event
     if checkpoint["metadata"].get("labels", {}).get(TRIGGER_LABEL) != EVICTION or not _was_evicted(pod):
         return actions
     cause = Cause(
@@ -205,12 +217,14 @@ def _was_evicted(pod: JsonObject) -> bool:
     return not is_terminating(pod) and condition_status(conditions_of(pod), "DisruptionTarget") == "True"
 
 
-def _finish(checkpoint: JsonObject, phase: str, message: str, now: float, blockers: Sequence[str] = ()) -> Patch:
+def _build_final_status_patch(
+    checkpoint: JsonObject, phase: str, message: str, now: float, blockers: Sequence[str] = ()
+) -> Patch:
     fields = {"phase": phase, "message": message, "finishedAt": rfc3339(now), "blockers": list(blockers) or None}
-    return patch_status(CHECKPOINTS, checkpoint, **fields)
+    return build_status_patch(CHECKPOINTS, checkpoint, **fields)
 
 
-def _time_of(checkpoint: JsonObject, field: str) -> float:
+def _get_status_time(checkpoint: JsonObject, field: str) -> float:
     return parse_optional_time(checkpoint["status"].get(field) or checkpoint["metadata"]["creationTimestamp"]) or 0.0
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from kube32_controllers.util.ownership import get_controller_of
-from kube32_controllers.util.pod_control import int_or_percent
+from kube32_controllers.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.errors import qualified_resource
 from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -112,10 +112,10 @@ def expected_pod_count(spec: JsonObject, pods: Sequence[JsonObject], scales: Sca
     max_unavailable, min_available = spec.get("maxUnavailable"), spec.get("minAvailable")
     if max_unavailable is not None:
         count, unmanaged = expected_scale(pods, scales)
-        return ExpectedCounts(count, max(0, count - int_or_percent(max_unavailable, count, up=True)), unmanaged)
+        return ExpectedCounts(count, max(0, count - resolve_int_or_percent(max_unavailable, count, up=True)), unmanaged)
     if isinstance(min_available, str):
         count, unmanaged = expected_scale(pods, scales)
-        return ExpectedCounts(count, int_or_percent(min_available, count, up=True), unmanaged)
+        return ExpectedCounts(count, resolve_int_or_percent(min_available, count, up=True), unmanaged)
     return ExpectedCounts(0, 0) if min_available is None else ExpectedCounts(len(pods), min_available)
 
 
@@ -202,7 +202,7 @@ class DisruptionController(Controller):
             return ()
         pod_metadata = metadata if resource == PODS else ((obj["spec"].get("template") or {}).get("metadata") or {})
         labels = pod_metadata.get("labels") or {}
-        return [_key(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
+        return [_budget_key(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
@@ -239,5 +239,5 @@ def _parse_selector(budget: JsonObject) -> Any:
     return label_selector(budget["spec"].get("selector"))
 
 
-def _key(budget: JsonObject) -> str:
+def _budget_key(budget: JsonObject) -> str:
     return f"{budget['metadata']['namespace']}/{budget['metadata']['name']}"

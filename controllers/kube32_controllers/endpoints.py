@@ -11,7 +11,7 @@ from kube32_controllers.topology_hints import (
     HintsUnavailableError,
     allocate_to_zones,
     is_topology_aware,
-    prefer_local,
+    with_local_hints,
 )
 from kube32_controllers.util.ownership import controller_reference
 from kube32_sim.apimachinery.meta import annotations_of, labels_of
@@ -52,7 +52,7 @@ _UNMIRRORED_ANNOTATIONS = (
 
 
 @dataclass(slots=True)
-class _Selection:
+class _ServiceEndpointCache:
     """A cache of one Service's endpoints, by pod name.
 
     `changed` holds the names of the pods whose endpoints must be recomputed. `hint_states` holds the message of
@@ -73,7 +73,7 @@ class _Selection:
             if pod is None or is_finished(pod) or not self.matches(pod):
                 self.entries.pop(name, None)
             else:
-                self.entries[name] = list(_build_entries(self.service, pod, lister))
+                self.entries[name] = list(_build_pod_endpoints(self.service, pod, lister))
         self.changed.clear()
         return [entry for entries in self.entries.values() for entry in entries]
 
@@ -91,7 +91,7 @@ class _Selection:
                     states[family] = str(error)
             entries = [entry for members in by_family.values() for entry in members]
         elif distribution := service["spec"].get("trafficDistribution"):
-            entries = [prefer_local(entry, distribution) if entry.serving else entry for entry in entries]
+            entries = [with_local_hints(entry, distribution) if entry.serving else entry for entry in entries]
         changes, self.hint_states = sorted(states.items() - self.hint_states.items()), states
         return entries, [_build_hints_event(service, *change) for change in changes]
 
@@ -109,7 +109,7 @@ class EndpointsController(Controller):
     watches = (SERVICES, PODS, ENDPOINTS, SLICES)
 
     def __init__(self) -> None:
-        self._selections: dict[str, dict[str, _Selection]] = {}  # by namespace and name
+        self._selections: dict[str, dict[str, _ServiceEndpointCache]] = {}  # by namespace and name
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
@@ -134,9 +134,9 @@ class EndpointsController(Controller):
             if endpoints and (
                 existed or labels_of(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"
             ):
-                return ReconcileResult(tuple(_sync(ENDPOINTS, [endpoints], ())))
+                return ReconcileResult(tuple(_plan_writes(ENDPOINTS, [endpoints], ())))
             return ReconcileResult()
-        selection = self._select(service, lister)
+        selection = self._get_endpoint_cache(service, lister)
         actions: list[Action] = []
         if selects_pods(service):
 
@@ -145,24 +145,24 @@ class EndpointsController(Controller):
 
             entries, actions = selection.add_hints(service, selection.refresh(lister), lister)
             slices = _owned_slices(service, MANAGER, lister)
-            actions += _sync(SLICES, slices, build_slices(service, entries, slices, is_taken))
-            actions += _sync(
+            actions += _plan_writes(SLICES, slices, build_slices(service, entries, slices, is_taken))
+            actions += _plan_writes(
                 ENDPOINTS, [endpoints] if endpoints else (), [_build_endpoints(service, entries, endpoints)]
             )
         if endpoints is not None:
-            mirrored = () if service["spec"].get("selector") else _mirror(endpoints)
-            actions += _sync(SLICES, _owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
+            mirrored = () if service["spec"].get("selector") else _build_mirrored_slices(endpoints)
+            actions += _plan_writes(SLICES, _owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
         if any(
             owner and is_terminating(owner) for owner in (service, endpoints, lister.get(NAMESPACES, "", namespace))
         ):
             actions = [action for action in actions if not isinstance(action, Create)]
         return ReconcileResult(tuple(actions))
 
-    def _select(self, service: JsonObject, lister: Lister) -> _Selection:
+    def _get_endpoint_cache(self, service: JsonObject, lister: Lister) -> _ServiceEndpointCache:
         namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
         selections = self._selections.setdefault(namespace, {})
         if name not in selections or selections[name].service["spec"] != service["spec"]:
-            selection = selections[name] = _Selection(service)
+            selection = selections[name] = _ServiceEndpointCache(service)
             if selects_pods(service):
                 pods = lister.select(PODS, namespace, selector_from_set(service["spec"]["selector"]))
                 selection.changed = {pod["metadata"]["name"] for pod in pods}
@@ -173,7 +173,7 @@ def _owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonO
     return [obj for obj in lister.owned(SLICES, owner["metadata"]["uid"]) if labels_of(obj).get(MANAGED_BY) == manager]
 
 
-def _build_entries(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:
+def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:
     serving, terminating = is_ready(pod), is_terminating(pod)
     ready = bool(service["spec"].get("publishNotReadyAddresses")) or (serving and not terminating)
     fields: JsonObject = {"conditions": {"ready": ready, "serving": serving, "terminating": terminating}}
@@ -192,10 +192,10 @@ def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: J
         annotations[_OVER_CAPACITY] = "truncated"
     obj = build_endpoints(service, listed)
     obj["metadata"]["annotations"] = annotations
-    return {**obj, "subsets": _repack(obj.get("subsets", []))}
+    return {**obj, "subsets": _repack_subsets(obj.get("subsets", []))}
 
 
-def _repack(subsets: list[JsonObject]) -> list[JsonObject]:
+def _repack_subsets(subsets: list[JsonObject]) -> list[JsonObject]:
     """Regroup subsets so that each port is in exactly one, along with the other ports that have the same addresses."""
     if len(subsets) < 2:
         return subsets
@@ -215,7 +215,7 @@ def _repack(subsets: list[JsonObject]) -> list[JsonObject]:
     return list(packed.values())
 
 
-def _mirror(endpoints: JsonObject) -> Iterator[JsonObject]:
+def _build_mirrored_slices(endpoints: JsonObject) -> Iterator[JsonObject]:
     """Yield an EndpointSlice for each combination of IP family and ports in an Endpoints object.
 
     Yield nothing if the object has the skip-mirror label or is used for leader election.
@@ -227,7 +227,7 @@ def _mirror(endpoints: JsonObject) -> Iterator[JsonObject]:
     ):
         return
     groups: dict[tuple[str, str], JsonObject] = {}
-    for subset in _repack(endpoints.get("subsets") or []):
+    for subset in _repack_subsets(endpoints.get("subsets") or []):
         ports = [{"name": "", **port} for port in subset.get("ports") or ()]
         for section in ("addresses", "notReadyAddresses"):
             for address in subset.get(section) or ():
@@ -249,7 +249,7 @@ def _mirror(endpoints: JsonObject) -> Iterator[JsonObject]:
         yield {"metadata": {"name": name, **metadata}, **group}
 
 
-def _sync(resource: Resource, existing: Sequence[JsonObject], desired: Iterable[JsonObject]) -> Iterator[Action]:
+def _plan_writes(resource: Resource, existing: Sequence[JsonObject], desired: Iterable[JsonObject]) -> Iterator[Action]:
     """Yield the writes that turn the existing objects into the desired ones."""
     stale = {obj["metadata"]["name"]: obj for obj in existing}
     for obj in desired:
@@ -261,12 +261,12 @@ def _sync(resource: Resource, existing: Sequence[JsonObject], desired: Iterable[
             del stale[meta["name"]]
             metadata = {key: meta[key] for key in ("labels", "annotations") if key in meta}
             body = {key: value for key, value in obj.items() if key != "metadata"}
-            if _differs(old, body) or _differs(old["metadata"], metadata):
+            if _any_field_differs(old, body) or _any_field_differs(old["metadata"], metadata):
                 yield Update(resource, meta["namespace"], {**body, "metadata": old["metadata"] | metadata})
     for name, obj in stale.items():
         if not is_terminating(obj):
             yield Delete(resource, obj["metadata"]["namespace"], name, obj["metadata"]["uid"])
 
 
-def _differs(old: JsonObject, fields: JsonObject) -> bool:
+def _any_field_differs(old: JsonObject, fields: JsonObject) -> bool:
     return any((old.get(key) or None) != (value or None) for key, value in fields.items())

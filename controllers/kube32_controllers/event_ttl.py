@@ -15,7 +15,7 @@ from kube32_sim.client.runtime.recorder import TTL
 
 def last_observed_time(event: JsonObject) -> float:
     """Return the latest valid timestamp of an event as Unix time, or 0 if it has none."""
-    return _parse_latest(
+    return _latest_timestamp(
         event.get("lastTimestamp"),
         event.get("eventTime"),
         (event.get("series") or {}).get("lastObservedTime"),
@@ -24,7 +24,7 @@ def last_observed_time(event: JsonObject) -> float:
 
 
 @lru_cache(maxsize=16)
-def _parse_latest(*timestamps: str | None) -> float:
+def _latest_timestamp(*timestamps: str | None) -> float:
     return max(0.0, *(parse_optional_time(text) or 0.0 for text in timestamps))
 
 

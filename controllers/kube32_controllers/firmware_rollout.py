@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
@@ -50,13 +50,15 @@ class FirmwareRolloutController(Controller):
         abandoned = {digest for uid, digest in self._digests.items() if active or uid not in digests}
         abandoned -= set(map(_digest_of, active[:1]))
         if stale := [node for node in nodes if _pending_target(node) in abandoned]:
-            return ReconcileResult(tuple(_set_target(node, None) for node in stale), now)
+            return ReconcileResult(tuple(_build_firmware_target_patch(node, None) for node in stale), now)
         self._digests = digests
         if not active:
             return ReconcileResult()
         rollout, actions = active[0], list[Action]()
         for other in active[1:]:
-            actions += _finish(other, "Failed", f"FirmwareRollout {name_of(rollout)} is already in progress")
+            actions += _build_completion_actions(
+                other, "Failed", f"FirmwareRollout {name_of(rollout)} is already in progress"
+            )
         if "phase" not in rollout["status"]:
             actions.append(
                 _build_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {_digest_of(rollout)[:12]}")
@@ -74,7 +76,9 @@ class FirmwareRolloutController(Controller):
         if staged:
             status["version"] = image.get("version")
         if not remaining:
-            return ReconcileResult(_finish(rollout, "Complete", f"updated {len(nodes)} node(s)", node="", **status))
+            return ReconcileResult(
+                _build_completion_actions(rollout, "Complete", f"updated {len(nodes)} node(s)", node="", **status)
+            )
         node = next((node for node in remaining if name_of(node) == current), remaining[0])
         name, annotations, timeout = name_of(node), annotations_of(node), rollout["spec"]["nodeTimeoutSeconds"]
         attempt = rollout["metadata"]["uid"], name
@@ -88,15 +92,18 @@ class FirmwareRolloutController(Controller):
         elif not staged and annotations.get(kube32.FIRMWARE_SHA256) != digest:
             problem = f"image {digest[:12]} is not staged; upload it and create the rollout again"
         if problem:
-            return ReconcileResult(_finish(rollout, "Failed", problem, **status))
+            return ReconcileResult(_build_completion_actions(rollout, "Failed", problem, **status))
         actions: tuple[Action, ...] = ()
         if failed:  # The failure is from an earlier rollout. The node clears it when its target is removed.
-            actions = (_set_target(node, None),)
+            actions = (_build_firmware_target_patch(node, None),)
         elif annotations.get(kube32.FIRMWARE_TARGET) != digest:
             reference, text = object_reference("v1", "Node", node), f"Updating the firmware to image {digest[:12]}"
-            actions = _set_target(node, digest), Emit(reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT)
+            actions = (
+                _build_firmware_target_patch(node, digest),
+                Emit(reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT),
+            )
         status |= {"node": "" if failed else name, "message": f"updating node {name}{_describe_update(node)}"}
-        progress = patch_status(FIRMWARE_ROLLOUTS, rollout, phase="Progressing", **status)
+        progress = build_status_patch(FIRMWARE_ROLLOUTS, rollout, phase="Progressing", **status)
         return ReconcileResult((progress, *actions), deadline)
 
 
@@ -109,7 +116,7 @@ def _pending_target(node: JsonObject) -> str | None:
     return None if target == annotations_of(node).get(kube32.FIRMWARE_SHA256) else target
 
 
-def _set_target(node: JsonObject, digest: str | None) -> Patch:
+def _build_firmware_target_patch(node: JsonObject, digest: str | None) -> Patch:
     return Patch(NODES, "", name_of(node), {"metadata": {"annotations": {kube32.FIRMWARE_TARGET: digest}}})
 
 
@@ -119,8 +126,8 @@ def _describe_update(node: JsonObject) -> str:
     return "".join(f": {item.get('message', '')}" for item in conditions if item.get("reason") != "UpToDate")
 
 
-def _finish(rollout: JsonObject, phase: str, message: str, **status: object) -> tuple[Action, ...]:
-    patch = patch_status(FIRMWARE_ROLLOUTS, rollout, phase=phase, message=message, **status)
+def _build_completion_actions(rollout: JsonObject, phase: str, message: str, **status: object) -> tuple[Action, ...]:
+    patch = build_status_patch(FIRMWARE_ROLLOUTS, rollout, phase=phase, message=message, **status)
     return patch, _build_event(rollout, phase, message)
 
 

@@ -101,11 +101,11 @@ class GarbageCollector(SweepingController):
             if dependents:
                 self._record_absent_owner(stored)
             yield from dependents
-            yield from self._deleting_owners(stored.owners)
+            yield from self._iter_terminating_owners(stored.owners)
             return
         yield from self._affected_keys(stored)
         if previous is not None and previous.owners:
-            deleting = list(self._deleting_owners(previous.owners))
+            deleting = list(self._iter_terminating_owners(previous.owners))
             if deleting and _owner_references(previous) != _owner_references(stored):
                 yield from deleting
 
@@ -128,7 +128,7 @@ class GarbageCollector(SweepingController):
         owner = self._store.by_uid(uid)
         return owner is not None and not owner.deleting and owner.namespace in ("", namespace)
 
-    def _deleting_owners(self, uids: Iterable[str]) -> Iterator[str]:
+    def _iter_terminating_owners(self, uids: Iterable[str]) -> Iterator[str]:
         for uid in uids:
             owner = self._store.by_uid(uid)
             if owner is not None and owner.deleting:
@@ -212,9 +212,9 @@ class GarbageCollector(SweepingController):
             if stale_uids:
                 yield _build_remove_owners_patch(stored, resource_type, stale_uids)
         elif owners.dangling or owners.waiting:
-            yield self._delete(stored, resource_type, owners)
+            yield self._build_deletion(stored, resource_type, owners)
 
-    def _delete(self, stored: ObjectRevision, resource_type: ResourceType, owners: ClassifiedOwners) -> Delete:
+    def _build_deletion(self, stored: ObjectRevision, resource_type: ResourceType, owners: ClassifiedOwners) -> Delete:
         foreground = bool(owners.waiting)
         pending_finalizers = get_finalizers(stored.object())
         policy = "Background"
@@ -224,7 +224,7 @@ class GarbageCollector(SweepingController):
             policy = "Orphan"
         elif FOREGROUND in pending_finalizers:
             policy = "Foreground"
-        cause = _delete_cause(stored, (owners.waiting or owners.dangling)[0], foreground=foreground)
+        cause = _build_deletion_cause(stored, (owners.waiting or owners.dangling)[0], foreground=foreground)
         return Delete(
             resource_of(resource_type), stored.namespace, stored.name, stored.uid, propagation=policy, cause=cause
         )
@@ -258,7 +258,7 @@ class GarbageCollector(SweepingController):
             classified.solid.append(owner)
 
 
-def _delete_cause(stored: ObjectRevision, owner: JsonObject, *, foreground: bool) -> Cause:
+def _build_deletion_cause(stored: ObjectRevision, owner: JsonObject, *, foreground: bool) -> Cause:
     subject = f"its owner, {owner['kind']} {owner['name']},"
     message = f"{subject} is being deleted in the foreground" if foreground else f"{subject} was deleted"
     reference = ObjectRef(owner["kind"], stored.namespace, owner["name"], owner["uid"])

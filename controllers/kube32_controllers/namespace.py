@@ -52,7 +52,7 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
         return ReconcileResult()
     name = namespace["metadata"]["name"]
     if not content:
-        return ReconcileResult((_finalize(namespace),))
+        return ReconcileResult((_build_finalize_update(namespace),))
     cause = Cause(
         COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", object_ref("Namespace", namespace)
     )
@@ -72,7 +72,7 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
     return ReconcileResult((Patch(NAMESPACES, "", name, {"status": {"conditions": conditions}}, "status"),))
 
 
-def _finalize(namespace: JsonObject) -> Update:
+def _build_finalize_update(namespace: JsonObject) -> Update:
     remaining = [finalizer for finalizer in namespace["spec"]["finalizers"] if finalizer != FINALIZER]
     obj = {**namespace, "apiVersion": "v1", "kind": "Namespace", "spec": {**namespace["spec"], "finalizers": remaining}}
     return Update(NAMESPACES, "", obj, "finalize")

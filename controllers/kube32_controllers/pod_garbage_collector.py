@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from heapq import nsmallest
 
-from kube32_controllers.util.pod_conditions import disruption_target, with_condition
+from kube32_controllers.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.util.pod_control import creation_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
@@ -41,11 +41,11 @@ def gc_orphaned(pods: Iterable[JsonObject], missing_since: float, now: float) ->
     actions: list[Action] = []
     for pod in bound:
         if not is_finished(pod):
-            actions.append(_mark_failed(pod, now))
+            actions.append(_build_failed_status_patch(pod, now))
         if not _is_force_deleted(pod):
             node = pod["spec"]["nodeName"]
             actions.append(
-                _force_delete(pod, "NodeGone", f"its node {node} no longer exists", ObjectRef("Node", "", node))
+                _build_force_deletion(pod, "NodeGone", f"its node {node} no longer exists", ObjectRef("Node", "", node))
             )
     return ReconcileResult(tuple(actions))
 
@@ -55,16 +55,16 @@ def _is_force_deleted(pod: JsonObject) -> bool:
     return is_terminating(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
 
 
-def _mark_failed(pod: JsonObject, now: float) -> Patch:
+def _build_failed_status_patch(pod: JsonObject, now: float) -> Patch:
     metadata = pod["metadata"]
-    target = disruption_target(REASON, MESSAGE, rfc3339(now))
+    target = build_disruption_condition(REASON, MESSAGE, rfc3339(now))
     conditions = with_condition(pod.get("status") or {}, target)["conditions"]
     # The UID guards against a recreated pod of the same name.
     patch = {"metadata": {"uid": metadata["uid"]}, "status": {"phase": "Failed", "conditions": conditions}}
     return Patch(PODS, metadata["namespace"], metadata["name"], patch, "status")
 
 
-def _force_delete(pod: JsonObject, reason: str, message: str, trigger: ObjectRef | None = None) -> Delete:
+def _build_force_deletion(pod: JsonObject, reason: str, message: str, trigger: ObjectRef | None = None) -> Delete:
     metadata, cause = pod["metadata"], Cause(COMPONENT, reason, message, trigger)
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause)
 
@@ -73,13 +73,13 @@ def gc_unscheduled_terminating(pod: JsonObject | None) -> ReconcileResult:
     """Force-delete a terminating pod that has no node."""
     if pod is None or not is_terminating(pod) or _is_force_deleted(pod) or pod["spec"].get("nodeName"):
         return ReconcileResult()
-    return ReconcileResult((_force_delete(pod, "NeverBound", "the pod was terminating and had no node"),))
+    return ReconcileResult((_build_force_deletion(pod, "NeverBound", "the pod was terminating and had no node"),))
 
 
 def gc_terminated(excess: Iterable[JsonObject], threshold: int) -> ReconcileResult:
     """Force-delete the given finished pods, citing `threshold` as the cause."""
     reason = f"the pod has finished, and the cluster has more than {threshold} finished pods"
-    return ReconcileResult(tuple(_force_delete(pod, "TooManyEnded", reason) for pod in excess))
+    return ReconcileResult(tuple(_build_force_deletion(pod, "TooManyEnded", reason) for pod in excess))
 
 
 def _rank_for_deletion(pod: JsonObject) -> _Rank:

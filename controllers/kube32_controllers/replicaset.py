@@ -11,15 +11,15 @@ from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_c
 from kube32_controllers.util.pod_control import (
     BURST,
     available_at,
-    create_pod,
+    build_pod_creation,
+    build_pod_deletion_with_event,
     creation_budget,
     creation_time,
-    delete_pod_with_event,
     earliest_after,
     get_workload,
     pod_from_template,
 )
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -47,8 +47,8 @@ class ReplicaSetController(AdoptingController):
             return ReconcileResult()
         pods = self.list_controlled(owner, lister)
         active = _filter_active(pods)
-        orphans, mismatched = self.find_claims(owner, active, lister)
-        if claims := self.claim_pods(owner, _filter_active(orphans), mismatched, now):
+        orphans, mismatched = self.find_ownership_changes(owner, active, lister)
+        if claims := self.build_pod_ownership_patches(owner, _filter_active(orphans), mismatched, now):
             return ReconcileResult(claims)
 
         due = [available_at(pod, owner["spec"].get("minReadySeconds", 0)) for pod in active]
@@ -57,37 +57,37 @@ class ReplicaSetController(AdoptingController):
         missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - len(active)
         actions: list[Action] = []
         if missing > 0:
-            delayed, retry_at = _delay_replacements(pods, now)
+            delayed, retry_at = _compute_replacement_backoff(pods, now)
             budget, resume_at = creation_budget(active, now)
             due += [retry_at, resume_at]
-            actions = self._create_pods(owner, len(active), min(missing - delayed, budget))
+            actions = self._plan_pod_creations(owner, len(active), min(missing - delayed, budget))
         elif missing < 0:
             ranked = rank_for_deletion(active, self._list_related_pods(owner, lister), now)
-            actions = self._delete_pods(owner, len(active), ranked[: min(-missing, BURST)])
+            actions = self._plan_pod_deletions(owner, len(active), ranked[: min(-missing, BURST)])
         counts = self._count_pods(owner, pods, active, available)
-        status = self._patch_status(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
+        status = self._build_status_patch(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
         if actions or status.patch:
             actions.append(status)
         return ReconcileResult(tuple(actions), earliest_after(now, due))
 
-    def _create_pods(self, owner: JsonObject, active: int, count: int) -> list[Action]:
+    def _plan_pod_creations(self, owner: JsonObject, active: int, count: int) -> list[Action]:
         metadata, reference = owner["metadata"], object_reference(self.api_version, self.kind, owner)
         status = owner.get("status", {})
         scaled = metadata.get("generation") != status.get("observedGeneration")
         next_burst = active >= status.get("replicas", 0) + BURST
-        cause = self._explain(owner, "ScaledUp" if scaled or next_burst else "Missing", active)
+        cause = self._build_cause(owner, "ScaledUp" if scaled or next_burst else "Missing", active)
         prefix = f"{metadata['name']}-"[:253]
         pods = (pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count))
-        return [create_pod(pod, reference, self.component, emit_success=True, cause=cause) for pod in pods]
+        return [build_pod_creation(pod, reference, self.component, emit_success=True, cause=cause) for pod in pods]
 
-    def _delete_pods(self, owner: JsonObject, active: int, pods: Iterable[JsonObject]) -> list[Action]:
+    def _plan_pod_deletions(self, owner: JsonObject, active: int, pods: Iterable[JsonObject]) -> list[Action]:
         reference = object_reference(self.api_version, self.kind, owner)
-        cause = self._explain(owner, "ScaledDown", active)
+        cause = self._build_cause(owner, "ScaledDown", active)
         failed = Emit(reference, "Warning", "FailedDelete", "Error deleting: {error}", self.component)
-        deletions = (delete_pod_with_event(pod, reference, self.component, cause) for pod in pods)
+        deletions = (build_pod_deletion_with_event(pod, reference, self.component, cause) for pod in pods)
         return [replace(delete, continue_on_error=True, succeeded=event, failed=failed) for delete, event in deletions]
 
-    def _explain(self, owner: JsonObject, reason: str, active: int) -> Cause:
+    def _build_cause(self, owner: JsonObject, reason: str, active: int) -> Cause:
         name, desired = owner["metadata"]["name"], owner["spec"]["replicas"]
         message = f"{self.kind} {name} wants {desired} pod{'' if desired == 1 else 's'} and has {active}"
         return Cause(self.component, reason, message, object_ref(self.kind, owner))
@@ -113,7 +113,7 @@ class ReplicaSetController(AdoptingController):
             counts["terminatingReplicas"] = sum(is_terminating(pod) and not is_finished(pod) for pod in pods)
         return counts
 
-    def _patch_status(self, owner: JsonObject, counts: JsonObject, failure_reason: str, now: float) -> Patch:
+    def _build_status_patch(self, owner: JsonObject, counts: JsonObject, failure_reason: str, now: float) -> Patch:
         """Return the status patch, which sets ReplicaFailure if an earlier action fails and otherwise clears it."""
         conditions = owner.get("status", {}).get("conditions", [])
         others = [condition for condition in conditions if condition["type"] != REPLICA_FAILURE]
@@ -121,8 +121,8 @@ class ReplicaSetController(AdoptingController):
             failure = {"type": REPLICA_FAILURE, "status": "True", "reason": failure_reason, "message": "{error}"}
             conditions = [*others, {**failure, "lastTransitionTime": rfc3339(now)}]
         return replace(
-            patch_status(self.resource, owner, **counts, conditions=others or None),
-            failure_patch=patch_status(self.resource, owner, **counts, conditions=conditions).patch,
+            build_status_patch(self.resource, owner, **counts, conditions=others or None),
+            failure_patch=build_status_patch(self.resource, owner, **counts, conditions=conditions).patch,
         )
 
 
@@ -142,7 +142,7 @@ def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject],
     """
     per_node = Counter(pod["spec"].get("nodeName", "") for pod in related)
 
-    def log_age(timestamp: str | None) -> int:
+    def log2_age(timestamp: str | None) -> int:
         return int(max(0.0, now - parse_time(timestamp)) * 1e9).bit_length() if timestamp else -1
 
     def rank(pod: JsonObject) -> tuple[int | str, ...]:
@@ -154,10 +154,10 @@ def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject],
             ready is not None,
             _deletion_cost(pod),
             -per_node[node],
-            log_age((ready or {}).get("lastTransitionTime")),
+            log2_age((ready or {}).get("lastTransitionTime")),
             -_max_restarts(status.get("containerStatuses", ())),
             -_max_restarts(item for item in status.get("initContainerStatuses", ()) if item["name"] in sidecars),
-            log_age(pod["metadata"].get("creationTimestamp")),
+            log2_age(pod["metadata"].get("creationTimestamp")),
             node,
             pod["metadata"]["name"],
         )
@@ -179,7 +179,7 @@ def _filter_active(pods: Iterable[JsonObject]) -> list[JsonObject]:
     return [pod for pod in pods if not is_terminating(pod) and not is_finished(pod)]
 
 
-def _delay_replacements(pods: Iterable[JsonObject], now: float) -> tuple[int, float | None]:
+def _compute_replacement_backoff(pods: Iterable[JsonObject], now: float) -> tuple[int, float | None]:
     """Return the number of finished pods whose replacement is backing off, and when the backoff ends.
 
     Return (0, None) if there is no backoff. Kubernetes relies on its client's rate limit instead, but without a

@@ -20,7 +20,7 @@ QUOTAS = Resource("", "v1", "resourcequotas")
 QUOTA_RESOURCE = ("", "resourcequotas")
 
 
-def counted_types(quota: JsonObject) -> dict[GroupResource, list[str]]:
+def group_limits_by_resource(quota: JsonObject) -> dict[GroupResource, list[str]]:
     """Group the quota's limit names by the resource type that they count."""
     names_by_type: dict[GroupResource, list[str]] = {}
     for name in hard_limits(quota):
@@ -33,7 +33,7 @@ def counted_types(quota: JsonObject) -> dict[GroupResource, list[str]]:
 def reconcile_quota(quota: JsonObject, objects: Mapping[GroupResource, Sequence[JsonObject]]) -> ReconcileResult:
     """Compute a quota's status update from the namespace's objects. `objects` omits unserved types."""
     used: dict[str, str] = {}
-    for group_resource, names in counted_types(quota).items():
+    for group_resource, names in group_limits_by_resource(quota).items():
         if group_resource in objects:
             amounts = total_usage(quota["spec"], names, group_resource, objects[group_resource])
             used |= {name: amount.text for name, amount in amounts.items()}
@@ -88,7 +88,7 @@ class ResourceQuotaController(SweepingController):
     def _usage_changed(quota: JsonObject, event: Any) -> bool:
         """Return whether the event changes the object's usage under the quota."""
         group_resource = event.stored.group_resource
-        names = counted_types(quota).get(group_resource)
+        names = group_limits_by_resource(quota).get(group_resource)
         if not names:
             return False
 
@@ -103,5 +103,9 @@ class ResourceQuotaController(SweepingController):
         if quota is None:
             return ReconcileResult()
         served = frozenset(self._table.group_resources())
-        types = {key: resource_of(self._table.by_group_resource(key)) for key in counted_types(quota) if key in served}
+        types = {
+            key: resource_of(self._table.by_group_resource(key))
+            for key in group_limits_by_resource(quota)
+            if key in served
+        }
         return reconcile_quota(quota, {key: lister.list(resource, namespace) for key, resource in types.items()})

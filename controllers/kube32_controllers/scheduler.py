@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any, Protocol
 
 from kube32_controllers.node_lifecycle.taint_eviction import UNBIND, build_unbound_pod, is_daemon_pod
-from kube32_controllers.util.pod_conditions import disruption_target, with_condition
+from kube32_controllers.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.volume_protection import CLAIMS, VOLUMES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement, object_ref, record_placement
@@ -51,23 +51,23 @@ class Store(Protocol):
     def list(self, group_resource: tuple[str, str], namespace: str = "") -> Sequence[Any]: ...
 
 
-def scheduled_event(pod: JsonObject, node: str) -> Emit:
+def build_scheduled_event(pod: JsonObject, node: str) -> Emit:
     metadata = pod["metadata"]
     message = f"Successfully assigned {metadata.get('namespace', '')}/{metadata['name']} to {node}"
     return Emit(object_reference("v1", "Pod", pod), "Normal", "Scheduled", message, COMPONENT)
 
 
-def failed_event(pod: JsonObject, message: str) -> Emit:
+def build_failed_scheduling_event(pod: JsonObject, message: str) -> Emit:
     return Emit(object_reference("v1", "Pod", pod), "Warning", "FailedScheduling", message, COMPONENT)
 
 
-def creation_events(pod: JsonObject) -> list[Emit]:
+def build_creation_events(pod: JsonObject) -> list[Emit]:
     """Return the events for the result of `bind_on_create`, using the pod's final name."""
     condition = scheduled_condition(pod)
     if condition.get("status") == "True" and pod["spec"].get("nodeName"):
-        return [scheduled_event(pod, pod["spec"]["nodeName"])]
+        return [build_scheduled_event(pod, pod["spec"]["nodeName"])]
     if condition.get("status") == "False" and condition.get("reason") == "Unschedulable":
-        return [failed_event(pod, condition.get("message", ""))]
+        return [build_failed_scheduling_event(pod, condition.get("message", ""))]
     return []
 
 
@@ -87,7 +87,7 @@ def build_unschedulable_condition(message: str, now: str, generation: int | None
     return {**condition, "observedGeneration": generation} if generation else condition
 
 
-def bind_actions(
+def build_bind_actions(
     pod: JsonObject, node: str, placement: Placement | None = None, reset: bool = False
 ) -> tuple[Action, ...]:
     """Return the actions that bind a pod, first clearing any status reason and message from an eviction.
@@ -102,7 +102,10 @@ def bind_actions(
         "metadata": {"namespace": namespace, "name": name, "uid": metadata["uid"]},
         "target": {"apiVersion": "v1", "kind": "Node", "name": node},
     }
-    event, cause = scheduled_event(pod, node), Cause(COMPONENT, "Scheduled", placement=placement or Placement(node))
+    event, cause = (
+        build_scheduled_event(pod, node),
+        Cause(COMPONENT, "Scheduled", placement=placement or Placement(node)),
+    )
     bind = Create(PODS, namespace, binding, succeeded=event, subresource="binding", name=name, cause=cause)
     cleared = dict.fromkeys(("reason", "message") if status.get("reason") or status.get("message") else ())
     if reset and any(condition.get("type") != "PodScheduled" for condition in status.get("conditions") or ()):
@@ -110,9 +113,9 @@ def bind_actions(
     return (Patch(PODS, namespace, name, {"status": cleared}, "status"), bind) if cleared else (bind,)
 
 
-def unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
+def build_unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
     """Return a FailedScheduling event, preceded by a status update if the condition has changed."""
-    event = failed_event(pod, message)
+    event = build_failed_scheduling_event(pod, message)
     old = scheduled_condition(pod)
     new = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
     if all(old.get(key) == value for key, value in new.items() if key != "lastTransitionTime"):
@@ -181,7 +184,7 @@ class Scheduler(SweepingController):
         pod["status"] = with_condition(pod.get("status") or {}, condition)
         if decision.nominated:
             pod["status"]["nominatedNodeName"] = decision.nominated
-        return creation_events(pod)
+        return build_creation_events(pod)
 
     def check_fit(self, pod: JsonObject, node: str) -> str:
         """Return the reason why a pod does not fit on a node, or ""."""
@@ -224,7 +227,7 @@ class Scheduler(SweepingController):
                 yield pod.key
             elif pod.attempt not in self._attempt_counts or decision.message != pod.message:
                 rejected.append(pod)
-        yield from self._limit_failures(rejected)
+        yield from self._next_rejected_batch(rejected)
         if self.framework.plugins.reclaims_pods:
             yield from self._pods_of_missing_nodes(lister)
 
@@ -251,9 +254,11 @@ class Scheduler(SweepingController):
         condition = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
         unbound["status"] = with_condition(unbound["status"], condition)
         cause = Cause(COMPONENT, "NodeGone", f"its node {node} does not exist", ObjectRef("Node", "", node))
-        return Update(PODS, pod["metadata"]["namespace"], unbound, UNBIND, cause), failed_event(pod, message)
+        return Update(PODS, pod["metadata"]["namespace"], unbound, UNBIND, cause), build_failed_scheduling_event(
+            pod, message
+        )
 
-    def _limit_failures(self, rejected: list[PodInfo]) -> list[str]:
+    def _next_rejected_batch(self, rejected: list[PodInfo]) -> list[str]:
         """Return the keys of up to `MAX_FAILURES_PER_PASS` rejected pods, resuming after the last pass.
 
         If pods are left over, `reconcile` requeues the last returned pod to guarantee another pass.
@@ -276,7 +281,7 @@ class Scheduler(SweepingController):
             return ReconcileResult()
         decision = self.framework.schedule(record)
         if decision.node is not None:
-            bind = bind_actions(
+            bind = build_bind_actions(
                 pod, decision.node, self.framework.describe(decision), self.framework.plugins.reclaims_pods
             )
             return ReconcileResult((*self._reserve_volumes(namespace, decision), *bind))
@@ -304,38 +309,38 @@ class Scheduler(SweepingController):
         If preemption is enabled, the actions also update the pod's nominated node and evict its victims.
         """
         if not self.cache.model.policy.preemption:
-            return unschedulable_actions(pod, decision.message, now)
-        actions = list(_nominate(pod, decision, now))
+            return build_unschedulable_actions(pod, decision.message, now)
+        actions = list(_plan_nomination(pod, decision, now))
         for key in decision.victims + decision.displaced:
             namespace, _, name = key.partition("/")
             victim = lister.get(PODS, namespace, name)
             if victim is not None and not is_terminating(victim) and not is_finished(victim):
-                actions += _evict(victim, pod, decision.nominated, now)
+                actions += _plan_preemption(victim, pod, decision.nominated, now)
         return tuple(actions)
 
 
-def _nominate(pod: JsonObject, decision: Decision, now: str) -> tuple[Action, ...]:
+def _plan_nomination(pod: JsonObject, decision: Decision, now: str) -> tuple[Action, ...]:
     status = pod.get("status") or {}
     if (status.get("nominatedNodeName") or "") != decision.nominated:
         condition = build_unschedulable_condition(decision.message, now, pod["metadata"].get("generation"))
         changed = with_condition(_with_nomination(status, decision.nominated), condition)
-        return _update(pod, changed), failed_event(pod, decision.message)
-    actions = unschedulable_actions(pod, decision.message, now)
+        return _build_status_update(pod, changed), build_failed_scheduling_event(pod, decision.message)
+    actions = build_unschedulable_actions(pod, decision.message, now)
     return () if decision.nominated and len(actions) == 1 else actions  # the nomination was already reported
 
 
-def _evict(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tuple[Action, ...]:
+def _plan_preemption(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tuple[Action, ...]:
     """Return the actions that preempt a victim. A victim that is only nominated loses its nomination."""
     metadata, status = victim["metadata"], victim.get("status") or {}
     if not victim["spec"].get("nodeName"):
-        return (_update(victim, _with_nomination(status, "")),)
-    target = disruption_target("PreemptionByScheduler", PREEMPTING, now)
+        return (_build_status_update(victim, _with_nomination(status, "")),)
+    target = build_disruption_condition("PreemptionByScheduler", PREEMPTING, now)
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     preemptor_key = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
     text = f"the pod was preempted to make room on {node} for the higher-priority pod {preemptor_key}"
     cause = Cause(COMPONENT, "Preempted", text, trigger=object_ref("Pod", preemptor))
     return (
-        replace(_update(victim, with_condition(status, target)), cause=cause),
+        replace(_build_status_update(victim, with_condition(status, target)), cause=cause),
         Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause),
         Emit(object_reference("v1", "Pod", victim), "Normal", "Preempted", message, COMPONENT),
     )
@@ -346,5 +351,5 @@ def _with_nomination(status: JsonObject, node: str) -> JsonObject:
     return {**others, "nominatedNodeName": node} if node else others
 
 
-def _update(pod: JsonObject, status: JsonObject) -> Update:
+def _build_status_update(pod: JsonObject, status: JsonObject) -> Update:
     return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")

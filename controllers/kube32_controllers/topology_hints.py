@@ -29,7 +29,7 @@ def is_topology_aware(service: JsonObject) -> bool:
     return annotations.get("service.kubernetes.io/topology-aware-hints", mode) in ("Auto", "auto")
 
 
-def prefer_local(entry: PodEndpoint, distribution: str) -> PodEndpoint:
+def with_local_hints(entry: PodEndpoint, distribution: str) -> PodEndpoint:
     """Return the endpoint with hints for its own zone and, for PreferSameNode, its own node."""
     node = entry.endpoint.get("nodeName") if distribution == "PreferSameNode" else None
     return _with_hints(entry, forZones=entry.endpoint.get("zone"), forNodes=node)

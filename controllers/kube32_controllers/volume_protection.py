@@ -32,7 +32,7 @@ def _is_deletion_candidate(resource: Resource, obj: JsonObject | None) -> bool:
     return obj is not None and is_terminating(obj) and _FINALIZERS[resource] in obj["metadata"].get("finalizers", ())
 
 
-def _remove_finalizer(resource: Resource, obj: JsonObject) -> ReconcileResult:
+def _plan_finalizer_removal(resource: Resource, obj: JsonObject) -> ReconcileResult:
     metadata = obj["metadata"]
     others = [name for name in metadata["finalizers"] if name != _FINALIZERS[resource]]
     changes = {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"], "finalizers": others}
@@ -96,7 +96,7 @@ def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> Rec
     if claim is None or not _is_deletion_candidate(CLAIMS, claim):
         return ReconcileResult()
     used = any(pod["spec"].get("nodeName") and _uses_claim(pod, claim) for pod in pods)
-    return ReconcileResult() if used else _remove_finalizer(CLAIMS, claim)
+    return ReconcileResult() if used else _plan_finalizer_removal(CLAIMS, claim)
 
 
 def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
@@ -104,7 +104,7 @@ def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
     if volume is None or not _is_deletion_candidate(VOLUMES, volume):
         return ReconcileResult()
     used = (volume.get("status") or {}).get("phase") == "Bound"
-    return ReconcileResult() if used else _remove_finalizer(VOLUMES, volume)
+    return ReconcileResult() if used else _plan_finalizer_removal(VOLUMES, volume)
 
 
 def attributes_class_names(obj: JsonObject) -> list[str]:
@@ -124,7 +124,7 @@ def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[
         return ReconcileResult()
     name = volume_class["metadata"]["name"]
     used = any(name in attributes_class_names(user) for user in users)
-    return ReconcileResult() if used else _remove_finalizer(CLASSES, volume_class)
+    return ReconcileResult() if used else _plan_finalizer_removal(CLASSES, volume_class)
 
 
 class VolumeProtectionController(Controller):

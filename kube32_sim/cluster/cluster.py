@@ -298,9 +298,9 @@ class Cluster:
         self._stop_stack.append(webhooks)
 
     def _record_scheduling_events(self, pod: dict[str, object]) -> None:
-        from kube32_controllers.scheduler import creation_events
+        from kube32_controllers.scheduler import build_creation_events
 
-        for event in creation_events(pod):
+        for event in build_creation_events(pod):
             self.recorder.record(event)
 
     async def _start_server(self, broadcaster: WatchBroadcaster) -> None:

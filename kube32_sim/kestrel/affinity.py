@@ -249,7 +249,7 @@ def build_affinity_filter(affinity_info: PodAffinityInfo) -> AffinityFilter | No
     return AffinityFilter(affinity_info, blocked, required) if blocked or required else None
 
 
-def affinity_ok(affinity_info: PodAffinityInfo, node: Node) -> bool:
+def satisfies_affinity(affinity_info: PodAffinityInfo, node: Node) -> bool:
     """Return whether placing the pod on the node satisfies all affinity and anti-affinity terms."""
     rules = build_affinity_filter(affinity_info)
     return rules is None or not rules.reason(node)

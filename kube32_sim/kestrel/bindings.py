@@ -21,17 +21,17 @@ class Pod:
     node: Node | None = None
 
 
-def cheapest_first(pod: Pod) -> tuple[int, int]:
+def victim_sort_key(pod: Pod) -> tuple[int, int]:
     """Return the sort key for choosing victims: lowest priority first, then newest."""
     return pod.spec.priority, -pod.seq
 
 
-def highest_priority_first(pod: Pod) -> tuple[int, int]:
+def reschedule_sort_key(pod: Pod) -> tuple[int, int]:
     """Return the sort key for rescheduling: highest priority first, then oldest."""
     return -pod.spec.priority, pod.seq
 
 
-def eviction_order(pod: Pod) -> tuple[int, int]:
+def eviction_sort_key(pod: Pod) -> tuple[int, int]:
     """Return the sort key for evicting victims: lowest priority first, then oldest."""
     return pod.spec.priority, pod.seq
 
@@ -73,11 +73,11 @@ class Bindings:
         """Return the pods bound to a node, by name."""
         return self._pods_on[node]
 
-    def lowest_priority_first(self, node: str) -> list[Pod]:
+    def pods_in_victim_order(self, node: str) -> list[Pod]:
         """Return a node's pods in victim selection order. The list is cached and must not be modified."""
         pods = self._sorted_pods.get(node)
         if pods is None:
-            pods = self._sorted_pods[node] = sorted(self._pods_on[node].values(), key=cheapest_first)
+            pods = self._sorted_pods[node] = sorted(self._pods_on[node].values(), key=victim_sort_key)
         return pods
 
     def bind(self, pod: Pod, node: Node) -> None:

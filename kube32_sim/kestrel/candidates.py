@@ -89,7 +89,7 @@ class CandidateIndex:
             self._write_row(row, name)
 
     def _write_row(self, row: int, name: str) -> None:
-        pods = self._bindings.lowest_priority_first(name)
+        pods = self._bindings.pods_in_victim_order(name)
         if self._width < len(pods) and self._width < self._max_width:
             self._build(2 * len(pods))
             return
@@ -123,7 +123,7 @@ class CandidateIndex:
         priority, request = pod.spec.priority, pod.spec.request
         eligible = self._priority[:, 0] < priority
         if eligible.any():
-            eligible &= self._columns.static_ok(request)
+            eligible &= self._columns.static_feasibility_mask(request)
             if rules is not None:
                 eligible &= ~self._columns.unresolvable_mask(rules)
         rows = np.flatnonzero(eligible)

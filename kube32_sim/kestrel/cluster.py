@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from kube32_sim.kestrel.affinity import build_affinity_filter
-from kube32_sim.kestrel.bindings import Bindings, Pod, eviction_order, highest_priority_first
+from kube32_sim.kestrel.bindings import Bindings, Pod, eviction_sort_key, reschedule_sort_key
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.policies import KESTREL, SchedulingPolicy
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
@@ -45,7 +45,7 @@ class Cluster:
 
     def pending(self) -> list[Pod]:
         """Return the evicted pods that are waiting for a node, by priority and then age."""
-        return sorted(self._pending.values(), key=highest_priority_first)
+        return sorted(self._pending.values(), key=reschedule_sort_key)
 
     def add_node(self, node: Node) -> None:
         self._bindings.add_node(node)
@@ -53,14 +53,14 @@ class Cluster:
     def submit(self, name: str, spec: PodSpec) -> SubmitResult | None:
         """Bind a new pod, preempting if necessary and allowed. Return None, changing nothing, if it cannot fit."""
         pod = Pod(name, spec, self.affinity.get_info(spec))
-        node = self.find(pod)
+        node = self.find_best_node(pod)
         if node is not None:
             self.pods[name] = pod
             self._bind(pod, node)
             return SubmitResult(node)
         if not (self.policy.preemption and spec.preempts):
             return None
-        candidate = self._preemption.preempt_for(pod)
+        candidate = self._preemption.find_preemption(pod)
         if candidate is None:
             return None
         node, victims = candidate
@@ -79,14 +79,14 @@ class Cluster:
         """Try to schedule each pending pod without preemption, and return the new (pod, node) name pairs."""
         placed = []
         for pod in self.pending():
-            node = self.find(pod)
+            node = self.find_best_node(pod)
             if node is not None:
                 del self._pending[pod.name]
                 self._bind(pod, node)
                 placed.append((pod.name, node.name))
         return placed
 
-    def find(self, pod: Pod) -> Node | None:
+    def find_best_node(self, pod: Pod) -> Node | None:
         """Return the feasible node with the highest score, or None."""
         best = self.picker.choose(
             pod.spec.request, build_affinity_filter(pod.affinity_info) if self.policy.affinity else None
@@ -102,14 +102,14 @@ class Cluster:
 
     def _preempt(self, pod: Pod, node: Node, victims: Iterable[Pod]) -> tuple[Pod, ...]:
         """Evict the victims, bind the pod, and reschedule the victims without preemption. Return the victims."""
-        victims = sorted(victims, key=eviction_order)
+        victims = sorted(victims, key=eviction_sort_key)
         for victim in victims:
             self._bindings.unbind(victim)
             self.log.append(f"evict {victim.name} {node.name} for {pod.name}")
         self.evictions += len(victims)
         self._bind(pod, node)
-        for victim in sorted(victims, key=highest_priority_first):
-            new_node = self.find(victim)
+        for victim in sorted(victims, key=reschedule_sort_key):
+            new_node = self.find_best_node(victim)
             if new_node is not None:
                 self._bind(victim, new_node)
             else:

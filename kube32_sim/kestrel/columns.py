@@ -230,7 +230,7 @@ class NodeColumns:
             reasons.update(affinity.reason(nodes[self.names[row]]) for row in np.flatnonzero(remaining))
         return Counter({reason: count for reason, count in reasons.items() if reason and count})
 
-    def static_ok(self, request: Request) -> Mask:
+    def static_feasibility_mask(self, request: Request) -> Mask:
         mask: Mask = ~self._static_rejections(request)
         return mask
 
@@ -250,7 +250,7 @@ class NodeColumns:
     def _static_filters(self, request: Request) -> Iterator[tuple[str, Mask]]:
         """Yield (reason, mask of rejected nodes) for the node name, node selector and taint filters.
 
-        The order matches `filters.static_reason`. Callers check for unschedulable nodes separately.
+        The order matches `filters.static_rejection_reason`. Callers check for unschedulable nodes separately.
         """
         if request.node_name:
             yield REASON_NODE_NAME, ~self.mask_of(name for name in [request.node_name] if name in self.rows)

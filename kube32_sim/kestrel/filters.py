@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from kube32_sim.kestrel.models import Labels, Node, Request, Taint, Toleration
 from kube32_sim.kestrel.policies import SchedulingPolicy
-from kube32_sim.kestrel.score import mean, percent, percent_of_allocatable, rank_key
+from kube32_sim.kestrel.score import mean, percent_of_allocatable, percent_or_zero, rank_key
 
 REASON_NODE_NAME = "node(s) didn't match the requested node name"
 REASON_NODE_SELECTOR = "node(s) didn't match Pod's node affinity/selector"
@@ -36,7 +36,7 @@ def find_untolerated_taint(taints: Iterable[Taint], tolerations: tuple[Toleratio
     return None
 
 
-def static_reason(policy: SchedulingPolicy, request: Request, node: Node) -> str:
+def static_rejection_reason(policy: SchedulingPolicy, request: Request, node: Node) -> str:
     """Return the reason for rejecting a node regardless of its pods, or "". `NodeColumns` mirrors this."""
     if node.unschedulable_reason:
         return node.unschedulable_reason
@@ -49,11 +49,11 @@ def static_reason(policy: SchedulingPolicy, request: Request, node: Node) -> str
     return ""
 
 
-def static_ok(policy: SchedulingPolicy, request: Request, node: Node) -> bool:
-    return not static_reason(policy, request, node)
+def passes_static_filters(policy: SchedulingPolicy, request: Request, node: Node) -> bool:
+    return not static_rejection_reason(policy, request, node)
 
 
-def insufficient_reason(request: Request, node: Node) -> str:
+def insufficient_resource_reason(request: Request, node: Node) -> str:
     """Return the reason for the first resource that the node lacks, or "" if the request fits."""
     free = node.free
     for index, minimum, reason in request.checks:
@@ -62,9 +62,9 @@ def insufficient_reason(request: Request, node: Node) -> str:
     return ""
 
 
-def evaluate(policy: SchedulingPolicy, request: Request, node: Node) -> int | str:
+def evaluate_node(policy: SchedulingPolicy, request: Request, node: Node) -> int | str:
     """Return the node's score, or the reason of its first failing filter."""
-    reason = static_reason(policy, request, node) or insufficient_reason(request, node)
+    reason = static_rejection_reason(policy, request, node) or insufficient_resource_reason(request, node)
     return reason or mean(*free_percentages(policy, request, node))
 
 
@@ -73,7 +73,7 @@ def free_percentages(policy: SchedulingPolicy, request: Request, node: Node) -> 
     first, second = policy.scored_indexes
     free, requested = node.free, request.amounts
     share, total = (
-        (percent_of_allocatable, node.allocatable) if policy.scores_by_allocatable else (percent, node.capacity)
+        (percent_of_allocatable, node.allocatable) if policy.scores_by_allocatable else (percent_or_zero, node.capacity)
     )
     return share(free[first] - requested[first], total[first]), share(free[second] - requested[second], total[second])
 

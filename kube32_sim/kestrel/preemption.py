@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING
 from kube32_sim.kestrel.affinity import (
     AffinityFilter,
     PodAffinityInfo,
-    affinity_ok,
     affinity_sensitive_nodes,
     build_affinity_filter,
+    satisfies_affinity,
 )
 from kube32_sim.kestrel.bindings import Bindings, Pod
-from kube32_sim.kestrel.filters import static_ok
+from kube32_sim.kestrel.filters import passes_static_filters
 from kube32_sim.kestrel.models import Amounts, Node, PreemptionCost, Request
 from kube32_sim.kestrel.selection import NodePicker
 
@@ -38,7 +38,7 @@ class PreemptionEvaluator:
         self._policy = bindings.table.policy
         self._candidates: CandidateIndex | None = None
 
-    def preempt_for(self, pod: Pod) -> tuple[Node, list[Pod]] | None:
+    def find_preemption(self, pod: Pod) -> tuple[Node, list[Pod]] | None:
         """Return the node with the lowest preemption cost and its victims, or None if preemption cannot help."""
         rules = build_affinity_filter(pod.affinity_info) if self._policy.affinity else None
         sensitive = affinity_sensitive_nodes(rules) if rules is not None else set()
@@ -99,11 +99,11 @@ class PreemptionEvaluator:
         candidates = [
             (pods[0].spec.priority, name)
             for name in names
-            if (pods := self._bindings.lowest_priority_first(name)) and pods[0].spec.priority < priority
+            if (pods := self._bindings.pods_in_victim_order(name)) and pods[0].spec.priority < priority
         ]
         for lowest, name in sorted(candidates):
-            if static_ok(self._policy, pod.spec.request, nodes[name]):
-                self._picker.record_avoidable_work(len(self._bindings.pods_on(name)))
+            if passes_static_filters(self._policy, pod.spec.request, nodes[name]):
+                self._picker.record_scan_cost(len(self._bindings.pods_on(name)))
                 yield PreemptionCost(lowest, 1, name)
 
     def _tighten_bound(
@@ -115,7 +115,7 @@ class PreemptionEvaluator:
         """
         if self._breaks_affinity(pod, bound.node):
             return None
-        pods = self._bindings.lowest_priority_first(bound.node)
+        pods = self._bindings.pods_in_victim_order(bound.node)
         conflicting = [other.spec.priority for other in pods if conflicts_with(other.affinity_info)]
         if not conflicting:
             return bound
@@ -126,7 +126,7 @@ class PreemptionEvaluator:
 
     def _breaks_affinity(self, pod: Pod, name: str) -> bool:
         """Return whether freeing enough resources would evict the last pod that an affinity term requires."""
-        node, pods = self._bindings.table.nodes[name], self._bindings.lowest_priority_first(name)
+        node, pods = self._bindings.table.nodes[name], self._bindings.pods_in_victim_order(name)
         for term in pod.affinity_info.affinity_terms:
             if term.matches_self or not term.depends_only_on(node):
                 continue
@@ -141,9 +141,7 @@ class PreemptionEvaluator:
         return False
 
     def _lower_priority_pods(self, pod: Pod, node: str) -> list[Pod]:
-        return [
-            other for other in self._bindings.lowest_priority_first(node) if other.spec.priority < pod.spec.priority
-        ]
+        return [other for other in self._bindings.pods_in_victim_order(node) if other.spec.priority < pod.spec.priority]
 
     def _victims_by_requests(self, pod: Pod, name: str) -> list[Pod]:
         return select_victims_by_requests(pod, self._bindings.table.nodes[name], self._lower_priority_pods(pod, name))
@@ -161,14 +159,14 @@ class PreemptionEvaluator:
             affinity.remove(other.affinity_info, node)
             removed.append(other)
             free = _add_requests(free, other)
-            if fits(request, free) and affinity_ok(pod.affinity_info, node):
-                victims = self._reprieve(pod, node, free, removed)
-                self._restore(victims, node)
+            if fits(request, free) and satisfies_affinity(pod.affinity_info, node):
+                victims = self._reprieve_victims(pod, node, free, removed)
+                self._restore_affinity_counts(victims, node)
                 return victims
-        self._restore(removed, node)
+        self._restore_affinity_counts(removed, node)
         return []
 
-    def _reprieve(self, pod: Pod, node: Node, free: Amounts, removed: Sequence[Pod]) -> list[Pod]:
+    def _reprieve_victims(self, pod: Pod, node: Node, free: Amounts, removed: Sequence[Pod]) -> list[Pod]:
         """Return the pods in `removed` that must be evicted, sparing those that can share the node with `pod`.
 
         Pods are considered from highest to lowest priority. Spared pods are added back to the affinity index.
@@ -178,14 +176,14 @@ class PreemptionEvaluator:
         for other in reversed(removed):
             affinity.add(other.affinity_info, node)
             remaining = _subtract_requests(free, other)
-            if fits(pod.spec.request, remaining) and affinity_ok(pod.affinity_info, node):
+            if fits(pod.spec.request, remaining) and satisfies_affinity(pod.affinity_info, node):
                 free = remaining
             else:
                 affinity.remove(other.affinity_info, node)
                 victims.append(other)
         return victims
 
-    def _restore(self, pods: Iterable[Pod], node: Node) -> None:
+    def _restore_affinity_counts(self, pods: Iterable[Pod], node: Node) -> None:
         for pod in pods:
             self._bindings.affinity.add(pod.affinity_info, node)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from heapq import heapify, heappop, heappush
 
-from kube32_sim.kestrel.filters import evaluate
+from kube32_sim.kestrel.filters import evaluate_node
 from kube32_sim.kestrel.models import Node, Request
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.score import rank_key
@@ -68,7 +68,7 @@ class Ranking:
 
     def _build(self) -> None:
         policy, request = self._table.policy, self._request
-        self._results = {name: evaluate(policy, request, node) for name, node in self._table.nodes.items()}
+        self._results = {name: evaluate_node(policy, request, node) for name, node in self._table.nodes.items()}
         self._reasons = Counter(result for result in self._results.values() if isinstance(result, str))
         self._rebuild_heap()
 
@@ -83,7 +83,7 @@ class Ranking:
         node = self._table.nodes.get(name)
         if node is None:
             return
-        new = self._results[name] = evaluate(self._table.policy, self._request, node)
+        new = self._results[name] = evaluate_node(self._table.policy, self._request, node)
         if isinstance(new, str):
             self._reasons[new] += 1
         elif new != old:

@@ -15,7 +15,7 @@ def mean(first: Any, second: Any) -> Any:
     return (first + second) // 2
 
 
-def percent(free: int, capacity: int) -> int:
+def percent_or_zero(free: int, capacity: int) -> int:
     """Return `free` as a floored percentage of `capacity`, or 0 if the capacity is not positive.
 
     `free` is the amount left after binding. It is negative if an unchecked resource is overcommitted.

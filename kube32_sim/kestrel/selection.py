@@ -13,7 +13,7 @@ from heapq import heapify, heappop
 from typing import TYPE_CHECKING
 
 from kube32_sim.kestrel.affinity import AffinityFilter
-from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, evaluate, rank_fitting_nodes, static_ok
+from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, evaluate_node, passes_static_filters, rank_fitting_nodes
 from kube32_sim.kestrel.models import Node, Request
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.ranking import Ranking
@@ -102,7 +102,7 @@ class NodePicker:
         if columns is not None:
             return columns.nodes_with_score(request, score, affinity)
         nodes = self._table.nodes.values()
-        matching = (node for node in nodes if evaluate(self._policy, request, node) == score)
+        matching = (node for node in nodes if evaluate_node(self._policy, request, node) == score)
         return sorted(node.name for node in matching if affinity is None or not affinity.reason(node))
 
     def _scan(
@@ -113,7 +113,11 @@ class NodePicker:
         heapify(keys)
         ranked = (heappop(keys) for _ in range(len(keys)))
         # The static filters run last, and only until two nodes have passed.
-        feasible = ((-negated, name) for negated, name in ranked if static_ok(self._policy, request, table.nodes[name]))
+        feasible = (
+            (-negated, name)
+            for negated, name in ranked
+            if passes_static_filters(self._policy, request, table.nodes[name])
+        )
         best = next(feasible, None)
         self._last_backend, self._runner_up = None, next(feasible, None)
         return None if best is None else (best[0], table.nodes[best[1]])
@@ -121,7 +125,7 @@ class NodePicker:
     def _count_reasons(self, nodes: Iterable[Node], request: Request, affinity: AffinityFilter | None) -> Counter[str]:
         reasons: Counter[str] = Counter()
         for node in nodes:
-            value = evaluate(self._policy, request, node)
+            value = evaluate_node(self._policy, request, node)
             reason = value if isinstance(value, str) else affinity.reason(node) if affinity is not None else ""
             if reason:
                 reasons[reason] += 1
@@ -146,7 +150,7 @@ class NodePicker:
         reasons[REASON_NODE_SELECTOR] += len(nodes) - len(candidates) - unschedulable.total()
         return +reasons
 
-    def record_avoidable_work(self, count: int) -> None:
+    def record_scan_cost(self, count: int) -> None:
         """Record a scan of `count` nodes or pods that NumPy would have avoided. See `NUMPY_IMPORT_THRESHOLD`."""
         self._avoidable_work += count
 
@@ -157,7 +161,7 @@ class NodePicker:
             return None
         if self._columns is None:
             saving = max(0, count - VECTOR_OVERHEAD)
-            self.record_avoidable_work(saving)
+            self.record_scan_cost(saving)
             if self._avoidable_work < NUMPY_IMPORT_THRESHOLD and not (saving and numpy_loaded()):
                 return None
             from kube32_sim.kestrel.columns import NodeColumns

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts, container_requests_or_limits, effective_pod_requests
-from kube32_sim.kubelet.firewall import Claims, FirewallError, Unit, UnitAllocator, parse_amount, read_claims
+from kube32_sim.kubelet.firewall import FirewallError, HardwareClaims, Unit, UnitAllocator, parse_amount, read_claims
 from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, NodeType
 
 if TYPE_CHECKING:
@@ -156,7 +156,7 @@ class BoardLedger(ResourceLedger):
             return dict.fromkeys(("memory", PSRAM), max(memory, psram))
         return {"memory": memory, PSRAM: psram}
 
-    def _allocate(self, pod: JsonObject, memory: Amounts, claims: Claims, *, running: bool) -> Grant:
+    def _allocate(self, pod: JsonObject, memory: Amounts, claims: HardwareClaims, *, running: bool) -> Grant:
         if not claims.named and not claims.counts:
             return Grant(memory)
         chip, metadata = self._node_type.chip, pod["metadata"]
@@ -175,7 +175,7 @@ def create_ledger(node_type: NodeType) -> ResourceLedger:
     return BoardLedger(node_type) if node_type.reports_free else ResourceLedger(node_type)
 
 
-def restore_order(pod: JsonObject) -> tuple[bool, str]:
+def grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
     """Return a sort key that orders running pods for restoring their resource grants, oldest first.
 
     Pods that request GPIOs or ADC channels by count come last, so that they cannot take a pin or channel that another

@@ -76,7 +76,9 @@ async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
             return Rejection(FAILED_MOUNT, f"{message}: {problem}")
         for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
             for kind in ("configMap", "secret"):
-                if source.get(kind) and (problem := await _check_source(client, pod, kind.lower(), source[kind])):
+                if source.get(kind) and (
+                    problem := await _check_volume_source(client, pod, kind.lower(), source[kind])
+                ):
                     return Rejection(
                         FAILED_MOUNT, f'MountVolume.SetUp failed for volume "{volume["name"]}" : {problem}'
                     )
@@ -98,7 +100,7 @@ async def _check_claim(client: Client, pod: JsonObject, name: str, *, ephemeral:
     return "" if (claim.get("status") or {}).get("phase") == "Bound" else "PVC is not bound"
 
 
-async def _check_source(client: Client, pod: JsonObject, kind: str, source: JsonObject) -> str:
+async def _check_volume_source(client: Client, pod: JsonObject, kind: str, source: JsonObject) -> str:
     """Return why a ConfigMap or Secret cannot be mounted, or ""."""
     name = source.get("secretName") or source.get("name", "")
     if source.get("optional"):

@@ -39,7 +39,7 @@ class FirewallError(Exception):
 
 
 @dataclass(slots=True)
-class Claims:
+class HardwareClaims:
     """A pod's hardware requests.
 
     Attributes:
@@ -67,12 +67,12 @@ def parse_amount(text: str | float | None) -> int:
         return 0
 
 
-def read_claims(spec: JsonObject) -> Claims:
+def read_claims(spec: JsonObject) -> HardwareClaims:
     """Return the hardware claims of a pod spec: pins, channels, buses and the SD card.
 
     A container's limits are used only if it has no requests.
     """
-    claims = Claims()
+    claims = HardwareClaims()
     for container in spec.get("containers") or ():
         resources = container.get("resources") or {}
         for name, text in (resources.get("requests") or resources.get("limits") or {}).items():
@@ -88,7 +88,7 @@ def read_claims(spec: JsonObject) -> Claims:
     return claims
 
 
-def _add_request(claims: Claims, name: str, amount: int) -> None:
+def _add_request(claims: HardwareClaims, name: str, amount: int) -> None:
     if name in (RMT_TX, RMT_RX):
         if amount > 1:
             claims.problem = f"{amount} channels of {name} were requested, but a pod can claim only one channel"
@@ -105,8 +105,8 @@ def _add_request(claims: Claims, name: str, amount: int) -> None:
             claims.named[unit] = prefix == _INPUT_PREFIX and claims.named.get(unit, True)
 
 
-def _add_volumes(claims: Claims, volumes: list[JsonObject]) -> None:
-    names = sorted(set(_claim_names(volumes)))
+def _add_volumes(claims: HardwareClaims, volumes: list[JsonObject]) -> None:
+    names = sorted(set(_iter_volume_claim_names(volumes)))
     claims.needs_card |= any(volume.get(SD_VOLUME) is not None for volume in volumes)
     if len(names) > 1:
         claims.problem = f"a pod can use only one volume claim, but this pod has {', '.join(names)}"
@@ -118,7 +118,7 @@ def _add_volumes(claims: Claims, volumes: list[JsonObject]) -> None:
         claims.problem = f"{SD} requires a persistentVolumeClaim or {SD_VOLUME} volume"
 
 
-def _claim_names(volumes: list[JsonObject]) -> Iterator[str]:
+def _iter_volume_claim_names(volumes: list[JsonObject]) -> Iterator[str]:
     for volume in volumes:
         for source, key in ((SD_VOLUME, "claim"), ("persistentVolumeClaim", "claimName")):
             if volume.get(source) is not None:
@@ -147,7 +147,7 @@ class UnitAllocator:
         }
         self.units: list[Unit] = []
 
-    def allocate(self, claims: Claims, annotations: Mapping[str, str]) -> Counter[str]:
+    def allocate(self, claims: HardwareClaims, annotations: Mapping[str, str]) -> Counter[str]:
         """Allocate the claimed pins, channels and buses, and record them in `self.units`.
 
         Returns:
@@ -177,11 +177,11 @@ class UnitAllocator:
         resource, number = unit
         label = f"{_LABELS[resource]} {number}{purpose}"
         if must_be_offered and number not in self._offered[resource]:
-            self._fail(f"Security Violation: {label} is reserved or absent on the {self._board} board")
+            self._reject_unless_running(f"Security Violation: {label} is reserved or absent on the {self._board} board")
         elif unit in self.units:
-            self._fail(f"the pod claims {label} twice")
+            self._reject_unless_running(f"the pod claims {label} twice")
         elif unit in self._owners:
-            self._fail(f"Hardware Collision: {label} already claimed by {self._owners[unit]}")
+            self._reject_unless_running(f"Hardware Collision: {label} already claimed by {self._owners[unit]}")
             self._claim_lowest(resource, 1)  # A restored counted claim took this unit. Keep the total correct.
         else:
             self.units.append(unit)
@@ -192,7 +192,7 @@ class UnitAllocator:
         units = ((resource, number) for number in sorted(self._offered[resource]))
         free = [unit for unit in units if unit not in self._owners and unit not in self.units]
         if len(free) < count:
-            self._fail(f"Insufficient {resource}: requested {count}, available {len(free)}")
+            self._reject_unless_running(f"Insufficient {resource}: requested {count}, available {len(free)}")
         self.units += free[:count]
 
     def _claim_pins(self, annotation: str, defaults: Collection[int], annotations: Mapping[str, str]) -> None:
@@ -201,13 +201,13 @@ class UnitAllocator:
             try:
                 pins = parse_pins(annotation, annotations[annotation])
             except ValueError as error:
-                self._fail(f"annotation {annotation} is invalid: {error}")
+                self._reject_unless_running(f"annotation {annotation} is invalid: {error}")
         elif not defaults:
             remedy = f'set the annotation {annotation} to "{describe_syntax(annotation)}"'
-            self._fail(f"the {self._board} board has no default pins for {name}; {remedy}")
+            self._reject_unless_running(f"the {self._board} board has no default pins for {name}; {remedy}")
         for pin in pins:
             self._claim((GPIO, pin), f" ({name})", must_be_offered=pin not in defaults)
 
-    def _fail(self, message: str) -> None:
+    def _reject_unless_running(self, message: str) -> None:
         if not self._running:
             raise FirewallError(message)

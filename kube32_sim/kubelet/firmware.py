@@ -64,37 +64,41 @@ class FirmwareUpdater:
     async def _advance(self, annotations: JsonObject) -> float | None:
         target, failed = annotations.get(kube32.FIRMWARE_TARGET), annotations.get(kube32.FIRMWARE_FAILED)
         if _FALLBACK in annotations:
-            return await self._verify(annotations)
+            return await self._confirm_or_roll_back(annotations)
         if self._node.silent:
             return None
         if target and target not in (annotations.get(kube32.FIRMWARE_SHA256), failed):
             return await self._install(target, annotations)
         if (failed and failed != target) or self._condition.get("reason") in _ACTIVE_STEPS:
-            await self._report("UpToDate", "firmware is up to date", {kube32.FIRMWARE_FAILED: None})
+            await self._report_progress("UpToDate", "firmware is up to date", {kube32.FIRMWARE_FAILED: None})
         return None
 
     async def _install(self, target: str, annotations: JsonObject) -> float:
         step, now, image = self._condition.get("reason"), self._clock.now(), await self._get_staged_image()
         slot = "ota_0" if annotations.get(kube32.FIRMWARE_SLOT) == "ota_1" else "ota_1"
         if (image.get("phase"), image.get("sha256")) != ("Staged", target):
-            await self._report("UpdateFailed", f"image {target[:12]} is not staged", {kube32.FIRMWARE_FAILED: target})
+            await self._report_progress(
+                "UpdateFailed", f"image {target[:12]} is not staged", {kube32.FIRMWARE_FAILED: target}
+            )
         elif step == "Rebooting":
             changes = dict(zip(_IDENTITY, (target, slot, image.get("version", "unknown")), strict=True))
             changes[_FALLBACK] = ",".join(annotations.get(key, "") for key in _IDENTITY)
             changes[kube32.FIRMWARE_STATE] = "Verifying"
-            await self._report("Verifying", f"verifying image {target[:12]}", changes)
+            await self._report_progress("Verifying", f"verifying image {target[:12]}", changes)
         elif step != "Downloading":
             self._aborted = False
-            await self._report("Downloading", f"downloading image {target[:12]}", {kube32.FIRMWARE_FAILED: None})
+            await self._report_progress(
+                "Downloading", f"downloading image {target[:12]}", {kube32.FIRMWARE_FAILED: None}
+            )
         else:
             self._step_ends_at = self._step_ends_at or now + DOWNLOAD_SECONDS
             if now < self._step_ends_at:
                 return self._step_ends_at
-            await self._report("Rebooting", f"rebooting into {slot}", {})
+            await self._report_progress("Rebooting", f"rebooting into {slot}", {})
             self._reboot()
         return now
 
-    async def _verify(self, annotations: JsonObject) -> float | None:
+    async def _confirm_or_roll_back(self, annotations: JsonObject) -> float | None:
         now, digest = self._clock.now(), annotations.get(kube32.FIRMWARE_SHA256, "")
         self._rollback_at = self._rollback_at or now + ROLLBACK_SECONDS
         if now >= self._rollback_at and not self._aborted:
@@ -106,13 +110,15 @@ class FirmwareUpdater:
         if self._aborted:
             previous = dict(zip(_IDENTITY, annotations[_FALLBACK].split(",", 2), strict=False))
             changes = {**previous, **_CONFIRMED, kube32.FIRMWARE_FAILED: digest}
-            await self._report("RolledBack", f"image {digest[:12]} was not confirmed and was rolled back", changes)
+            await self._report_progress(
+                "RolledBack", f"image {digest[:12]} was not confirmed and was rolled back", changes
+            )
             return now
         self._step_ends_at = self._step_ends_at or now + CONFIRM_SECONDS
         if now < self._step_ends_at:
             return min(self._step_ends_at, self._rollback_at)
-        await self._report("UpToDate", "firmware is up to date", _CONFIRMED)
-        self._record("Normal", "FirmwareUpdated", f"confirmed image {digest[:12]}")
+        await self._report_progress("UpToDate", "firmware is up to date", _CONFIRMED)
+        self._record_event("Normal", "FirmwareUpdated", f"confirmed image {digest[:12]}")
         return now
 
     async def _get_staged_image(self) -> JsonObject:
@@ -123,7 +129,7 @@ class FirmwareUpdater:
                 raise
             return {}
 
-    async def _report(self, step: str, message: str, annotations: JsonObject) -> None:
+    async def _report_progress(self, step: str, message: str, annotations: JsonObject) -> None:
         status = str(step in _ACTIVE_STEPS)
         condition = {"type": kube32.FIRMWARE_CONDITION, "status": status, "reason": step, "message": message}
         if status != self._condition.get("status"):
@@ -131,9 +137,9 @@ class FirmwareUpdater:
         await self._node.patch({"metadata": {"annotations": annotations}, "status": {"conditions": [condition]}})
         self._step_ends_at = self._rollback_at = None
         if step in _EVENTS:
-            self._record(*_EVENTS[step], message)
+            self._record_event(*_EVENTS[step], message)
 
-    def _record(self, kind: str, reason: str, message: str) -> None:
+    def _record_event(self, kind: str, reason: str, message: str) -> None:
         if self._node.node is not None:
             self._recorder.record(
                 Emit(object_reference("v1", "Node", self._node.node), kind, reason, message, COMPONENT)

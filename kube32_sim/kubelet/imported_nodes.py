@@ -43,7 +43,7 @@ class ImportedNodeType(NodeType):
         return dict(self.allocatable_amounts)
 
 
-def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
+def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
     """Return the runs-as annotation: a node type, or the allocatable resources of the empty node as JSON.
 
     Args:
@@ -58,7 +58,7 @@ def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
     allocatable = dict(status.get("allocatable") or capacity)
     if reports_free_resources(node):
         running = (pod for pod in pods if not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}))
-        reported = parse_runs_as(orjson.dumps(allocatable).decode(), node)
+        reported = parse_runs_as_annotation(orjson.dumps(allocatable).decode(), node)
         for name, used in board_usage(running, reported).items():
             if name in allocatable and used:
                 total = quantity.value(allocatable[name]) + used
@@ -68,10 +68,10 @@ def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
 
 def annotated_node_type(node: JsonObject) -> NodeType | None:
     """Return the node type in the runs-as annotation, or None if it is missing or invalid."""
-    return parse_runs_as((node["metadata"].get("annotations") or {}).get(RUNS_AS, ""), node)
+    return parse_runs_as_annotation((node["metadata"].get("annotations") or {}).get(RUNS_AS, ""), node)
 
 
-def parse_runs_as(text: str, node: JsonObject) -> NodeType | None:
+def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
     """Parse a runs-as annotation value into a node type. Return None if it is invalid."""
     own_type = node_type_of(node)
     named = own_type if own_type and own_type.name == text else builtin_node_types().get(text)

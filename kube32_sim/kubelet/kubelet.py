@@ -177,7 +177,7 @@ class Kubelet:
             await self._throttle.take()
             if self._node.fault != self._fault:
                 await self._apply_fault(self._node.fault)
-            await self._check_resets()
+            await self._process_due_resets()
             if self._running and self._node.node_type.chip:
                 await try_call(self._firmware.sync, f"updating the firmware of {self.name}")
             for number, entry in enumerate(self._pods.due() if self._running else (), 1):
@@ -188,7 +188,7 @@ class Kubelet:
                 await self._sync_pod(entry)
                 if number % YIELD_EVERY == 0:
                     await yield_to_loop()
-            await self._report()
+            await self._report_node_status()
 
     async def _try_to_register(self) -> None:
         try:
@@ -257,7 +257,7 @@ class Kubelet:
     def _running(self) -> bool:
         return self._fault.kind != "stopped" and not self._resets.booting
 
-    async def _check_resets(self) -> None:
+    async def _process_due_resets(self) -> None:
         """Start a brownout reset or finish a boot, if either is due."""
         now = self._clock.now()
         if self._resets.try_reset(self._fault, now):
@@ -317,7 +317,7 @@ class Kubelet:
             entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)
         entry.cached.compact()
 
-    async def _report(self) -> None:
+    async def _report_node_status(self) -> None:
         free, now = self._pods.allocatable(), self._clock.now()
         # The deadline is more than one interval away only if the clock was set back.
         not_due = now < self._report_at <= now + self._heartbeat.report_interval

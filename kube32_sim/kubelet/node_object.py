@@ -62,7 +62,7 @@ def _node_annotations(node_type: NodeType) -> dict[str, str]:
     return _FACTORY_FIRMWARE | definition if node_type.chip else {}
 
 
-def metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
+def build_metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
     """Return a merge patch that replaces the labels and annotations of a Node's previous type with this type's."""
     meta = node["metadata"]
     labels, annotations = meta.get("labels") or {}, meta.get("annotations") or {}
@@ -265,9 +265,9 @@ def build_lease(node: JsonObject, seconds: int, now: float) -> JsonObject:
         "apiVersion": "coordination.k8s.io/v1",
         "kind": "Lease",
         "metadata": {"name": meta["name"], "namespace": LEASE_NAMESPACE, "ownerReferences": [owner]},
-        "spec": lease_spec(meta["name"], seconds, now),
+        "spec": build_lease_spec(meta["name"], seconds, now),
     }
 
 
-def lease_spec(name: str, seconds: int, now: float) -> JsonObject:
+def build_lease_spec(name: str, seconds: int, now: float) -> JsonObject:
     return {"holderIdentity": name, "leaseDurationSeconds": seconds, "renewTime": rfc3339_micro(now)}

@@ -23,12 +23,12 @@ from kube32_sim.kubelet.node_object import (
     build_full_status_patch,
     build_heartbeat_patch,
     build_lease,
+    build_lease_spec,
+    build_metadata_patch,
     build_node,
     extended_capacity_changes,
     heartbeat_conditions,
     last_report_time,
-    lease_spec,
-    metadata_patch,
 )
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.retry import list_and_watch
@@ -130,7 +130,7 @@ class NodeStatusManager:
 
     async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
         """Update the labels and status of an existing Node, which may have had another node type."""
-        metadata = metadata_patch(node, self.node_type) if self.node_type.fully_specified else {}
+        metadata = build_metadata_patch(node, self.node_type) if self.node_type.fully_specified else {}
         if metadata:
             node = await self._client.patch(NODES, "", self.name, {"metadata": metadata})
         status = {"status": self._build_full_status(free, node, now)}
@@ -203,7 +203,7 @@ class NodeStatusManager:
 
     async def _update_lease(self, lease: JsonObject) -> None:
         self._set_lease(None)
-        spec = {**lease.get("spec", {}), **lease_spec(self.name, self._lease_seconds, self._clock.now())}
+        spec = {**lease.get("spec", {}), **build_lease_spec(self.name, self._lease_seconds, self._clock.now())}
         self._set_lease(await self._client.update(LEASES, LEASE_NAMESPACE, {**lease, "spec": spec}))
 
     def _set_lease(self, lease: JsonObject | None) -> None:

@@ -7,7 +7,7 @@ Containers start and init containers complete immediately. Annotations control r
 SIGTERM stops a container immediately after any preStop sleep. As with a real kubelet, the first restart is immediate,
 and the backoff then doubles from 10 seconds to 5 minutes.
 
-A board differs: it sees only `board_view` of a pod, and every restart waits for its backoff and for a new admission.
+A board ignores the fields that `trim_pod_for_board` removes, and every restart waits for backoff and readmission.
 """
 
 from __future__ import annotations
@@ -121,7 +121,7 @@ class AdvanceResult:
     can_delete: bool = False
 
 
-def board_view(pod: JsonObject) -> JsonObject:
+def trim_pod_for_board(pod: JsonObject) -> JsonObject:
     """Return a pod with only the parts of its spec that affect its lifecycle on a board."""
     spec = pod["spec"]
     first = spec["containers"][0]
@@ -195,7 +195,7 @@ def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
     behavior = parse_behavior(pod)
     if state.stopping_since is None and pod["metadata"].get("deletionTimestamp"):
         state = replace(state, stopping_since=now)
-        events.extend(killing_events(pod, state))
+        events.extend(build_killing_events(pod, state))
     while (due := _next_transition_time(pod, state, behavior)) is not None and due <= now:
         state = _step_pod(pod, state, behavior, max(due, state.updated_at), events)
     state = replace(state, updated_at=max(now, state.updated_at))
@@ -227,7 +227,7 @@ def _power_off_container(container: ContainerState, stopped_at: float) -> Contai
     return replace(container, running_since=None, terminated=terminated)
 
 
-def reboot_board(state: PodState, stopped_at: float, now: float, message: str = "") -> PodState:
+def state_after_board_reboot(state: PodState, stopped_at: float, now: float, message: str = "") -> PodState:
     """Return a pod's state after its board has rebooted.
 
     An unfinished pod waits to be admitted again, regardless of its restart policy. A finished pod is unchanged.
@@ -252,7 +252,7 @@ def restart_after_reset(
     policies allow. The restart backoff is reset in both cases.
     """
     if state.on_board:
-        return reboot_board(state, reset_at, now, message), ()
+        return state_after_board_reboot(state, reset_at, now, message), ()
     if state.is_terminal or state.blocked is not None:
         return state, ()
     events = [PodLifecycleEvent("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")]
@@ -338,7 +338,7 @@ def _step_pod(
     if deadline is not None and deadline <= now:
         message = "Pod was active on the node longer than the specified deadline"
         events.append(PodLifecycleEvent("Normal", "DeadlineExceeded", message))
-        events.extend(killing_events(pod, state))
+        events.extend(build_killing_events(pod, state))
         return replace(_stop_pod(state, now), failure=Rejection("DeadlineExceeded", message))
     containers = tuple(
         _step_container(pod, spec, container, behavior, now, events)
@@ -354,7 +354,7 @@ def _exit_on_board(
     (container,), (spec,) = state.containers, pod["spec"]["containers"]
     terminated = TerminatedState(code, container.running_since or now, now, reason=_BOARD_EXIT_REASONS.get(code, ""))
     if should_restart(pod, spec, code):
-        container = _restart(pod, spec, container, terminated, events, INITIAL_BACKOFF)
+        container = _restart_container(pod, spec, container, terminated, events, INITIAL_BACKOFF)
     else:
         event_type, reason = ("Warning", "Failed") if code else ("Normal", "Completed")
         events.append(PodLifecycleEvent(event_type, reason, f"Container {container.name} exited with code {code}"))
@@ -378,7 +378,7 @@ def _step_container(
         return container
     terminated = TerminatedState(behavior.exit_code, container.running_since, now)
     if should_restart(pod, spec, terminated.code):
-        return _restart(pod, spec, container, terminated, events)
+        return _restart_container(pod, spec, container, terminated, events)
     return replace(container, running_since=None, terminated=terminated)
 
 
@@ -403,7 +403,7 @@ def _rule_matches(rule: JsonObject, code: int) -> bool:
     return listed if codes.get("operator") == "In" else not listed
 
 
-def _restart(
+def _restart_container(
     pod: JsonObject,
     spec: JsonObject,
     container: ContainerState,
@@ -459,7 +459,7 @@ def _build_start_events(spec: JsonObject, init: bool = False) -> Iterator[PodLif
     yield PodLifecycleEvent("Normal", "Started", "Container started", field)
 
 
-def killing_events(pod: JsonObject, state: PodState) -> Iterator[PodLifecycleEvent]:
+def build_killing_events(pod: JsonObject, state: PodState) -> Iterator[PodLifecycleEvent]:
     """Yield a Killing event for each running container."""
     spec = pod["spec"]
     specs = (*(spec.get("initContainers") or ()), *spec["containers"])

@@ -15,7 +15,14 @@ from kube32_sim.client import PODS, Client, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.admission import Grant, Rejection, ResourceLedger, check_image, create_ledger, restore_order
+from kube32_sim.kubelet.admission import (
+    Grant,
+    Rejection,
+    ResourceLedger,
+    check_image,
+    create_ledger,
+    grant_restore_sort_key,
+)
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.environment import check_environment, check_volumes
 from kube32_sim.kubelet.node_types import NodeType
@@ -24,16 +31,16 @@ from kube32_sim.kubelet.pod_lifecycle import (
     PodLifecycleEvent,
     PodState,
     advance,
-    board_view,
+    build_killing_events,
     fail_after_power_loss,
-    killing_events,
-    reboot_board,
     reject_pod,
     restart_after_reset,
     start_on_board,
     start_pod,
+    state_after_board_reboot,
+    trim_pod_for_board,
 )
-from kube32_sim.kubelet.pod_status import generate_pod_status, restore_pod_state, status_inputs, status_patch
+from kube32_sim.kubelet.pod_status import build_status_patch, generate_pod_status, restore_pod_state, status_change_key
 from kube32_sim.options import KubeletRules
 
 COMPONENT = "kubelet"
@@ -51,7 +58,7 @@ class PodEntry:
 
     Attributes:
         grant: The resources that the pod holds.
-        published: On a board, the `status_inputs` of the last status write.
+        published: On a board, the `status_change_key` of the last status write.
         due: Time of the next sync, or None to wait for a change.
         warnings: Annotation problems that were already reported.
         backoff: Seconds to wait before retrying a failed sync.
@@ -116,15 +123,15 @@ class PodManager:
 
     def replace_all(self, pods: list[JsonObject]) -> None:
         """Replace the tracked pods with the result of a list request."""
-        for key in self._entries.keys() - {_key(pod) for pod in pods}:
+        for key in self._entries.keys() - {_pod_key(pod) for pod in pods}:
             self._forget(key)
         for pod in pods:
             self._observe(CachedPod(pod))
-            self._entries[_key(pod)].published = None
+            self._entries[_pod_key(pod)].published = None
 
     def resume_all(self) -> None:
         """Restore the state of pods that a previous kubelet started."""
-        for entry in sorted(self._entries.values(), key=lambda entry: restore_order(entry.pod)):
+        for entry in sorted(self._entries.values(), key=lambda entry: grant_restore_sort_key(entry.pod)):
             if entry.state is None:
                 self._restore(entry)
 
@@ -142,7 +149,7 @@ class PodManager:
                 continue
             entry.pending_events.clear()
             if self._on_board:
-                entry.state = reboot_board(entry.state, stopped_at, self._clock.now())
+                entry.state = state_after_board_reboot(entry.state, stopped_at, self._clock.now())
                 self._set_grant(entry, None)
             elif self._rules.survives_power_loss:
                 entry.state, events = restart_after_reset(entry.pod, entry.state, stopped_at, self._clock.now(), "")
@@ -171,10 +178,10 @@ class PodManager:
     def on_event(self, event: WatchEvent) -> bool:
         """Handle a pod event. Return False if the pod's revision was already known."""
         pod = event.object
-        entry = self._entries.get(_key(pod))
+        entry = self._entries.get(_pod_key(pod))
         if event.type == "DELETED":
             if entry is not None and _uid(entry.pod) == _uid(pod):
-                self._forget(_key(pod))
+                self._forget(_pod_key(pod))
         elif entry is not None and entry.cached.resource_version == pod["metadata"]["resourceVersion"]:
             entry.cached.encoded = event.stored_json or entry.cached.encoded  # The kubelet's own write needs no sync.
             return False
@@ -184,12 +191,12 @@ class PodManager:
 
     def _observe(self, cached: CachedPod) -> None:
         pod = cached.object()
-        entry = self._entries.get(_key(pod))
+        entry = self._entries.get(_pod_key(pod))
         if entry is not None and _uid(entry.pod) != _uid(pod):
-            self._forget(_key(pod))
+            self._forget(_pod_key(pod))
             entry = None
         if entry is None:
-            entry = self._entries[_key(pod)] = PodEntry(cached)
+            entry = self._entries[_pod_key(pod)] = PodEntry(cached)
         elif is_finished(pod) and entry.state is not None and not entry.state.is_terminal:
             entry.state = None  # Another client finished the pod. The next sync adopts its status.
             self._set_grant(entry, None)
@@ -200,7 +207,7 @@ class PodManager:
         entry.cached, entry.due = cached, 0.0
 
     def _effective_pod(self, entry: PodEntry) -> JsonObject:
-        return board_view(entry.pod) if self._on_board else entry.pod
+        return trim_pod_for_board(entry.pod) if self._on_board else entry.pod
 
     def _set_grant(self, entry: PodEntry, grant: Grant | None) -> None:
         if entry.grant is not None:
@@ -224,7 +231,7 @@ class PodManager:
 
     async def sync(self, entry: PodEntry, node: JsonObject | None, *, silent: bool = False) -> None:
         """Advance a pod and publish its status. If `silent`, defer all API writes."""
-        if self._entries.get(_key(entry.pod)) is not entry:
+        if self._entries.get(_pod_key(entry.pod)) is not entry:
             return  # The pod was deleted after it became due.
         entry.due = None
         if entry.state is None:
@@ -234,12 +241,12 @@ class PodManager:
             pod = self._effective_pod(entry)
             config_error = await check_volumes(self._client, pod) if self._rules.waits_for_volumes else None
             config_error = config_error or await check_environment(self._client, pod)
-            if self._entries.get(_key(entry.pod)) is not entry or is_finished(entry.pod):
+            if self._entries.get(_pod_key(entry.pod)) is not entry or is_finished(entry.pod):
                 return  # The pod changed during the requests.
             self._admit(entry, node, config_error)
         if entry.state is None:  # The pod was deleted before it started.
             if not silent:
-                await self._remove(entry)
+                await self._force_delete_pod(entry)
             return
         _warn_invalid_annotations(entry)
         step = self._advance(entry, entry.state)
@@ -259,7 +266,7 @@ class PodManager:
         if _holds_resources(state):
             self._set_grant(entry, self._ledger.restore(entry.pod))
         if state.stopping_since is not None:
-            entry.pending_events.extend(killing_events(pod, state))
+            entry.pending_events.extend(build_killing_events(pod, state))
 
     def _admit(self, entry: PodEntry, node: JsonObject | None, config_error: Rejection | None) -> None:
         """Start or reject a pod. Resources are checked first, then the environment, then the image."""
@@ -292,7 +299,7 @@ class PodManager:
             if not self._on_board:
                 await self._write_status(entry, state)
             elif not can_delete or entry.pod["metadata"].get("finalizers"):
-                inputs = status_inputs(entry.pod, state)
+                inputs = status_change_key(entry.pod, state)
                 if inputs != entry.published:  # A board reports transitions, and leaves other clients' edits alone.
                     await self._write_status(entry, state)
                     entry.published = inputs
@@ -301,13 +308,13 @@ class PodManager:
                 self._recorder.record(Emit(reference, event.type, event.reason, event.message, COMPONENT))
             entry.pending_events.clear()
             if can_delete:
-                await self._remove(entry)
+                await self._force_delete_pod(entry)
         except ApiError as error:
             if error.code == 413:
                 reference, message = object_reference("v1", "Pod", entry.pod), f"Cannot update status: {error.message}"
                 self._recorder.record(Emit(reference, "Warning", "FailedStatusUpdate", message, COMPONENT))
                 if can_delete:  # The final status may never fit, so it must not block the deletion.
-                    await self._remove(entry)
+                    await self._force_delete_pod(entry)
                     return
             if error.code != 404:
                 raise  # Conflicts are retried once the watch has delivered the newer pod.
@@ -317,7 +324,9 @@ class PodManager:
         if is_finished(pod):
             return
         old = pod.get("status") or {}
-        changes = status_patch(old, generate_pod_status(self._effective_pod(entry), state, self._host_ip, entry.ip))
+        changes = build_status_patch(
+            old, generate_pod_status(self._effective_pod(entry), state, self._host_ip, entry.ip)
+        )
         if not changes:
             return
         patch = {"metadata": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}, "status": changes}
@@ -325,7 +334,7 @@ class PodManager:
         if entry.pod is pod:
             entry.cached = CachedPod(written)
 
-    async def _remove(self, entry: PodEntry) -> None:
+    async def _force_delete_pod(self, entry: PodEntry) -> None:
         """Delete a stopped pod without a grace period. Finalizers may still retain it."""
         meta = entry.pod["metadata"]
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": meta["uid"]}}
@@ -358,7 +367,7 @@ def _warn_invalid_annotations(entry: PodEntry) -> None:
     entry.warnings = problems
 
 
-def _key(pod: JsonObject) -> PodKey:
+def _pod_key(pod: JsonObject) -> PodKey:
     return pod["metadata"]["namespace"], pod["metadata"]["name"]
 
 

@@ -110,12 +110,12 @@ def _is_initializing(state: PodState) -> bool:
     return state.blocked is not None and any(container.name == state.blocked.container for container in state.init)
 
 
-def status_inputs(pod: JsonObject, state: PodState) -> object:
+def status_change_key(pod: JsonObject, state: PodState) -> object:
     """Return a value that changes whenever a board would write the pod's status."""
     return state.containers, state.failure, state.blocked, _is_ready(state.containers[0], parse_behavior(pod), state)
 
 
-def status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
+def build_status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
     """Return a merge patch with the top-level status fields that changed."""
     return {key: value for key, value in new.items() if old.get(key) != value}
 

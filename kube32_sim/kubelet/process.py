@@ -122,7 +122,7 @@ class KubeletGroup:
                         await kubelet.registration_attempted.wait()
         _log_unregistered(kubelets)
 
-    async def wait_until_attempted(self) -> None:
+    async def wait_for_registration_attempts(self) -> None:
         """Wait for every kubelet's first registration attempt, and log any rejections."""
         for kubelet in list(self._kubelets.values()):
             await kubelet.registration_attempted.wait()
@@ -168,7 +168,7 @@ async def run_kubelets(
         await _warn_if_virtual_clock(client)
         try:
             await kubelets.start_staggered()
-            await kubelets.wait_until_attempted()
+            await kubelets.wait_for_registration_attempts()
             await kubelets.wait_until_registered()
             log.info("registered: %s", _format_name_range(names))
             await asyncio.get_running_loop().create_future()

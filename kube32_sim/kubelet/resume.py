@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.node_state import node_type_name, simulated_node_type
 from kube32_sim.apis.sim.annotations import RUNS_AS
-from kube32_sim.kubelet.imported_nodes import format_runs_as, parse_runs_as
+from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
 from kube32_sim.kubelet.node_status import get_node_fault
 from kube32_sim.kubelet.node_types import NodeType, node_type_of
@@ -54,7 +54,7 @@ def _resolve_node_type(store: Store, node: JsonObject) -> NodeType | None:
     annotations = node["metadata"].get("annotations") or {}
     pods = (stored.object() for stored in store.by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
     own_type = node_type_of(node) if simulated_node_type(node) else None
-    return own_type or parse_runs_as(annotations.get(RUNS_AS) or format_runs_as(node, pods), node)
+    return own_type or parse_runs_as_annotation(annotations.get(RUNS_AS) or format_runs_as_annotation(node, pods), node)
 
 
 def _has_valid_lease(store: Store, name: str, now: float) -> bool:

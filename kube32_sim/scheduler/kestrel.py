@@ -153,7 +153,11 @@ def translate_pod(pod: JsonObject) -> Translation:
     placement_problems += [problem for parsed in (*affinity, *anti) for problem in parsed.problems]
     unsupported_terms = tuple(parsed for parsed in anti if parsed.term is None)
     return Translation(
-        record, tuple(accounting_problems), tuple(placement_problems), unsupported_terms, tuple(_collect_notes(record))
+        record,
+        tuple(accounting_problems),
+        tuple(placement_problems),
+        unsupported_terms,
+        tuple(_iter_affinity_caveats(record)),
     )
 
 
@@ -175,7 +179,7 @@ def validate_new_pod(pod: JsonObject, translation: Translation) -> tuple[Problem
     return (*check_creation_fields(pod["spec"]), *translation.accounting_problems, *translation.placement_problems)
 
 
-def binding_order(pod: JsonObject) -> tuple[str, str]:
+def binding_sort_key(pod: JsonObject) -> tuple[str, str]:
     """Return a sort key that orders bound pods by start time, then by name.
 
     kube-scheduler compares `status.startTime`. Pods that have not started use their binding or creation time.
@@ -189,11 +193,11 @@ def binding_order(pod: JsonObject) -> tuple[str, str]:
 
 def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
-    tolerated = tuple(tolerations(spec.get("tolerations") or ()))
+    tolerated = tuple(translate_tolerations(spec.get("tolerations") or ()))
     return build_request(amounts, selector, tolerated)._replace(node_name=pinned_node(spec))
 
 
-def tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
+def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
     """Yield tolerations in Kestrel's model, skipping PreferNoSchedule, invalid and unsupported tolerations."""
     for toleration in items:
         key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
@@ -222,7 +226,7 @@ def _find_invalid_quantities(spec: JsonObject) -> list[Problem]:
     ]
 
 
-def _collect_notes(spec: PodSpec) -> Iterator[Problem]:
+def _iter_affinity_caveats(spec: PodSpec) -> Iterator[Problem]:
     if len({term.match for term in spec.affinity_terms}) > 1:
         yield unsupported_field(
             "spec.affinity.podAffinity",
@@ -238,7 +242,7 @@ def _read_node(obj: JsonObject) -> Node:
 
 
 def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
-    if previous is not None and _is_reusable(previous, pod):
+    if previous is not None and _can_reuse_requirements(previous, pod):
         old, labels = previous.requirements, labels_with_namespace(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
     result = translate_pod(pod)
@@ -251,7 +255,7 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
     )
 
 
-def _is_reusable(previous: PodInfo, pod: JsonObject) -> bool:
+def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
     """Return whether the requirements computed for an earlier revision of a pod are still valid.
 
     They are not if the pod's usage was unknown, the pod has left its node, or its status affects its requests, as
@@ -285,7 +289,7 @@ def check_supported(cache: SchedulerCache, pod: PodInfo) -> str:
 
 PLUGINS = PluginSet(
     KESTREL.name,
-    ResourceModel(KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=binding_order),
+    ResourceModel(KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=binding_sort_key),
     pre_filters=(check_supported, check_topology),
     filters=(
         filter_unschedulable,

@@ -113,7 +113,7 @@ def _unschedulable_reason(node: JsonObject) -> str:
     return NOT_READY
 
 
-def node_resources(node: JsonObject) -> Node:
+def read_node(node: JsonObject) -> Node:
     """Convert a Node object to the scheduler's model, without subtracting pods. Ignore taints and zones."""
     metadata, status = node["metadata"], node.get("status") or {}
     allocatable, capacity = status.get("allocatable") or {}, status.get("capacity") or {}
@@ -137,7 +137,7 @@ def amounts_by_name(amounts: Amounts) -> dict[str, int]:
 
 PLUGINS = PluginSet(
     KUBE32.name,
-    ResourceModel(KUBE32, KUBE32.fitted, node_resources, _read_pod, schedules_all_pods=True),
+    ResourceModel(KUBE32, KUBE32.fitted, read_node, _read_pod, schedules_all_pods=True),
     filters=(
         filter_unschedulable,
         filter_node_name,

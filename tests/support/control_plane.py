@@ -3,7 +3,7 @@
 from contextlib import asynccontextmanager
 
 from kube32_controllers.node_lifecycle.taint_eviction import UNBIND
-from kube32_controllers.scheduler import Scheduler, creation_events
+from kube32_controllers.scheduler import Scheduler, build_creation_events
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -59,7 +59,7 @@ class ControlPlane:
         self._running = []
 
     def _record_creation_events(self, pod):
-        for event in creation_events(pod):
+        for event in build_creation_events(pod):
             self.recorder.record(event)
 
     def run(self, controller, interval):

@@ -9,7 +9,7 @@ from kube32_controllers.autoscaler.behavior import ScalingHistory
 from kube32_controllers.autoscaler.replicas import MetricError, PodUsage, Proposal, ReplicaCalculator
 from kube32_controllers.util.pod_conditions import with_condition
 from kube32_controllers.util.source import resource_of
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.errors import ApiError, qualified_resource
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -115,7 +115,9 @@ class AutoscalerController(Controller):
             kind, reason, detail = error.args
             run.set_condition(kind, False, reason, detail)
             run.emit("Warning", reason, detail)
-        return ReconcileResult((*run.actions, patch_status(AUTOSCALERS, autoscaler, **run.status)), now + SYNC_PERIOD)
+        return ReconcileResult(
+            (*run.actions, build_status_patch(AUTOSCALERS, autoscaler, **run.status)), now + SYNC_PERIOD
+        )
 
     def _evaluate(self, run: Evaluation, lister: Lister) -> None:
         spec, metadata = run.autoscaler["spec"], run.autoscaler["metadata"]
@@ -132,8 +134,8 @@ class AutoscalerController(Controller):
         elif current < spec["minReplicas"]:
             desired, reason = spec["minReplicas"], "Current number of replicas below Spec.MinReplicas"
         else:
-            proposal = self._propose(run, self._select_pods(run, scale, lister), current)
-            desired = _normalize(run, current, proposal.replicas)
+            proposal = self._propose_replicas(run, self._select_pods(run, scale, lister), current)
+            desired = _normalize_desired_replicas(run, current, proposal.replicas)
             reason = f"{proposal.description} above target" if desired > current else "All metrics below target"
         run.status["desiredReplicas"] = desired
         if desired != current:
@@ -186,7 +188,7 @@ class AutoscalerController(Controller):
             raise ScalingError("ScalingActive", "AmbiguousSelector", detail)
         return pods
 
-    def _propose(self, run: Evaluation, pods: Sequence[JsonObject], current: int) -> Proposal:
+    def _propose_replicas(self, run: Evaluation, pods: Sequence[JsonObject], current: int) -> Proposal:
         """Evaluate the autoscaler's metrics and return the proposal with the most replicas.
 
         Raises:
@@ -224,7 +226,7 @@ def _describe_metric(metric: JsonObject) -> str:
     return str(metric["type"]).lower()
 
 
-def _normalize(run: Evaluation, current: int, proposed: int) -> int:
+def _normalize_desired_replicas(run: Evaluation, current: int, proposed: int) -> int:
     """Return the proposed replica count after applying the stabilization windows and scaling limits.
 
     Also set the AbleToScale and ScalingLimited conditions.

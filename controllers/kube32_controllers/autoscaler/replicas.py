@@ -57,7 +57,7 @@ class ReplicaCalculator:
         source = metric[field]
         relative = "averageValue" not in source["target"]
         try:
-            replicas, current = self._calculate(source, relative=relative)
+            replicas, current = self._calculate_resource_replicas(source, relative=relative)
         except MetricError as error:
             raise MetricError(
                 f"failed to get {source['name']} {'utilization' if relative else 'usage'}: {error}"
@@ -67,13 +67,15 @@ class ReplicaCalculator:
         status = {key: value for key, value in source.items() if key != "target"} | {"current": current}
         return Proposal(replicas, description, {"type": metric["type"], field: status})
 
-    def _calculate(self, source: JsonObject, *, relative: bool) -> tuple[int, JsonObject]:
+    def _calculate_resource_replicas(self, source: JsonObject, *, relative: bool) -> tuple[int, JsonObject]:
         pods = [pod for pod in self.pods if not is_terminating(pod) and pod["status"].get("phase") != "Failed"]
         usage, unready, missing = self._group_pods(pods, source)
         requests = {name_of(pod): _sum_requests(pod, source) for pod in pods} if relative else {}
         if relative and not any(requests[name] for name in usage):
             raise MetricError("no metrics returned matched known pods")
-        target = source["target"]["averageUtilization"] if relative else _millis(source["target"]["averageValue"])
+        target = (
+            source["target"]["averageUtilization"] if relative else _parse_milli_value(source["target"]["averageValue"])
+        )
 
         def average() -> int:
             total = sum(usage.values())
@@ -143,7 +145,7 @@ class ReplicaCalculator:
 def _sum_requests(pod: JsonObject, source: JsonObject) -> int:
     spec, resource, total = pod["spec"], source["name"], 0
     if "container" not in source and (shared := spec.get("resources", {}).get("requests", {}).get(resource)):
-        return _millis(shared)
+        return _parse_milli_value(shared)
     sidecars = [item for item in spec.get("initContainers", ()) if item.get("restartPolicy") == "Always"]
     for container in (*spec["containers"], *sidecars):
         if source.get("container", container["name"]) == container["name"]:
@@ -152,9 +154,9 @@ def _sum_requests(pod: JsonObject, source: JsonObject) -> int:
                 raise MetricError(
                     f"missing request for {resource} in container {container['name']} of Pod {name_of(pod)}"
                 )
-            total += _millis(request)
+            total += _parse_milli_value(request)
     return total
 
 
-def _millis(text: str) -> int:
+def _parse_milli_value(text: str) -> int:
     return -(-quantity.parse(text).nanos // _NANOS_PER_MILLI)

@@ -11,7 +11,7 @@ from kube32_controllers.cronjob.schedule import find_most_recent_time, load_time
 from kube32_controllers.job.controller import finished_condition
 from kube32_controllers.util.ownership import controller_reference, get_controller_of
 from kube32_controllers.util.pod_control import filter_owned_pods, is_namespace_terminating
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -60,28 +60,28 @@ class CronJobController(Controller):
         last = parse_time(status.get("lastScheduleTime") or metadata["creationTimestamp"])
         due, missed = find_most_recent_time(schedule, max(last, now - spec.get("startingDeadlineSeconds", inf)), now)
         # Each write to the status triggers another reconciliation, which continues below.
-        if actions := _update_status(cron_job, jobs, due):
+        if actions := _plan_status_update(cron_job, jobs, due):
             return ReconcileResult(tuple(actions))
-        actions += _prune_history(cron_job, jobs)
+        actions += _plan_history_cleanup(cron_job, jobs)
         active, uids = [], {reference.get("uid") for reference in status.get("active", ())}
         for job in jobs:
             if job["metadata"]["uid"] in uids:
                 active.append(job)
-            elif not _outcome(job):
+            elif not _get_job_outcome(job):
                 message = f"Saw a job that the controller did not create or forgot: {name_of(job)}"
-                actions.append(_event(cron_job, "UnexpectedJob", message, "Warning"))
+                actions.append(_build_event(cron_job, "UnexpectedJob", message, "Warning"))
         if spec.get("suspend") or "deletionTimestamp" in metadata:
             return ReconcileResult(tuple(actions))
         if missed > MAX_MISSED_TIMES:
-            actions.append(_event(cron_job, "TooManyMissedTimes", _TOO_MANY_MSG, "Warning"))
+            actions.append(_build_event(cron_job, "TooManyMissedTimes", _TOO_MANY_MSG, "Warning"))
         if due is not None and lister.get(JOBS, namespace, _job_name(cron_job, due)) is None:
-            actions += _start_job(cron_job, active, due)
+            actions += _plan_job_start(cron_job, active, due)
         if (next_time := schedule(due or last)) <= now:
             next_time = schedule(now)
         return ReconcileResult(tuple(actions), None if next_time == inf else next_time)
 
 
-def _update_status(cron_job: JsonObject, jobs: Sequence[JsonObject], due: float | None) -> list[Action]:
+def _plan_status_update(cron_job: JsonObject, jobs: Sequence[JsonObject], due: float | None) -> list[Action]:
     """Return the actions that record started, finished and deleted Jobs, if there are any."""
     status, by_uid = cron_job.get("status", {}), {job["metadata"]["uid"]: job for job in jobs}
     references = {reference.get("uid"): reference for reference in status.get("active", ())}
@@ -94,36 +94,38 @@ def _update_status(cron_job: JsonObject, jobs: Sequence[JsonObject], due: float 
     for uid, reference in references.items():
         name = reference.get("name", "")
         if uid not in by_uid:
-            events.append(_event(cron_job, "MissingJob", f"Active job went missing: {name}"))
-        elif outcome := _outcome(by_uid[uid]):
-            events.append(_event(cron_job, "SawCompletedJob", f"Saw completed job: {name}, condition: {outcome}"))
+            events.append(_build_event(cron_job, "MissingJob", f"Active job went missing: {name}"))
+        elif outcome := _get_job_outcome(by_uid[uid]):
+            events.append(_build_event(cron_job, "SawCompletedJob", f"Saw completed job: {name}, condition: {outcome}"))
         else:
             active.append(reference)
-    successes = [job["status"].get("completionTime", "") for job in jobs if _outcome(job) == "Complete"]
+    successes = [job["status"].get("completionTime", "") for job in jobs if _get_job_outcome(job) == "Complete"]
     succeeded = max([status.get("lastSuccessfulTime", ""), *successes])
-    patch = patch_status(
+    patch = build_status_patch(
         CRON_JOBS, cron_job, active=active or None, lastScheduleTime=scheduled, lastSuccessfulTime=succeeded
     )
     return [patch, *events] if patch.patch else []
 
 
-def _prune_history(cron_job: JsonObject, jobs: Sequence[JsonObject]) -> Iterator[Delete]:
+def _plan_history_cleanup(cron_job: JsonObject, jobs: Sequence[JsonObject]) -> Iterator[Delete]:
     for outcome, field in _HISTORY_LIMITS.items():
-        finished = [job for job in jobs if _outcome(job) == outcome and "deletionTimestamp" not in job["metadata"]]
+        finished = [
+            job for job in jobs if _get_job_outcome(job) == outcome and "deletionTimestamp" not in job["metadata"]
+        ]
         finished.sort(key=lambda job: (job["status"].get("startTime", ""), name_of(job)), reverse=True)
         limit = cron_job["spec"][field]
         for job in finished[limit:]:
-            yield _delete_job(cron_job, job, "HistoryLimit", f"has a {field} of {limit}")
+            yield _build_job_deletion(cron_job, job, "HistoryLimit", f"has a {field} of {limit}")
 
 
-def _start_job(cron_job: JsonObject, active: Sequence[JsonObject], due: float) -> Iterator[Action]:
+def _plan_job_start(cron_job: JsonObject, active: Sequence[JsonObject], due: float) -> Iterator[Action]:
     spec = cron_job["spec"]
     if active and spec["concurrencyPolicy"] == "Forbid":
-        yield _event(cron_job, "JobAlreadyActive", _FORBID_MSG)
+        yield _build_event(cron_job, "JobAlreadyActive", _FORBID_MSG)
         return
     if active and spec["concurrencyPolicy"] == "Replace":
-        yield from (_delete_job(cron_job, job, "Replaced", "is replacing it with a new Job") for job in active)
-        yield patch_status(CRON_JOBS, cron_job, active=None)
+        yield from (_build_job_deletion(cron_job, job, "Replaced", "is replacing it with a new Job") for job in active)
+        yield build_status_patch(CRON_JOBS, cron_job, active=None)
     template = deepcopy(spec["jobTemplate"])
     inherited = template.get("metadata", {})
     timestamp = datetime.fromtimestamp(due, load_time_zone(spec.get("timeZone", ""))).isoformat().replace("+00:00", "Z")
@@ -137,17 +139,17 @@ def _start_job(cron_job: JsonObject, active: Sequence[JsonObject], due: float) -
         JOBS,
         cron_job["metadata"]["namespace"],
         {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": template["spec"]},
-        _event(cron_job, "SuccessfulCreate", "Created job {name}"),
-        _event(cron_job, "FailedCreate", "Error creating job: {error}", "Warning"),
-        cause=_explain(cron_job, "ScheduleDue", f"was scheduled to run at {timestamp}"),
+        _build_event(cron_job, "SuccessfulCreate", "Created job {name}"),
+        _build_event(cron_job, "FailedCreate", "Error creating job: {error}", "Warning"),
+        cause=_build_cause(cron_job, "ScheduleDue", f"was scheduled to run at {timestamp}"),
     )
 
 
-def _delete_job(cron_job: JsonObject, job: JsonObject, reason: str, message: str) -> Delete:
+def _build_job_deletion(cron_job: JsonObject, job: JsonObject, reason: str, message: str) -> Delete:
     namespace, name, uid = (job["metadata"][key] for key in ("namespace", "name", "uid"))
-    succeeded = _event(cron_job, "SuccessfulDelete", f"Deleted job {name}")
-    failed = _event(cron_job, "FailedDelete", "Deleted job: {error}", "Warning")
-    cause, optional = _explain(cron_job, reason, message), bool(_outcome(job))
+    succeeded = _build_event(cron_job, "SuccessfulDelete", f"Deleted job {name}")
+    failed = _build_event(cron_job, "FailedDelete", "Deleted job: {error}", "Warning")
+    cause, optional = _build_cause(cron_job, reason, message), bool(_get_job_outcome(job))
     return Delete(
         JOBS, namespace, name, uid, continue_on_error=optional, succeeded=succeeded, failed=failed, cause=cause
     )
@@ -157,13 +159,13 @@ def _job_name(cron_job: JsonObject, due: float) -> str:
     return f"{name_of(cron_job)}-{int(due // 60)}"
 
 
-def _outcome(job: JsonObject) -> str:
+def _get_job_outcome(job: JsonObject) -> str:
     return str((finished_condition(job) or {}).get("type", ""))
 
 
-def _explain(cron_job: JsonObject, reason: str, message: str) -> Cause:
+def _build_cause(cron_job: JsonObject, reason: str, message: str) -> Cause:
     return Cause(COMPONENT, reason, f"CronJob {name_of(cron_job)} {message}", object_ref("CronJob", cron_job))
 
 
-def _event(cron_job: JsonObject, reason: str, message: str, event_type: str = "Normal") -> Emit:
+def _build_event(cron_job: JsonObject, reason: str, message: str, event_type: str = "Normal") -> Emit:
     return Emit(object_reference("batch/v1", "CronJob", cron_job), event_type, reason, message, COMPONENT)

@@ -11,25 +11,25 @@ from kube32_controllers.util.daemons import (
     COMPONENT,
     HASH_LABEL,
     NodeTracker,
-    create_cause,
-    delete_cause,
+    build_creation_cause,
+    build_deletion_cause,
     max_unavailable,
 )
-from kube32_controllers.util.history import CONTROLLER_REVISIONS, History
+from kube32_controllers.util.history import CONTROLLER_REVISIONS, RevisionHistory
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
 from kube32_controllers.util.pod_control import (
     BURST,
     available_at,
-    create_pod,
+    build_pod_creation,
+    build_pod_deletion_with_event,
     creation_time,
-    delete_pod_with_event,
     earliest_after,
     get_workload,
-    int_or_percent,
     is_available,
+    resolve_int_or_percent,
     template_hash,
 )
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import object_ref
@@ -101,7 +101,7 @@ class _DaemonSetSync:
         strategy = daemonset["spec"].get("updateStrategy", {})
         self._rolling = strategy.get("type") != "OnDelete"
         surge = strategy.get("rollingUpdate", {}).get("maxSurge", 0) if self._rolling else 0
-        self._max_surge = int_or_percent(surge, len(self._desired), up=True)
+        self._max_surge = resolve_int_or_percent(surge, len(self._desired), up=True)
         self._min_ready = daemonset["spec"].get("minReadySeconds", 0)
         self._due = [available_at(pod, self._min_ready) for pod in pods]
         self._to_create: list[str] = []
@@ -114,7 +114,7 @@ class _DaemonSetSync:
         if self._rolling and not self._to_delete:
             self._roll_out()
         actions = self._build_pod_actions()
-        if (status := self._patch_status()).patch:
+        if (status := self._build_status_patch()).patch:
             actions.append(status)
         return ReconcileResult(tuple(actions), earliest_after(self._now, self._due))
 
@@ -181,8 +181,8 @@ class _DaemonSetSync:
             if self._backoff.creations[node] > MAX_CREATIONS:
                 self._due.append(self._now + 1)
                 continue
-            pod, cause = build_daemon_pod(self._daemonset, node, self._hash), create_cause(owner, node)
-            actions.append(create_pod(pod, self._reference, COMPONENT, emit_success=True, cause=cause))
+            pod, cause = build_daemon_pod(self._daemonset, node, self._hash), build_creation_cause(owner, node)
+            actions.append(build_pod_creation(pod, self._reference, COMPONENT, emit_success=True, cause=cause))
         for pod, reason in self._to_delete[:BURST]:
             if reason == "Finished":
                 phase = pod["status"]["phase"]
@@ -190,13 +190,15 @@ class _DaemonSetSync:
                 location = f"{owner.namespace}/{name_of(pod)} on node {target_node(pod)}"
                 message = f"Found {phase.lower()} daemon pod {location}, will try to {verb} it"
                 actions.append(Emit(self._reference, event_type, f"{phase}DaemonPod", message, COMPONENT))
-            actions += delete_pod_with_event(pod, self._reference, COMPONENT, delete_cause(owner, reason))
+            actions += build_pod_deletion_with_event(
+                pod, self._reference, COMPONENT, build_deletion_cause(owner, reason)
+            )
         return actions
 
-    def _patch_status(self) -> Patch:
+    def _build_status_patch(self) -> Patch:
         oldest = [self._pods[node][0] for node in self._desired if self._pods[node]]
         available = sum(map(self._is_available, oldest))
-        return patch_status(
+        return build_status_patch(
             DAEMONSETS,
             self._daemonset,
             observedGeneration=self._daemonset["metadata"].get("generation"),
@@ -235,20 +237,20 @@ class DaemonSetController(AdoptingController):
         if owner is None or is_terminating(owner):
             self._backoffs.pop(key, None)
             return ReconcileResult()
-        history = History(DAEMONSETS, self.kind, owner, lister, HASH_LABEL)
+        history = RevisionHistory(DAEMONSETS, self.kind, owner, lister, HASH_LABEL)
         if actions := history.sync():
             return ReconcileResult(tuple(actions))
         pods = self.list_controlled(owner, lister)
-        orphans, mismatched = self.find_claims(owner, pods, lister)
-        if claims := self.claim_pods(owner, orphans, mismatched, now):
+        orphans, mismatched = self.find_ownership_changes(owner, pods, lister)
+        if claims := self.build_pod_ownership_patches(owner, orphans, mismatched, now):
             return ReconcileResult(claims)
         backoff = self._backoffs.setdefault(key, NodeBackoff())
         if owner["metadata"].get("generation") != owner.get("status", {}).get("observedGeneration"):
             backoff.failures.clear()
         nodes = self._nodes.list_nodes(lister)
-        result = reconcile_daemonset(owner, pods, nodes, now, _hash_of(history.latest), backoff)
-        live = set(map(_hash_of, pods))
-        pruning = history.truncate(lambda revision: _hash_of(revision) in live, count_live=True)
+        result = reconcile_daemonset(owner, pods, nodes, now, _get_revision_hash(history.latest), backoff)
+        live = set(map(_get_revision_hash, pods))
+        pruning = history.truncate(lambda revision: _get_revision_hash(revision) in live, count_live=True)
         return ReconcileResult((*result.actions, *pruning), now + MIN_AGE if mismatched else result.requeue_at)
 
 
@@ -263,5 +265,5 @@ class SelfBindingDaemonSetController(DaemonSetController):
         return result
 
 
-def _hash_of(obj: JsonObject) -> str:
+def _get_revision_hash(obj: JsonObject) -> str:
     return str(obj["metadata"].get("labels", {}).get(HASH_LABEL, ""))

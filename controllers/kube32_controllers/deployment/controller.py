@@ -13,14 +13,14 @@ from kube32_controllers.deployment.replica_sets import (
     DESIRED_REPLICAS,
     REVISION,
     build_replica_set,
-    desired,
-    int_annotation,
+    build_size_annotations,
+    desired_replicas,
     is_scaled_to_zero,
-    reported,
+    parse_int_annotation,
     revision_annotations,
     revision_of,
-    size_annotations,
-    without_hash,
+    sum_status_field,
+    without_hash_label,
 )
 from kube32_controllers.deployment.status import StatusBuilder
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController
@@ -29,7 +29,7 @@ from kube32_controllers.util.pod_control import (
     creation_time,
     get_workload,
 )
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import annotations_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -61,21 +61,21 @@ class DeploymentController(AdoptingController):
         if deployment is None:
             return ReconcileResult()
         replica_sets = self.list_controlled(deployment, lister)
-        orphans, mismatched = self.find_claims(deployment, replica_sets, lister)
+        orphans, mismatched = self.find_ownership_changes(deployment, replica_sets, lister)
         if claims := orphans + mismatched:
-            return ReconcileResult(tuple(self.claim(deployment, item) for item in claims))
-        return _Reconciliation(deployment, replica_sets, now).run(lister)
+            return ReconcileResult(tuple(self.build_ownership_patch(deployment, item) for item in claims))
+        return _DeploymentSync(deployment, replica_sets, now).run(lister)
 
 
-class _Reconciliation:
+class _DeploymentSync:
     """A single reconciliation of a Deployment, which computes the next scaling or rollout step."""
 
     def __init__(self, deployment: JsonObject, replica_sets: Iterable[JsonObject], now: float) -> None:
         self._deployment, self._now = deployment, now
         self._namespace: str = deployment["metadata"]["namespace"]
         self._all = sorted(replica_sets, key=lambda item: (creation_time(item), revision_of(item), name_of(item)))
-        template = without_hash(deployment["spec"]["template"])
-        self._new = next((item for item in self._all if without_hash(item["spec"]["template"]) == template), None)
+        template = without_hash_label(deployment["spec"]["template"])
+        self._new = next((item for item in self._all if without_hash_label(item["spec"]["template"]) == template), None)
         self._old = [item for item in self._all if item is not self._new]
         self._status = StatusBuilder(deployment, now)
 
@@ -83,8 +83,8 @@ class _Reconciliation:
         deployment, new, old, status = self._deployment, self._new, self._old, self._status
         if is_terminating(deployment):
             status.count_replicas(new, self._all)
-            return self._finish([])
-        if new and (update := self._update_new(new)):
+            return self._build_result([])
+        if new and (update := self._build_new_replica_set_patch(new)):
             return ReconcileResult((update,))
         status.observe_pause()
         if new and status.reason is None:
@@ -92,21 +92,23 @@ class _Reconciliation:
         paused = deployment["spec"].get("paused")
         if paused or scaling.was_scaled(deployment, self._all):
             status.count_replicas(new, self._all)
-            actions = list(self._resize(scaling.scale(deployment, new, self._all), rollout=False))
-            return self._finish(actions or self._prune_history())
+            actions = list(self._plan_scaling(scaling.compute_scaled_sizes(deployment, new, self._all), rollout=False))
+            return self._build_result(actions or self._plan_history_cleanup())
         if new is None and not scaling.waits_for_old_pods(deployment, old):
-            return self._create_new(lister)
+            return self._plan_new_replica_set(lister)
         status.count_replicas(new, self._all)
         status.observe_rollout(new, old)
-        from_zero = new is not None and int_annotation(new, DESIRED_REPLICAS) == 0
-        actions = list(self._resize(scaling.roll_out(deployment, new, old), rollout=not from_zero))
-        return self._finish(actions + self._prune_history() if status.complete else actions, status.times_out_at)
+        from_zero = new is not None and parse_int_annotation(new, DESIRED_REPLICAS) == 0
+        actions = list(self._plan_scaling(scaling.compute_rollout_sizes(deployment, new, old), rollout=not from_zero))
+        return self._build_result(
+            actions + self._plan_history_cleanup() if status.complete else actions, status.times_out_at
+        )
 
-    def _finish(self, actions: list[Action], requeue_at: float | None = None) -> ReconcileResult:
-        patch = self._patch_status(self._status, self._new)
+    def _build_result(self, actions: list[Action], requeue_at: float | None = None) -> ReconcileResult:
+        patch = self._build_status_patch(self._status, self._new)
         return ReconcileResult((*actions, patch) if patch.patch else tuple(actions), requeue_at)
 
-    def _patch_status(self, status: StatusBuilder, new: JsonObject | None) -> Patch:
+    def _build_status_patch(self, status: StatusBuilder, new: JsonObject | None) -> Patch:
         """Return the patch that updates the Deployment's status and revision annotation.
 
         Writing the annotation through the status subresource avoids incrementing the generation.
@@ -117,21 +119,21 @@ class _Reconciliation:
             patch["metadata"] = {"uid": deployment["metadata"]["uid"], "annotations": {REVISION: str(revision_of(new))}}
         return Patch(DEPLOYMENTS, self._namespace, name_of(deployment), patch, "status")
 
-    def _update_new(self, new: JsonObject) -> Patch | None:
+    def _build_new_replica_set_patch(self, new: JsonObject) -> Patch | None:
         annotations = revision_annotations(self._deployment, new, self._old)
         min_ready = self._deployment["spec"].get("minReadySeconds", 0)
         if min_ready == new["spec"].get("minReadySeconds", 0):
-            return None if annotations == annotations_of(new) else self._patch_replica_set(new, annotations, {})
-        cause = self._explain("Changed", f"set minReadySeconds of ReplicaSet {name_of(new)} to {min_ready}")
-        return self._patch_replica_set(new, annotations, {"minReadySeconds": min_ready or None}, cause)
+            return None if annotations == annotations_of(new) else self._build_replica_set_patch(new, annotations, {})
+        cause = self._build_cause("Changed", f"set minReadySeconds of ReplicaSet {name_of(new)} to {min_ready}")
+        return self._build_replica_set_patch(new, annotations, {"minReadySeconds": min_ready or None}, cause)
 
-    def _patch_replica_set(
+    def _build_replica_set_patch(
         self, replica_set: JsonObject, annotations: dict[str, str], spec: JsonObject, cause: Cause | None = None
     ) -> Patch:
         patch = {"metadata": {"uid": replica_set["metadata"]["uid"], "annotations": annotations}, "spec": spec}
         return Patch(REPLICA_SETS, self._namespace, name_of(replica_set), patch, cause=cause)
 
-    def _create_new(self, lister: Lister) -> ReconcileResult:
+    def _plan_new_replica_set(self, lister: Lister) -> ReconcileResult:
         deployment, status = self._deployment, self._status
         size = scaling.compute_new_replica_set_size(deployment, 0, self._old)
         new = build_replica_set(deployment, size, self._old)
@@ -139,48 +141,50 @@ class _Reconciliation:
         if existing := lister.get(REPLICA_SETS, self._namespace, name):
             if self._now < (retry_at := creation_time(existing) + MIN_AGE):
                 return ReconcileResult(requeue_at=retry_at)
-            collisions = reported("collisionCount", deployment) + 1
-            return ReconcileResult((patch_status(DEPLOYMENTS, deployment, collisionCount=collisions),))
+            collisions = sum_status_field("collisionCount", deployment) + 1
+            return ReconcileResult((build_status_patch(DEPLOYMENTS, deployment, collisionCount=collisions),))
         error = "ReplicaSetCreateError", f'Failed to create new replica set "{name}": {{error}}'
         failed = StatusBuilder(deployment, self._now)
         failed.set_progressing("False", *error)
         status.set_progressing("True", "NewReplicaSetCreated", f'Created new replica set "{name}"', refresh=True)
         status.count_replicas(new, [*self._old, new])
-        event = self._scaling_event(name, 0, size) if size else None
-        cause = self._explain("RolledOut", f"created ReplicaSet {name} for revision {revision_of(new)}")
-        create = Create(REPLICA_SETS, self._namespace, new, event, self._event("Warning", *error), cause=cause)
-        patch = replace(self._patch_status(status, new), failure_patch=self._patch_status(failed, None).patch)
+        event = self._build_scaling_event(name, 0, size) if size else None
+        cause = self._build_cause("RolledOut", f"created ReplicaSet {name} for revision {revision_of(new)}")
+        create = Create(REPLICA_SETS, self._namespace, new, event, self._build_event("Warning", *error), cause=cause)
+        patch = replace(
+            self._build_status_patch(status, new), failure_patch=self._build_status_patch(failed, None).patch
+        )
         return ReconcileResult((create, patch))
 
-    def _resize(self, sizes: scaling.Sizes, *, rollout: bool) -> Iterator[Action]:
-        annotations, by_name = size_annotations(self._deployment), {name_of(item): item for item in self._all}
+    def _plan_scaling(self, sizes: scaling.Sizes, *, rollout: bool) -> Iterator[Action]:
+        annotations, by_name = build_size_annotations(self._deployment), {name_of(item): item for item in self._all}
         for name, size in sizes.items():
             replica_set = by_name[name]
-            if size != (before := desired(replica_set)):
+            if size != (before := desired_replicas(replica_set)):
                 up, down = ("RolledOut", "OldTemplate") if rollout else ("ScaledUp", "ScaledDown")
                 message = f"scaled ReplicaSet {name} from {before} to {size}"
-                cause = self._explain(up if size > before else down, message)
-                yield self._patch_replica_set(replica_set, annotations, {"replicas": size}, cause)
-                yield self._scaling_event(name, before, size)
+                cause = self._build_cause(up if size > before else down, message)
+                yield self._build_replica_set_patch(replica_set, annotations, {"replicas": size}, cause)
+                yield self._build_scaling_event(name, before, size)
             elif not annotations.items() <= annotations_of(replica_set).items():
-                yield self._patch_replica_set(replica_set, annotations, {})
+                yield self._build_replica_set_patch(replica_set, annotations, {})
 
-    def _prune_history(self) -> list[Action]:
+    def _plan_history_cleanup(self) -> list[Action]:
         history = sorted((item for item in self._old if not is_terminating(item)), key=revision_of)
         excess = max(0, len(history) - self._deployment["spec"].get("revisionHistoryLimit", 10))
-        cause = self._explain("Cleared", "has more old ReplicaSets than its revisionHistoryLimit")
+        cause = self._build_cause("Cleared", "has more old ReplicaSets than its revisionHistoryLimit")
         return [
             Delete(REPLICA_SETS, self._namespace, name_of(item), item["metadata"]["uid"], cause=cause)
             for item in filter(is_scaled_to_zero, history[:excess])
         ]
 
-    def _scaling_event(self, name: str, before: int, after: int) -> Emit:
+    def _build_scaling_event(self, name: str, before: int, after: int) -> Emit:
         message = f"Scaled {'up' if after > before else 'down'} replica set {name} from {before} to {after}"
-        return self._event("Normal", "ScalingReplicaSet", message)
+        return self._build_event("Normal", "ScalingReplicaSet", message)
 
-    def _event(self, event_type: str, reason: str, message: str) -> Emit:
+    def _build_event(self, event_type: str, reason: str, message: str) -> Emit:
         return Emit(object_reference("apps/v1", "Deployment", self._deployment), event_type, reason, message, COMPONENT)
 
-    def _explain(self, reason: str, predicate: str) -> Cause:
+    def _build_cause(self, reason: str, predicate: str) -> Cause:
         message = f"Deployment {name_of(self._deployment)} {predicate}"
         return Cause(COMPONENT, reason, message, object_ref("Deployment", self._deployment))

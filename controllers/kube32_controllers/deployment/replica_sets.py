@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from copy import deepcopy
 
 from kube32_controllers.util.ownership import controller_reference
-from kube32_controllers.util.pod_control import int_or_percent, template_hash
+from kube32_controllers.util.pod_control import resolve_int_or_percent, template_hash
 from kube32_sim.apimachinery.meta import annotations_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -22,17 +22,17 @@ _NOT_COPIED = (
 )
 
 
-def desired(*objects: JsonObject) -> int:
+def desired_replicas(*objects: JsonObject) -> int:
     """Return the sum of `spec.replicas` over the objects."""
     return sum(obj["spec"]["replicas"] for obj in objects)
 
 
-def reported(counter: str, *objects: JsonObject) -> int:
+def sum_status_field(counter: str, *objects: JsonObject) -> int:
     """Return the sum of the status field `counter` over the objects, counting a missing field as 0."""
     return sum(obj.get("status", {}).get(counter, 0) for obj in objects)
 
 
-def int_annotation(obj: JsonObject, key: str) -> int | None:
+def parse_int_annotation(obj: JsonObject, key: str) -> int | None:
     """Parse an annotation as a number. Return None if it is missing or malformed."""
     text = annotations_of(obj).get(key, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else None
@@ -40,23 +40,23 @@ def int_annotation(obj: JsonObject, key: str) -> int | None:
 
 def revision_of(replica_set: JsonObject) -> int:
     """Return a ReplicaSet's revision, or 0 if it has none."""
-    return int_annotation(replica_set, REVISION) or 0
+    return parse_int_annotation(replica_set, REVISION) or 0
 
 
 def is_scaled_to_zero(replica_set: JsonObject) -> bool:
     """Return whether a ReplicaSet wants no pods, and its up-to-date status reports no active ones."""
-    observed = reported("observedGeneration", replica_set) >= replica_set["metadata"].get("generation", 0)
-    return bool(observed and not desired(replica_set) and not reported("replicas", replica_set))
+    observed = sum_status_field("observedGeneration", replica_set) >= replica_set["metadata"].get("generation", 0)
+    return bool(observed and not desired_replicas(replica_set) and not sum_status_field("replicas", replica_set))
 
 
-def is_recreate(deployment: JsonObject) -> bool:
+def uses_recreate_strategy(deployment: JsonObject) -> bool:
     """Return whether the strategy is Recreate rather than RollingUpdate."""
     return bool(deployment["spec"].get("strategy", {}).get("type") == "Recreate")
 
 
-def max_size(deployment: JsonObject) -> int:
+def max_total_replicas(deployment: JsonObject) -> int:
     """Return the maximum number of pods during a rollout: `spec.replicas` plus maxSurge."""
-    return desired(deployment) + _resolve_limit(deployment, "maxSurge", up=True)
+    return desired_replicas(deployment) + _resolve_limit(deployment, "maxSurge", up=True)
 
 
 def min_available(deployment: JsonObject) -> int:
@@ -65,17 +65,19 @@ def min_available(deployment: JsonObject) -> int:
     A percentage for maxUnavailable is rounded down. In a rolling update without surge, maxUnavailable is at least 1.
     """
     unavailable = _resolve_limit(deployment, "maxUnavailable", up=False)
-    if not is_recreate(deployment) and max_size(deployment) == desired(deployment):
+    if not uses_recreate_strategy(deployment) and max_total_replicas(deployment) == desired_replicas(deployment):
         unavailable = max(1, unavailable)
-    return max(0, desired(deployment) - unavailable)
+    return max(0, desired_replicas(deployment) - unavailable)
 
 
 def _resolve_limit(deployment: JsonObject, field: str, *, up: bool) -> int:
     value = deployment["spec"].get("strategy", {}).get("rollingUpdate", {}).get(field, "25%")
-    return 0 if is_recreate(deployment) else int_or_percent(value, desired(deployment), up=up)
+    return (
+        0 if uses_recreate_strategy(deployment) else resolve_int_or_percent(value, desired_replicas(deployment), up=up)
+    )
 
 
-def without_hash(template: JsonObject) -> JsonObject:
+def without_hash_label(template: JsonObject) -> JsonObject:
     """Return a pod template without the `pod-template-hash` label."""
     metadata = template.get("metadata") or {}
     labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key != HASH_LABEL}
@@ -84,13 +86,13 @@ def without_hash(template: JsonObject) -> JsonObject:
 
 def current_hash(deployment: JsonObject) -> str:
     """Return the hash of the Deployment's template and collision count."""
-    template, collisions = deployment["spec"]["template"], reported("collisionCount", deployment)
+    template, collisions = deployment["spec"]["template"], sum_status_field("collisionCount", deployment)
     return template_hash({**template, "collisionCount": collisions} if collisions else template)
 
 
-def size_annotations(deployment: JsonObject) -> dict[str, str]:
+def build_size_annotations(deployment: JsonObject) -> dict[str, str]:
     """Return the annotations that record the Deployment's size when it scales a ReplicaSet."""
-    return {DESIRED_REPLICAS: str(desired(deployment)), MAX_REPLICAS: str(max_size(deployment))}
+    return {DESIRED_REPLICAS: str(desired_replicas(deployment)), MAX_REPLICAS: str(max_total_replicas(deployment))}
 
 
 def revision_annotations(deployment: JsonObject, new: JsonObject, old: Iterable[JsonObject]) -> dict[str, str]:
@@ -123,7 +125,7 @@ def build_replica_set(deployment: JsonObject, replicas: int, old: Iterable[JsonO
         "name": f"{name_of(deployment)[: 252 - len(pod_hash)]}-{pod_hash}",
         "namespace": deployment["metadata"]["namespace"],
         "labels": dict(labels),
-        "annotations": size_annotations(deployment) | revision_annotations(deployment, {"metadata": {}}, old),
+        "annotations": build_size_annotations(deployment) | revision_annotations(deployment, {"metadata": {}}, old),
         "ownerReferences": [controller_reference("apps/v1", "Deployment", deployment)],
     }
     return {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": {"replicas": replicas, **spec}}

@@ -10,13 +10,13 @@ from collections.abc import Sequence
 from kube32_controllers.deployment.replica_sets import (
     DESIRED_REPLICAS,
     MAX_REPLICAS,
-    desired,
-    int_annotation,
-    is_recreate,
+    desired_replicas,
     is_scaled_to_zero,
-    max_size,
+    max_total_replicas,
     min_available,
-    reported,
+    parse_int_annotation,
+    sum_status_field,
+    uses_recreate_strategy,
 )
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
@@ -26,69 +26,75 @@ Sizes = dict[str, int]  # replicas by ReplicaSet name
 
 def was_scaled(deployment: JsonObject, replica_sets: Sequence[JsonObject]) -> bool:
     """Return whether `spec.replicas` has changed since an active ReplicaSet was last scaled."""
-    sizes = {int_annotation(item, DESIRED_REPLICAS) for item in replica_sets if desired(item)}
-    return bool(sizes - {None, desired(deployment)})
+    sizes = {parse_int_annotation(item, DESIRED_REPLICAS) for item in replica_sets if desired_replicas(item)}
+    return bool(sizes - {None, desired_replicas(deployment)})
 
 
 def waits_for_old_pods(deployment: JsonObject, old: Sequence[JsonObject]) -> bool:
     """Return whether a Recreate rollout still has old pods, including terminating ones."""
-    stopped = all(map(is_scaled_to_zero, old)) and not reported("terminatingReplicas", *old)
-    return is_recreate(deployment) and not stopped
+    stopped = all(map(is_scaled_to_zero, old)) and not sum_status_field("terminatingReplicas", *old)
+    return uses_recreate_strategy(deployment) and not stopped
 
 
 def compute_new_replica_set_size(deployment: JsonObject, size: int, old: Sequence[JsonObject]) -> int:
     """Return the size to which maxSurge allows the new ReplicaSet to grow."""
-    return min(desired(deployment), max(size, max_size(deployment) - desired(*old)))
+    return min(desired_replicas(deployment), max(size, max_total_replicas(deployment) - desired_replicas(*old)))
 
 
-def roll_out(deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonObject]) -> Sizes:
+def compute_rollout_sizes(deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonObject]) -> Sizes:
     """Return the new replica counts of the ReplicaSets that the next rollout step resizes, by name."""
     if new is None or waits_for_old_pods(deployment, old):
-        return {name_of(item): 0 for item in old if desired(item)}
-    if (size := compute_new_replica_set_size(deployment, desired(new), old)) != desired(new):
+        return {name_of(item): 0 for item in old if desired_replicas(item)}
+    if (size := compute_new_replica_set_size(deployment, desired_replicas(new), old)) != desired_replicas(new):
         return {name_of(new): size}
-    budget = max(0, desired(*old) + _available(new) - min_available(deployment))
-    sizes = {name_of(item): desired(item) for item in old}
+    budget = max(0, desired_replicas(*old) + _count_available_pods(new) - min_available(deployment))
+    sizes = {name_of(item): desired_replicas(item) for item in old}
     for unavailable_only in (True, False):
         for item in old:
-            removed = min(budget, sizes[name_of(item)] - (_available(item) if unavailable_only else 0))
+            removed = min(budget, sizes[name_of(item)] - (_count_available_pods(item) if unavailable_only else 0))
             sizes[name_of(item)] -= removed
             budget -= removed
-    return {name_of(item): sizes[name_of(item)] for item in old if sizes[name_of(item)] != desired(item)}
+    return {name_of(item): sizes[name_of(item)] for item in old if sizes[name_of(item)] != desired_replicas(item)}
 
 
-def _available(replica_set: JsonObject) -> int:
+def _count_available_pods(replica_set: JsonObject) -> int:
     """Count the available pods, except those that the ReplicaSet is about to delete."""
-    return min(desired(replica_set), reported("availableReplicas", replica_set))
+    return min(desired_replicas(replica_set), sum_status_field("availableReplicas", replica_set))
 
 
-def scale(deployment: JsonObject, new: JsonObject | None, replica_sets: Sequence[JsonObject]) -> Sizes:
+def compute_scaled_sizes(deployment: JsonObject, new: JsonObject | None, replica_sets: Sequence[JsonObject]) -> Sizes:
     """Return the ReplicaSet sizes, by name, that apply `spec.replicas` without advancing the rollout.
 
     During a rolling update, the active ReplicaSets are scaled proportionally.
     """
-    replicas, active = desired(deployment), [item for item in replica_sets if desired(item)]
+    replicas, active = desired_replicas(deployment), [item for item in replica_sets if desired_replicas(item)]
     if len(active) <= 1:
         return {name_of(item): replicas for item in active or ([new] if new else replica_sets[-1:])}
-    if new and replicas == desired(new) == _available(new) == int_annotation(new, DESIRED_REPLICAS):
+    if new and replicas == desired_replicas(new) == _count_available_pods(new) == parse_int_annotation(
+        new, DESIRED_REPLICAS
+    ):
         return {name_of(item): 0 for item in active if item is not new}
-    if is_recreate(deployment):
-        return {name_of(item): desired(item) for item in active}
+    if uses_recreate_strategy(deployment):
+        return {name_of(item): desired_replicas(item) for item in active}
     return _scale_proportionally(deployment, active)
 
 
 def _scale_proportionally(deployment: JsonObject, active: Sequence[JsonObject]) -> Sizes:
-    total = max_size(deployment) if desired(deployment) else 0
-    remaining = total - desired(*active)
+    total = max_total_replicas(deployment) if desired_replicas(deployment) else 0
+    remaining = total - desired_replicas(*active)
     growing = remaining > 0
     # Among equal sizes, the newest grows first and the oldest shrinks first.
-    ordered = sorted(reversed(active) if growing else active, key=desired, reverse=True)
+    ordered = sorted(reversed(active) if growing else active, key=desired_replicas, reverse=True)
     sizes: Sizes = {}
     for item in ordered:
-        previous_total = int_annotation(item, MAX_REPLICAS) or reported("replicas", deployment) or desired(*active)
-        share = int(desired(item) * total / previous_total + 0.5) - desired(item) if remaining else 0
+        previous_total = (
+            parse_int_annotation(item, MAX_REPLICAS)
+            or sum_status_field("replicas", deployment)
+            or desired_replicas(*active)
+        )
+        share = int(desired_replicas(item) * total / previous_total + 0.5) - desired_replicas(item) if remaining else 0
         change = min(share, remaining) if growing else max(share, remaining)
-        sizes[name_of(item)] = desired(item) + change
+        sizes[name_of(item)] = desired_replicas(item) + change
         remaining -= change
     largest = name_of(ordered[0])
     return sizes | {largest: max(0, sizes[largest] + remaining)}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_controllers.deployment.replica_sets import desired, min_available, reported
+from kube32_controllers.deployment.replica_sets import desired_replicas, min_available, sum_status_field
 from kube32_controllers.replicaset import REPLICA_FAILURE
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
@@ -36,7 +36,7 @@ class StatusBuilder:
     def complete(self) -> bool:
         """Whether all replicas are updated and available, and no old ones remain."""
         counters = ("replicas", "updatedReplicas", "availableReplicas")
-        return all(self._status[counter] == desired(self._deployment) for counter in counters)
+        return all(self._status[counter] == desired_replicas(self._deployment) for counter in counters)
 
     @property
     def times_out_at(self) -> float | None:
@@ -58,7 +58,7 @@ class StatusBuilder:
         A condition that already has this status and reason is updated only if `refresh` is true.
         """
         if self._deadline != NO_DEADLINE:
-            self._set(PROGRESSING, value, reason, message, refresh=refresh)
+            self._set_condition(PROGRESSING, value, reason, message, refresh=refresh)
 
     def observe_pause(self) -> None:
         """Record in the Progressing condition that the Deployment has been paused or resumed."""
@@ -71,23 +71,23 @@ class StatusBuilder:
     def count_replicas(self, new: JsonObject | None, replica_sets: Sequence[JsonObject]) -> None:
         """Set the counters and the Available condition."""
         for counter in ("replicas", "readyReplicas", "availableReplicas", "terminatingReplicas"):
-            self._status[counter] = reported(counter, *replica_sets)
+            self._status[counter] = sum_status_field(counter, *replica_sets)
         available = self._status["availableReplicas"]
         self._status |= {
             "observedGeneration": self._deployment["metadata"].get("generation", 0),
-            "updatedReplicas": reported("replicas", new or {}),
-            "unavailableReplicas": min(max(0, desired(*replica_sets) - available), MAX_INT32),
+            "updatedReplicas": sum_status_field("replicas", new or {}),
+            "unavailableReplicas": min(max(0, desired_replicas(*replica_sets) - available), MAX_INT32),
         }
         if available >= min_available(self._deployment):
-            self._set("Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
+            self._set_condition("Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
         else:
             message = "Deployment does not have minimum availability."
-            self._set("Available", "False", "MinimumReplicasUnavailable", message)
+            self._set_condition("Available", "False", "MinimumReplicasUnavailable", message)
 
     def observe_rollout(self, new: JsonObject | None, old: Sequence[JsonObject]) -> None:
         """Update the Progressing condition, and copy the ReplicaFailure condition from the ReplicaSets."""
         subject = f'ReplicaSet "{name_of(new)}"' if new else f'Deployment "{name_of(self._deployment)}"'
-        if self.reason != COMPLETE or _count_old(self._status):
+        if self.reason != COMPLETE or _count_old_replicas(self._status):
             if self.complete:
                 self.set_progressing("True", COMPLETE, f"{subject} has successfully progressed.")
             elif self._has_progressed():
@@ -96,16 +96,20 @@ class StatusBuilder:
                 self.set_progressing("False", TIMED_OUT, f"{subject} has timed out progressing.")
         conditions = (item for owned in (new or {}, *old) for item in owned.get("status", {}).get("conditions", ()))
         if failure := next((item for item in conditions if item["type"] == REPLICA_FAILURE), None):
-            self._set(REPLICA_FAILURE, failure["status"], failure.get("reason", ""), failure.get("message", ""))
+            self._set_condition(
+                REPLICA_FAILURE, failure["status"], failure.get("reason", ""), failure.get("message", "")
+            )
         else:
             self._conditions.pop(REPLICA_FAILURE, None)
 
     def _has_progressed(self) -> bool:
         before, counters = self._deployment.get("status", {}), ("updatedReplicas", "readyReplicas", "availableReplicas")
         grew = any(self._status[counter] > before.get(counter, 0) for counter in counters)
-        return grew or _count_old(self._status) < _count_old(before)
+        return grew or _count_old_replicas(self._status) < _count_old_replicas(before)
 
-    def _set(self, condition_type: str, value: str, reason: str, message: str, *, refresh: bool = False) -> None:
+    def _set_condition(
+        self, condition_type: str, value: str, reason: str, message: str, *, refresh: bool = False
+    ) -> None:
         current, timestamp = self._conditions.get(condition_type, {}), rfc3339(self._now)
         same_value = current.get("status") == value
         if same_value and current.get("reason", "") == reason and not refresh:
@@ -121,5 +125,5 @@ class StatusBuilder:
         }
 
 
-def _count_old(status: JsonObject) -> int:
+def _count_old_replicas(status: JsonObject) -> int:
     return int(status.get("replicas", 0) - status.get("updatedReplicas", 0))

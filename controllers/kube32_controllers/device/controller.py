@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from math import inf
 
-from kube32_controllers.device.discovery import DISCOVERED_LABEL, list_chips
+from kube32_controllers.device.discovery import DISCOVERED_LABEL, iter_detected_chips
 from kube32_controllers.device.objects import HASH_ANNOTATION, build_pod, build_service
 from kube32_controllers.util.pod_control import get_controller_ref, is_namespace_terminating
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import annotations_of, conditions_of, get_nested, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -90,20 +90,20 @@ class DeviceController(Controller):
         actions: list[Action] = []
         for resource, obj in ((PODS, pod), (SERVICES, service)):
             if obj is not None and _owner_uid(obj, name) not in ("", uid):
-                actions += _delete(resource, obj, cause)
+                actions += _plan_deletion(resource, obj, cause)
         if device is None or is_terminating(device) or is_namespace_terminating(lister, namespace):
             self._states.pop(key, None)
             return ReconcileResult(tuple(actions))
         if error := next(validate_device_spec(device["spec"]), None):  # Snapshots are loaded without validation.
-            return ReconcileResult((patch_status(DEVICES, device, phase="Failed", message=str(error)),))
+            return ReconcileResult((build_status_patch(DEVICES, device, phase="Failed", message=str(error)),))
         state = self._states.setdefault(key, _DeviceState())
         if state.subscribed and not subscribed:  # The idle period starts when the last subscriber stops.
             state.subscribed = False
-            return ReconcileResult((patch_status(DEVICES, device, lastUsedAt=rfc3339_micro(now)),), now)
+            return ReconcileResult((build_status_patch(DEVICES, device, lastUsedAt=rfc3339_micro(now)),), now)
         state.subscribed = subscribed
 
         node = _select_node(device, lister)
-        chips = list_chips(node) if node else ()
+        chips = iter_detected_chips(node) if node else ()
         chip = next((chip.name for chip in chips if chip.i2c == device["spec"].get("i2c")), "")
         if pod is not None and _owner_uid(pod, name) != uid:
             result, pod = (
@@ -117,7 +117,7 @@ class DeviceController(Controller):
         elif _owner_uid(service, name) != uid:
             result.message = f"Service {name} already exists and is not owned by this Device"
         observed = {"nodeName": node and name_of(node), "podName": pod and name_of(pod), "chip": chip}
-        patch = patch_status(DEVICES, device, phase=result.phase, message=result.message, **observed)
+        patch = build_status_patch(DEVICES, device, phase=result.phase, message=result.message, **observed)
         patch = replace(patch, failure_patch={"status": {"phase": "Pending", "message": "{error}"}})
         actions += (*result.actions, patch, *_build_phase_events(device, result))
         return ReconcileResult(tuple(actions), None if result.requeue_at == inf else result.requeue_at)
@@ -184,12 +184,14 @@ def _reconcile_driver(
     elif now >= idle_at:
         phase, message = "Idle", "the driver is idle and starts when the device is next used"
     else:
-        result = _run_driver(device, build_pod(device, node), pod, state, now)
+        result = _reconcile_driver_pod(device, build_pod(device, node), pod, state, now)
         return replace(result, requeue_at=min(result.requeue_at, idle_at))
-    return _DriverResult(phase, message, _delete(PODS, pod, _build_cause(device, phase, f"is {phase}")) if pod else ())
+    return _DriverResult(
+        phase, message, _plan_deletion(PODS, pod, _build_cause(device, phase, f"is {phase}")) if pod else ()
+    )
 
 
-def _run_driver(
+def _reconcile_driver_pod(
     device: JsonObject, desired: JsonObject, pod: JsonObject | None, state: _DeviceState, now: float
 ) -> _DriverResult:
     namespace = device["metadata"]["namespace"]
@@ -209,7 +211,7 @@ def _run_driver(
     if outdated or is_finished(pod):
         cause = _build_cause(device, "Replacing", "has changed" if outdated else "has a failed driver pod")
         return _DriverResult(
-            "Pending", "", (*_delete(PODS, pod, cause), _build_event(device, "Replacing", cause.message))
+            "Pending", "", (*_plan_deletion(PODS, pod, cause), _build_event(device, "Replacing", cause.message))
         )
     labels, current = desired["metadata"]["labels"], pod["metadata"].get("labels", {})
     patch = {} if labels == current else {"metadata": {"labels": dict.fromkeys(current) | labels}}
@@ -251,7 +253,7 @@ def _build_cause(device: JsonObject, reason: str, predicate: str) -> Cause:
     return Cause(COMPONENT, reason, f"Device {name_of(device)} {predicate}", object_ref("Device", device))
 
 
-def _delete(resource: Resource, obj: JsonObject, cause: Cause) -> tuple[Action, ...]:
+def _plan_deletion(resource: Resource, obj: JsonObject, cause: Cause) -> tuple[Action, ...]:
     metadata = obj["metadata"]
     delete = Delete(resource, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
     return () if is_terminating(obj) else (delete,)

@@ -29,7 +29,7 @@ class DetectedChip(NamedTuple):
     i2c: JsonObject
 
 
-def list_chips(node: JsonObject) -> Iterator[DetectedChip]:
+def iter_detected_chips(node: JsonObject) -> Iterator[DetectedChip]:
     """Yield the I2C chips that a node reports, skipping malformed entries.
 
     The chips are read from the `I2C_DEVICES` annotation, or from the labels if that annotation is missing or cannot be
@@ -38,7 +38,7 @@ def list_chips(node: JsonObject) -> Iterator[DetectedChip]:
     try:
         entries = list(orjson.loads(annotations_of(node)[I2C_DEVICES]))
     except (KeyError, TypeError, ValueError):
-        entries = list(_read_labels(node["metadata"].get("labels", {})))
+        entries = list(_parse_i2c_labels(node["metadata"].get("labels", {})))
     for entry in entries:
         with suppress(KeyError, TypeError, ValueError):
             i2c: JsonObject = {"bus": int(entry["bus"]), "address": f"0x{int(entry['address'], 16):02x}"}
@@ -48,7 +48,7 @@ def list_chips(node: JsonObject) -> Iterator[DetectedChip]:
                 yield DetectedChip(entry["driver"], str(entry.get("chip") or DRIVERS[entry["driver"]].chip), i2c)
 
 
-def _read_labels(labels: dict[str, str]) -> Iterator[JsonObject]:
+def _parse_i2c_labels(labels: dict[str, str]) -> Iterator[JsonObject]:
     for name, driver in DRIVERS.items():
         for address in driver.addresses:
             if match := _LABEL_VALUE.fullmatch(labels.get(I2C_LABEL_PREFIX + address, "")):
@@ -85,7 +85,7 @@ class DeviceDiscoveryController(Controller):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
-        if node is None or not (chips := list(list_chips(node))):
+        if node is None or not (chips := list(iter_detected_chips(node))):
             return ReconcileResult()
         claimed = [device["spec"].get("i2c") for device in lister.list(DEVICES) if _node_of(device) == key]
         devices = (_build_device(key, chip) for chip in chips if chip.i2c not in claimed)

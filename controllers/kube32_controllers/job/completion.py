@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from kube32_controllers.job.indexes import NO_INDEXES, IndexSet, format_indexes, parse_indexes, to_index_set
 from kube32_controllers.job.pods import JobPods, completion_index, is_indexed
 from kube32_controllers.job.policies import (
-    fail_job_message,
     failed_indexes,
+    find_fail_job_message,
     match_pod_failure_policy,
     match_success_policy,
 )
@@ -119,7 +119,7 @@ def _find_failure_reason(
 ) -> tuple[str, str] | None:
     """Return the (reason, message) for failing the Job, or None."""
     spec = job["spec"]
-    message = fail_job_message(job, pods)
+    message = find_fail_job_message(job, pods)
     if message:
         return "PodFailurePolicy", message
     if counts.failed > spec.get("backoffLimit", 6) or _has_too_many_restarts(

@@ -22,15 +22,15 @@ from kube32_controllers.job.pods import (
     COMPONENT,
     JobPods,
     build_job_pod,
+    build_remove_finalizer_patch,
     classify_pods,
-    clean_up_orphans,
     completion_index,
-    delete_uncounted,
     has_tracking_finalizer,
     is_indexed,
     only_replace_failed_pods,
-    removal_order,
-    remove_finalizer_patch,
+    plan_orphan_cleanup,
+    plan_uncounted_deletions,
+    sort_for_deletion,
     surplus_indexed_pods,
 )
 from kube32_controllers.job.policies import (
@@ -43,10 +43,11 @@ from kube32_controllers.job.policies import (
 )
 from kube32_controllers.util.pod_control import (
     BURST,
+    build_owner_deleted_cause,
+    build_pod_creation,
+    build_pod_deletion_with_event,
     create_merge_patch,
-    create_pod,
     creation_budget,
-    delete_pod_with_event,
     earliest_after,
     filter_owned_pods,
     get_controller_ref,
@@ -54,7 +55,6 @@ from kube32_controllers.util.pod_control import (
     object_key,
     orphaned_pods,
     owned_pods_query,
-    owner_deleted_cause,
     owner_key,
 )
 from kube32_sim.apimachinery.types import JsonObject
@@ -103,7 +103,9 @@ def reconcile_job(
     status, events = _calculate_status(job, reference, observed, counts, outcome, now)
     actions = _track_status_and_remove_finalizers(job, reference, observed, counts, status)
     if "deletionTimestamp" in job["metadata"] and not observed.finished:
-        actions += map(remove_finalizer_patch, filter(has_tracking_finalizer, observed.active + observed.terminating))
+        actions += map(
+            build_remove_finalizer_patch, filter(has_tracking_finalizer, observed.active + observed.terminating)
+        )
     requeue_times: list[float | None] = []
     if outcome is not None:
         actions += _delete_active_pods(job, reference, observed, outcome)
@@ -128,13 +130,13 @@ def _track_status_and_remove_finalizers(
     actions: list[Action] = []
     if observed.finished:
         interim = {**old, **counts.tracking_status()}
-        actions += _status_patch(reference, old, interim)
-        actions += map(remove_finalizer_patch, observed.finished)
+        actions += _build_status_patches(reference, old, interim)
+        actions += map(build_remove_finalizer_patch, observed.finished)
         old = interim
-    return [*actions, *_status_patch(reference, old, status)]
+    return [*actions, *_build_status_patches(reference, old, status)]
 
 
-def _status_patch(reference: JsonObject, old: JsonObject, new: JsonObject) -> list[Patch]:
+def _build_status_patches(reference: JsonObject, old: JsonObject, new: JsonObject) -> list[Patch]:
     patch = create_merge_patch(old, new)
     return [Patch(JOBS, reference["namespace"], reference["name"], {"status": patch}, "status")] if patch else []
 
@@ -147,7 +149,7 @@ def finished_condition(job: JsonObject) -> JsonObject | None:
 
 def _reconcile_finished(job: JsonObject, pods: Sequence[JsonObject], now: float) -> ReconcileResult:
     """Remove the tracking finalizers of a finished Job's pods, and delete the Job when its TTL expires."""
-    actions: list[Action] = [remove_finalizer_patch(pod) for pod in pods if has_tracking_finalizer(pod)]
+    actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in pods if has_tracking_finalizer(pod)]
     seconds = job["spec"].get("ttlSecondsAfterFinished")
     condition = finished_condition(job)
     metadata = job["metadata"]
@@ -158,7 +160,7 @@ def _reconcile_finished(job: JsonObject, pods: Sequence[JsonObject], now: float)
     due = parse_time(condition["lastTransitionTime"]) + seconds
     if now < due:
         return ReconcileResult(tuple(actions), due)
-    cause = _job_cause(
+    cause = _build_job_cause(
         job, "TTLAfterFinished", f"the Job has finished, and ttlSecondsAfterFinished ({seconds}) expired"
     )
     name, uid = metadata["name"], metadata["uid"]
@@ -173,12 +175,12 @@ def _delete_active_pods(
     if "deletionTimestamp" in job["metadata"]:
         return
     result = "has already succeeded" if outcome.kind == "SuccessCriteriaMet" else f"has failed ({outcome.reason})"
-    cause = _job_cause(job, "JobEnded", f"Job {reference['name']} {result}")
+    cause = _build_job_cause(job, "JobEnded", f"Job {reference['name']} {result}")
     if outcome.kind == "SuccessCriteriaMet":
-        yield from delete_uncounted(observed.active, reference, cause)
+        yield from plan_uncounted_deletions(observed.active, reference, cause)
         return
     for pod in observed.active[:BURST]:
-        yield from delete_pod_with_event(pod, reference, COMPONENT, cause)
+        yield from build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
 
 
 def _plan_pod_actions(
@@ -186,15 +188,15 @@ def _plan_pod_actions(
 ) -> tuple[list[Action], list[float | None]]:
     """Return the actions that move the active pod count toward its target, and candidate requeue times."""
     if job["spec"].get("suspend"):
-        cause = _job_cause(job, "Suspended", f"Job {reference['name']} is suspended")
-        return list(delete_uncounted(observed.active, reference, cause)), []
+        cause = _build_job_cause(job, "Suspended", f"Job {reference['name']} is suspended")
+        return list(plan_uncounted_deletions(observed.active, reference, cause)), []
     done = counts.completed | counts.failed_indexes
     surplus = surplus_indexed_pods(job, observed.active, done) if is_indexed(job) else []
     surplus_ids = {id(pod) for pod in surplus}
     running = [pod for pod in observed.active if id(pod) not in surplus_ids]
-    desired = _desired_active(job, counts, len(running))
+    desired = _desired_active_count(job, counts, len(running))
     if len(running) > desired:
-        surplus += removal_order(running)[: len(running) - desired]
+        surplus += sort_for_deletion(running)[: len(running) - desired]
     existing = running + (observed.terminating if only_replace_failed_pods(job) else [])
     missing = max(0, desired - len(existing))
     maximum, resume_at = creation_budget(observed.active, now)
@@ -204,16 +206,16 @@ def _plan_pod_actions(
     indexes = _first_pending_indexes(job, existing, min(maximum, missing), done | to_index_set(backoffs))
     summary = f"Job {reference['name']} wants {desired} pod{'s' if desired != 1 else ''} to run and has {len(running)}"
     details = f"{summary} ({counts.succeeded} succeeded, {counts.failed} failed)"
-    create_cause = _job_cause(job, "Missing", details)
+    create_cause = _build_job_cause(job, "Missing", details)
     creates = [
-        create_pod(pod, reference, COMPONENT, emit_success=True, cause=create_cause)
+        build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=create_cause)
         for pod in _build_pods(job, reference, indexes, pods)
     ]
-    deletes = delete_uncounted(surplus, reference, _job_cause(job, "ScaledDown", summary))
+    deletes = plan_uncounted_deletions(surplus, reference, _build_job_cause(job, "ScaledDown", summary))
     return [*deletes, *creates], [resume_at, *backoffs.values()]
 
 
-def _job_cause(job: JsonObject, reason: str, message: str) -> Cause:
+def _build_job_cause(job: JsonObject, reason: str, message: str) -> Cause:
     return Cause(COMPONENT, reason, message, object_ref("Job", job))
 
 
@@ -229,7 +231,7 @@ def _build_pods(
         yield build_job_pod(job, reference, index, annotations)
 
 
-def _desired_active(job: JsonObject, counts: JobCounts, active: int) -> int:
+def _desired_active_count(job: JsonObject, counts: JobCounts, active: int) -> int:
     """Return how many pods should be active: the parallelism, capped at the remaining completions.
 
     A Job without `spec.completions` keeps its current number of active pods once any pod has succeeded.
@@ -271,7 +273,7 @@ def _calculate_status(
     if outcome is not None and not observed.active and not observed.terminating:
         final = "Failed" if outcome.kind == "FailureTarget" else "Complete"
         conditions = ensure_condition(conditions, final, "True", outcome.reason, outcome.message, now)
-        events.append(_finished_event(reference, outcome))
+        events.append(_build_finished_event(reference, outcome))
         if final == "Complete":
             status["completionTime"] = rfc3339(now)
     if conditions:
@@ -316,7 +318,7 @@ def _update_suspended_condition(
     return ensure_condition(conditions, "Suspended", value, f"Job{word.capitalize()}", f"Job {word}", now), [event]
 
 
-def _finished_event(reference: JsonObject, outcome: JobOutcome) -> Emit:
+def _build_finished_event(reference: JsonObject, outcome: JobOutcome) -> Emit:
     if outcome.kind == "FailureTarget":
         return Emit(reference, "Warning", outcome.reason, outcome.message, COMPONENT)
     return Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)
@@ -347,7 +349,7 @@ class JobController(Controller):
             return self._reconcile_orphan(lister.get(PODS, namespace, rest[0]))
         if rest:
             return ReconcileResult(
-                tuple(clean_up_orphans(orphaned_pods(lister, "Job", key), owner_deleted_cause("Job", key)))
+                tuple(plan_orphan_cleanup(orphaned_pods(lister, "Job", key), build_owner_deleted_cause("Job", key)))
             )
         job = lister.get(JOBS, namespace, name)
         if job is None:
@@ -355,7 +357,7 @@ class JobController(Controller):
         pods = lister.owned(PODS, job["metadata"]["uid"])
         if is_namespace_terminating(lister, namespace):
             tracked = (pod for pod in pods if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"])
-            return ReconcileResult(tuple(map(remove_finalizer_patch, tracked)))
+            return ReconcileResult(tuple(map(build_remove_finalizer_patch, tracked)))
         return self.sync(job, pods, now)
 
     @staticmethod
@@ -364,4 +366,4 @@ class JobController(Controller):
             return ReconcileResult()
         owner = get_controller_ref(pod)
         has_job = owner is not None and owner.get("kind") == "Job"
-        return ReconcileResult(() if has_job else (remove_finalizer_patch(pod),))
+        return ReconcileResult(() if has_job else (build_remove_finalizer_patch(pod),))

@@ -12,10 +12,10 @@ from itertools import islice
 from kube32_controllers.job.indexes import IndexSet
 from kube32_controllers.util.pod_control import (
     BURST,
-    delete_pod,
-    delete_pod_with_event,
-    newest_first,
+    build_pod_deletion,
+    build_pod_deletion_with_event,
     pod_from_template,
+    sort_newest_first,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
@@ -81,7 +81,7 @@ def has_tracking_finalizer(pod: JsonObject) -> bool:
     return TRACKING_FINALIZER in pod["metadata"].get("finalizers", [])
 
 
-def remove_finalizer_patch(pod: JsonObject) -> Patch:
+def build_remove_finalizer_patch(pod: JsonObject) -> Patch:
     """Build a patch that removes the pod's tracking finalizer, with a resourceVersion precondition."""
     metadata = pod["metadata"]
     remaining = [finalizer for finalizer in metadata["finalizers"] if finalizer != TRACKING_FINALIZER]
@@ -89,27 +89,29 @@ def remove_finalizer_patch(pod: JsonObject) -> Patch:
     return Patch(PODS, metadata["namespace"], metadata["name"], patch)
 
 
-def clean_up_orphans(pods: Iterable[JsonObject], cause: Cause | None = None) -> Iterator[Action]:
+def plan_orphan_cleanup(pods: Iterable[JsonObject], cause: Cause | None = None) -> Iterator[Action]:
     """Yield the actions that delete up to `BURST` pods of a deleted Job and remove their tracking finalizers."""
     for pod in islice((pod for pod in pods if has_tracking_finalizer(pod) or not is_terminating(pod)), BURST):
         if has_tracking_finalizer(pod):
-            yield remove_finalizer_patch(pod)
+            yield build_remove_finalizer_patch(pod)
         if not is_terminating(pod):
-            yield delete_pod(pod, cause)
+            yield build_pod_deletion(pod, cause)
 
 
-def delete_uncounted(pods: Iterable[JsonObject], reference: JsonObject, cause: Cause | None = None) -> Iterator[Action]:
+def plan_uncounted_deletions(
+    pods: Iterable[JsonObject], reference: JsonObject, cause: Cause | None = None
+) -> Iterator[Action]:
     """Delete up to `BURST` pods without counting them as failed."""
     for pod in islice(pods, BURST):
         if has_tracking_finalizer(pod):
-            yield remove_finalizer_patch(pod)
-        yield from delete_pod_with_event(pod, reference, COMPONENT, cause)
+            yield build_remove_finalizer_patch(pod)
+        yield from build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
 
 
-def removal_order(pods: Sequence[JsonObject]) -> list[JsonObject]:
+def sort_for_deletion(pods: Sequence[JsonObject]) -> list[JsonObject]:
     """Sort active pods for deletion: unscheduled first, then pending, then unready, then newest."""
     return sorted(
-        newest_first(pods),
+        sort_newest_first(pods),
         key=lambda pod: (
             bool(pod["spec"].get("nodeName")),
             pod.get("status", {}).get("phase") == "Running",
@@ -132,7 +134,7 @@ def surplus_indexed_pods(job: JsonObject, pods: Sequence[JsonObject], done: Inde
     """Return the active pods whose index is invalid, finished or held by an older pod."""
     seen: set[int] = set()
     surplus = []
-    for pod in reversed(newest_first(pods)):
+    for pod in reversed(sort_newest_first(pods)):
         index = completion_index(pod)
         if index is None or index in seen or index in done or index >= job["spec"]["completions"]:
             surplus.append(pod)

@@ -56,7 +56,7 @@ def _match_on_pod_conditions(rule: JsonObject, pod: JsonObject) -> str:
     return ""
 
 
-def fail_job_message(job: JsonObject, pods: Iterable[JsonObject]) -> str:
+def find_fail_job_message(job: JsonObject, pods: Iterable[JsonObject]) -> str:
     """Return the message for the first pod that matches a FailJob rule, or ""."""
     matches = (match_pod_failure_policy(job, pod) for pod in pods)
     return next((message for action, message in matches if action == "FailJob"), "")
@@ -77,7 +77,7 @@ def count_index_failures(pods: Iterable[JsonObject], job: JsonObject, *, ignored
         index = completion_index(pod)
         if index is not None and _has_failed(job, pod):
             counted = (match_pod_failure_policy(job, pod)[0] == "Ignore") == ignored
-            counts[index] = max(counts.get(index, 0), _read_count(pod, annotation) + counted)
+            counts[index] = max(counts.get(index, 0), _parse_count_annotation(pod, annotation) + counted)
     return counts
 
 
@@ -87,7 +87,7 @@ def _has_failed(job: JsonObject, pod: JsonObject) -> bool:
     return _phase(pod) == "Failed"
 
 
-def _read_count(pod: JsonObject, annotation: str) -> int:
+def _parse_count_annotation(pod: JsonObject, annotation: str) -> int:
     text = pod["metadata"].get("annotations", {}).get(annotation, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 10 else 0
 

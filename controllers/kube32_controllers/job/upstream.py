@@ -39,14 +39,14 @@ class UpstreamJobController(JobController, AdoptingController):
             self._failed_pods.pop(job["metadata"]["uid"] if job else "".join(deleted_uid), None)
             return super().reconcile(key, lister, now)
         pods = self.list_controlled(job, lister)
-        orphans, mismatched = self.find_claims(job, pods, lister)
-        if claims := self.claim_pods(job, orphans, mismatched, now):
+        orphans, mismatched = self.find_ownership_changes(job, pods, lister)
+        if claims := self.build_pod_ownership_patches(job, orphans, mismatched, now):
             return ReconcileResult(claims)
         result = reconcile_job(job, pods, now, self._failed_pods.setdefault(job["metadata"]["uid"], {}))
         return ReconcileResult(result.actions, now + MIN_AGE) if mismatched else result
 
-    def claim(self, owner: JsonObject, obj: JsonObject) -> Patch:
-        action = super().claim(owner, obj)
+    def build_ownership_patch(self, owner: JsonObject, obj: JsonObject) -> Patch:
+        action = super().build_ownership_patch(owner, obj)
         if get_controller_of(obj) is None and not has_tracking_finalizer(obj):
             action.patch["metadata"]["finalizers"] = [*obj["metadata"].get("finalizers", ()), TRACKING_FINALIZER]
         return action

@@ -21,7 +21,7 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
     NO_EXECUTE,
     NO_SCHEDULE,
     UNREACHABLE,
-    evict_actions,
+    build_eviction_actions,
     eviction_time,
 )
 from kube32_sim.apimachinery.types import JsonObject
@@ -109,13 +109,13 @@ def unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
     return None
 
 
-def is_unknown(node: JsonObject) -> bool:
+def is_marked_unknown(node: JsonObject) -> bool:
     """Return whether this controller has set the node's Ready condition to Unknown."""
     condition = ready_condition(node)
     return condition.get("status") == "Unknown" and condition.get("reason") == REASON_STATUS_UNKNOWN
 
 
-def is_tainted(node: JsonObject) -> bool:
+def has_unreachable_taint(node: JsonObject) -> bool:
     return any(unreachable_taint(node, effect) for effect in (NO_SCHEDULE, NO_EXECUTE))
 
 
@@ -124,12 +124,12 @@ def taint_time_added(node: JsonObject) -> float | None:
     return parse_optional_time((unreachable_taint(node, NO_EXECUTE) or {}).get("timeAdded"))
 
 
-def _update_conditions(node: JsonObject, conditions: Sequence[JsonObject], cause: Cause) -> Update:
+def _build_conditions_update(node: JsonObject, conditions: Sequence[JsonObject], cause: Cause) -> Update:
     status = {**(node.get("status") or {}), "conditions": list(conditions)}
     return Update(NODES, "", {**node, "status": status}, "status", cause)
 
 
-def node_cause(node: JsonObject, reason: str, message: str) -> Cause:
+def build_node_cause(node: JsonObject, reason: str, message: str) -> Cause:
     return Cause(COMPONENT, reason, message, object_ref("Node", node))
 
 
@@ -151,13 +151,13 @@ def build_status_event(node: JsonObject, reason: str, kind: str = "Normal", suff
     return Emit(object_reference("v1", "Node", node), kind, reason, message, COMPONENT)
 
 
-def _recover(node: JsonObject) -> tuple[Action, ...]:
+def _plan_recovery(node: JsonObject) -> tuple[Action, ...]:
     """Return the actions that untaint a node after its lease is renewed."""
-    cause = node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} resumed renewing its lease")
+    cause = build_node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} resumed renewing its lease")
     return *_build_taint_patch(node, {}, cause), build_status_event(node, "NodeReady")
 
 
-def mark_unknown(
+def build_unknown_status_update(
     observed: NodeObservation,
     now: float,
     affected: Sequence[str] = ("Ready",),
@@ -177,7 +177,7 @@ def mark_unknown(
         conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
     when = f" at {rfc3339(expired)}" if expired > 0 else ""
     message = f"the lease of node {node['metadata']['name']} expired{when} and was not renewed"
-    return _update_conditions(node, conditions, node_cause(node, "LeaseExpired", message))
+    return _build_conditions_update(node, conditions, build_node_cause(node, "LeaseExpired", message))
 
 
 def _desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, JsonObject]:
@@ -216,7 +216,7 @@ def _plan_pod_actions(observed: NodeObservation, added: float, now: float) -> tu
     due = [(eviction_time(pod, added), pod) for pod in observed.pods]
     for when, pod in sorted(due, key=lambda entry: entry[0]):
         if when <= now:
-            actions += evict_actions(pod, name, "EvictionByNodeLifecycleController", now)
+            actions += build_eviction_actions(pod, name, "EvictionByNodeLifecycleController", now)
         else:
             next_eviction = min(next_eviction, when)
     return tuple(actions), next_eviction
@@ -226,15 +226,18 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     """Compute the actions for a node and the time of its next check."""
     node = observed.node
     if now < observed.expires:
-        return ReconcileResult(_recover(node) if is_tainted(node) else (), observed.expires)
-    unknown = is_unknown(node)
+        return ReconcileResult(_plan_recovery(node) if has_unreachable_taint(node) else (), observed.expires)
+    unknown = is_marked_unknown(node)
     since = now if observed.unknown_since is None else min(now, observed.unknown_since)
     due = since + eviction_timeout
     taints = _desired_taints(node, now >= due, now)
     name, effects = node["metadata"]["name"], " and ".join(taints)
-    cause = node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
-    actions = (*(() if unknown else (mark_unknown(observed, now),)), *_build_taint_patch(node, taints, cause))
-    if not unknown or not is_tainted(node):
+    cause = build_node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
+    actions = (
+        *(() if unknown else (build_unknown_status_update(observed, now),)),
+        *_build_taint_patch(node, taints, cause),
+    )
+    if not unknown or not has_unreachable_taint(node):
         actions += (build_status_event(node, "NodeNotReady", "Warning", " (lease not renewed)"),)
     added = _toleration_start(taints.get(NO_EXECUTE), due, now)
     pod_actions, next_eviction = _plan_pod_actions(observed, added, now)
@@ -362,12 +365,12 @@ class NodeLifecycleController(Controller):
         if health is None or health.uid != uid:
             health = self._nodes[key] = _NodeHealth(uid, self._started)
         down = self._is_down(node)
-        expires = self._last_heartbeat(health, node, is_unknown(node), now) + self._lease_duration(
+        expires = self._last_heartbeat(health, node, is_marked_unknown(node), now) + self._lease_duration(
             self._renewals.get(key)
         )
         if (
             now >= expires
-            and not is_unknown(node)
+            and not is_marked_unknown(node)
             and (due := self._next_renewal_time(key)) is not None
             and due < expires
         ):
@@ -377,7 +380,7 @@ class NodeLifecycleController(Controller):
             health.lost_at = None
         elif health.lost_at is not None:
             health.lost_at = min(health.lost_at, now)  # the clock may have been set back
-        elif not is_unknown(node) or (key in self._renewals and self._renewals[key].fresh):
+        elif not is_marked_unknown(node) or (key in self._renewals and self._renewals[key].fresh):
             health.lost_at = max(expires, now - self._timeouts.interval)
         since = health.lost_at
         if since is None:
@@ -392,7 +395,7 @@ class NodeLifecycleController(Controller):
         return None if lookup is None else lookup(name)
 
     def _is_down(self, node: JsonObject) -> bool:
-        return is_unknown(node) or is_tainted(node)
+        return is_marked_unknown(node) or has_unreachable_taint(node)
 
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
         return reconcile_node(observed, self._timeouts.eviction, now)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from math import inf
 
-from kube32_controllers.util.pod_conditions import disruption_target
+from kube32_controllers.util.pod_conditions import build_disruption_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import rfc3339
@@ -94,12 +94,12 @@ def build_evicted_pod(pod: JsonObject, reason: str, message: str, now: str) -> J
     evicted["status"] |= {
         "reason": "Evicted",
         "message": message,
-        "conditions": [disruption_target(reason, message, now)],
+        "conditions": [build_disruption_condition(reason, message, now)],
     }
     return evicted
 
 
-def evict_actions(pod: JsonObject, node: str, reason: str, now: float) -> tuple[Action, ...]:
+def build_eviction_actions(pod: JsonObject, node: str, reason: str, now: float) -> tuple[Action, ...]:
     """Return the actions that unbind a pod from an unreachable node, or force-delete it if it is terminating."""
     metadata = pod["metadata"]
     namespace, name, uid = metadata["namespace"], metadata["name"], metadata["uid"]

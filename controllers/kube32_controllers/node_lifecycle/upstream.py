@@ -15,10 +15,10 @@ from kube32_controllers.node_lifecycle.controller import (
     NodeLifecycleController,
     NodeObservation,
     NodeTimeouts,
+    build_node_cause,
     build_status_event,
-    is_unknown,
-    mark_unknown,
-    node_cause,
+    build_unknown_status_update,
+    is_marked_unknown,
     ready_condition,
 )
 from kube32_controllers.node_lifecycle.taint_eviction import (
@@ -29,8 +29,8 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
     tolerated_seconds,
 )
 from kube32_controllers.node_lifecycle.zones import ZoneRateLimiter
-from kube32_controllers.util.pod_conditions import disruption_target, with_condition
-from kube32_controllers.util.pod_control import delete_pod
+from kube32_controllers.util.pod_conditions import build_disruption_condition, with_condition
+from kube32_controllers.util.pod_control import build_pod_deletion
 from kube32_sim.apimachinery.meta import conditions_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -83,7 +83,7 @@ def _is_ready(node: JsonObject) -> bool:
     return ready_condition(node).get("status") == "True"
 
 
-def _set_pod_condition(pod: JsonObject, condition: JsonObject) -> Update:
+def _build_pod_condition_update(pod: JsonObject, condition: JsonObject) -> Update:
     status = with_condition(pod.get("status") or {}, condition)
     return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")
 
@@ -119,11 +119,13 @@ class NodeMonitor(NodeLifecycleController):
         actions: list[Action] = []
         if now >= expires and ready.get("status") != "Unknown":
             never = {"reason": "NodeStatusNeverUpdated", "lastHeartbeatTime": node["metadata"].get("creationTimestamp")}
-            actions.append(mark_unknown(replace(observed, expires=expires), now, _KUBELET_CONDITIONS, never))
+            actions.append(
+                build_unknown_status_update(replace(observed, expires=expires), now, _KUBELET_CONDITIONS, never)
+            )
             if _is_ready(node):
                 actions.append(build_status_event(node, "NodeNotReady"))
             actions += _mark_pods_not_ready(observed.pods, now, now)
-        elif is_unknown(node):
+        elif is_marked_unknown(node):
             actions += _mark_pods_not_ready(
                 observed.pods, parse_optional_time(ready.get("lastTransitionTime")) or now, now
             )
@@ -138,7 +140,7 @@ def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float)
     for pod in pods:
         old = pod_state.ready_condition(pod)
         if old is not None and (parse_optional_time(old.get("lastTransitionTime")) or 0) <= lost_at:
-            yield _set_pod_condition(pod, {**old, "status": "False", "lastTransitionTime": rfc3339(now)})
+            yield _build_pod_condition_update(pod, {**old, "status": "False", "lastTransitionTime": rfc3339(now)})
             yield Emit(object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT)
 
 
@@ -193,7 +195,9 @@ class NodeTaintController(Controller):
             "metadata": {"resourceVersion": node["metadata"]["resourceVersion"]},
             "spec": {"taints": list(new.values()) or None},
         }
-        return ReconcileResult((Patch(NODES, "", key, patch, cause=node_cause(node, reason, message)),), requeue_at)
+        return ReconcileResult(
+            (Patch(NODES, "", key, patch, cause=build_node_cause(node, reason, message)),), requeue_at
+        )
 
 
 class TaintEvictionController(Controller):
@@ -222,14 +226,15 @@ class TaintEvictionController(Controller):
                 tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending if node)
             )
         seen = self._first_seen[key] = {
-            taint["key"]: min(now, previous.get(taint["key"]) or _trusted_time_added(taint) or now) for taint in taints
+            taint["key"]: min(now, previous.get(taint["key"]) or _node_failure_taint_time(taint) or now)
+            for taint in taints
         }
         out_of_service = not _is_ready(node) and any(taint["key"] == OUT_OF_SERVICE for taint in _get_taints(node))
         actions: list[Action] = []
         requeue_at = inf
         for pod in lister.by_field(PODS, "spec.nodeName", key):
             if pod_state.is_terminating(pod):
-                actions += _force_delete(pod, node) if out_of_service else ()
+                actions += _plan_force_deletion(pod, node) if out_of_service else ()
                 continue
             bound_at = min(now, _binding_time(pod))
             due, taint_key = min(
@@ -240,14 +245,14 @@ class TaintEvictionController(Controller):
                 for taint in taints
             )
             if due <= now:
-                actions += _evict(pod, node, taint_key, now)
+                actions += _plan_eviction(pod, node, taint_key, now)
             elif due < inf:
                 self._pending.setdefault(key, []).append(object_reference("v1", "Pod", pod))
                 requeue_at = min(requeue_at, due)
         return ReconcileResult(tuple(actions), None if requeue_at == inf else requeue_at)
 
 
-def _trusted_time_added(taint: JsonObject) -> float | None:
+def _node_failure_taint_time(taint: JsonObject) -> float | None:
     """Return the timeAdded of a not-ready or unreachable taint, or None for any other taint.
 
     Using the stored time preserves eviction deadlines across forks and restarts.
@@ -260,14 +265,16 @@ def _binding_time(pod: JsonObject) -> float:
     return parse_optional_time(scheduled.get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")) or 0.0
 
 
-def _force_delete(pod: JsonObject, node: JsonObject) -> Iterator[Action]:
+def _plan_force_deletion(pod: JsonObject, node: JsonObject) -> Iterator[Action]:
     """Yield the actions that fail and remove a terminating pod on an out-of-service node."""
     meta = pod["metadata"]
     if not pod_state.is_finished(pod):
         yield Update(PODS, meta["namespace"], {**pod, "status": {**pod.get("status", {}), "phase": "Failed"}}, "status")
     if meta.get("deletionGracePeriodSeconds") != 0:
         message = f"the pod was terminating, and node {name_of(node)} is out of service"
-        yield replace(delete_pod(pod, node_cause(node, "NodeUnreachable", message)), grace_period_seconds=0)
+        yield replace(
+            build_pod_deletion(pod, build_node_cause(node, "NodeUnreachable", message)), grace_period_seconds=0
+        )
 
 
 def _build_eviction_event(reference: JsonObject, action: str) -> Emit:
@@ -275,12 +282,14 @@ def _build_eviction_event(reference: JsonObject, action: str) -> Emit:
     return Emit(reference, "Normal", "TaintManagerEviction", message, EVICTION_COMPONENT)
 
 
-def _evict(pod: JsonObject, node: JsonObject, taint_key: str, now: float) -> Iterator[Action]:
+def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float) -> Iterator[Action]:
     namespace, name, uid = (pod["metadata"][field] for field in ("namespace", "name", "uid"))
     message = f"the pod does not tolerate {taint_key}:{NO_EXECUTE} on node {node['metadata']['name']} any longer"
     reason = "Evicted" if taint_key == UNREACHABLE else "TaintManagerEviction"
     cause = Cause(EVICTION_COMPONENT, reason, message, object_ref("Node", node))
     event = _build_eviction_event(object_reference("v1", "Pod", pod), "Marking for deletion")
-    target = disruption_target("DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", rfc3339(now))
-    yield _set_pod_condition(pod, target | {"observedGeneration": pod["metadata"].get("generation")})
+    target = build_disruption_condition(
+        "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", rfc3339(now)
+    )
+    yield _build_pod_condition_update(pod, target | {"observedGeneration": pod["metadata"].get("generation")})
     yield Delete(PODS, namespace, name, uid, continue_on_error=True, succeeded=event, cause=cause)

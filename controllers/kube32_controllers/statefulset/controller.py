@@ -16,21 +16,21 @@ from kube32_controllers.statefulset.identity import (
     identity_labels,
     pod_name,
     revision_of,
-    split_name,
+    split_name_and_ordinal,
 )
-from kube32_controllers.util.history import CONTROLLER_REVISIONS, History, revision_template
+from kube32_controllers.util.history import CONTROLLER_REVISIONS, RevisionHistory, revision_template
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
 from kube32_controllers.util.pod_control import (
     BURST,
     available_at,
+    build_pod_deletion,
     creation_budget,
     creation_time,
-    delete_pod,
     earliest_after,
     get_workload,
     is_available,
 )
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_controllers.volume_protection import CLAIMS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
@@ -67,7 +67,7 @@ class StatefulSetController(AdoptingController):
         if resource in (STATEFUL_SETS, PODS) or get_controller_of(obj):
             yield from super().keys(resource, obj, lister)
         if resource in (PODS, CLAIMS):  # They can block a StatefulSet by name, without belonging to it.
-            name, _ = split_name(obj)
+            name, _ = split_name_and_ordinal(obj)
             while name:
                 if lister.get(STATEFUL_SETS, namespace, name):
                     yield f"{namespace}/{name}"
@@ -78,13 +78,13 @@ class StatefulSetController(AdoptingController):
         if owner is None:
             return ReconcileResult()
         name, pods = owner["metadata"]["name"], self.list_controlled(owner, lister)
-        orphans, mismatched = self.find_claims(owner, pods, lister)
-        if claimed := [pod for pod in orphans if split_name(pod)[0] == name] + mismatched:
-            return ReconcileResult(tuple(self.claim(owner, pod) for pod in claimed[:BURST]))
-        history = History(STATEFUL_SETS, self.kind, owner, lister, "controller.kubernetes.io/hash")
+        orphans, mismatched = self.find_ownership_changes(owner, pods, lister)
+        if claimed := [pod for pod in orphans if split_name_and_ordinal(pod)[0] == name] + mismatched:
+            return ReconcileResult(tuple(self.build_ownership_patch(owner, pod) for pod in claimed[:BURST]))
+        history = RevisionHistory(STATEFUL_SETS, self.kind, owner, lister, "controller.kubernetes.io/hash")
         if actions := history.sync():
             return ReconcileResult(tuple(actions))
-        members = {split_name(pod)[1]: pod for pod in pods if split_name(pod)[0] == name}
+        members = {split_name_and_ordinal(pod)[1]: pod for pod in pods if split_name_and_ordinal(pod)[0] == name}
         return _StatefulSetSync(owner, members, history, lister, now).run()
 
 
@@ -92,7 +92,7 @@ class _StatefulSetSync:
     """One reconciliation of a StatefulSet, given its pods by ordinal."""
 
     def __init__(
-        self, owner: JsonObject, pods: dict[int, JsonObject], history: History, lister: Lister, now: float
+        self, owner: JsonObject, pods: dict[int, JsonObject], history: RevisionHistory, lister: Lister, now: float
     ) -> None:
         self._owner, self._pods, self._history, self._lister, self._now = owner, pods, history, lister, now
         self._namespace, self._name = owner["metadata"]["namespace"], owner["metadata"]["name"]
@@ -109,12 +109,12 @@ class _StatefulSetSync:
         self._current = current if "spec" in self._templates.get(current, ()) else self._update
 
     def run(self) -> ReconcileResult:
-        status, pods = self._patch_status(), list(self._pods.values())
+        status, pods = self._build_status_patch(), list(self._pods.values())
         actions: list[Action] = [status] if status.patch else []
         budget, resume_at = creation_budget(pods, self._now)
         if not is_terminating(self._owner):
             for ordinal, pod in self._pods.items():
-                actions += self._repair(ordinal, pod)
+                actions += self._plan_identity_repair(ordinal, pod)
             parallel = self._owner["spec"].get("podManagementPolicy") == "Parallel"
             actions += self._sync_in_parallel(budget) if parallel else self._sync_in_order()
             live = {self._current, *map(revision_of, pods)}
@@ -126,27 +126,29 @@ class _StatefulSetSync:
     def _sync_in_order(self) -> Iterable[Action]:
         for ordinal in self._ordinals:
             if not self._is_healthy(ordinal):
-                return self._delete_if_finished(ordinal) if ordinal in self._pods else self._create(ordinal)
+                return (
+                    self._delete_if_finished(ordinal) if ordinal in self._pods else self._plan_replica_creation(ordinal)
+                )
         if not self._condemned:
-            return self._roll()
+            return self._plan_rolling_update()
         highest, *lower = self._condemned
         return self._scale_down(highest) if self._is_healthy(highest) or all(map(self._is_healthy, lower)) else ()
 
     def _sync_in_parallel(self, budget: int) -> Iterator[Action]:
         for ordinal in islice((ordinal for ordinal in self._ordinals if ordinal not in self._pods), budget):
-            yield from self._create(ordinal)
+            yield from self._plan_replica_creation(ordinal)
         for ordinal in sorted(self._pods, reverse=True):
             yield from self._delete_if_finished(ordinal) if ordinal in self._ordinals else self._scale_down(ordinal)
-        yield from self._roll()
+        yield from self._plan_rolling_update()
 
-    def _roll(self) -> Iterable[Action]:
+    def _plan_rolling_update(self) -> Iterable[Action]:
         """Return the next rolling update action, if any: deleting the outdated pod with the highest ordinal.
 
         All pods with higher ordinals must be available first. Pods below the partition are not updated.
         """
         for ordinal in reversed(self._ordinals[self._partition :]) if self._rolling else ():
             if ordinal in self._pods and revision_of(self._pods[ordinal]) != self._update:
-                return self._delete(ordinal, "OldTemplate", "has a new pod template")
+                return self._plan_pod_deletion(ordinal, "OldTemplate", "has a new pod template")
             if not self._is_healthy(ordinal):
                 break
         return ()
@@ -161,25 +163,27 @@ class _StatefulSetSync:
         )
 
     def _scale_down(self, ordinal: int) -> Iterator[Action]:
-        return self._delete(ordinal, "ScaledDown", f"no longer includes ordinal {ordinal}")
+        return self._plan_pod_deletion(ordinal, "ScaledDown", f"no longer includes ordinal {ordinal}")
 
     def _delete_if_finished(self, ordinal: int) -> Iterator[Action]:
         pod = self._pods[ordinal]
         if is_finished(pod) and creation_time(pod) + MIN_AGE <= self._now:
-            yield from self._delete(ordinal, "Finished", "recreates pods that have finished")
+            yield from self._plan_pod_deletion(ordinal, "Finished", "recreates pods that have finished")
 
-    def _delete(self, ordinal: int, reason: str, message: str) -> Iterator[Delete]:
+    def _plan_pod_deletion(self, ordinal: int, reason: str, message: str) -> Iterator[Delete]:
         if not is_terminating(pod := self._pods[ordinal]):
             succeeded, failed = self._build_events("Delete", f"Pod {pod['metadata']['name']}")
-            yield replace(delete_pod(pod, self._explain(reason, message)), succeeded=succeeded, failed=failed)
+            yield replace(
+                build_pod_deletion(pod, self._build_cause(reason, message)), succeeded=succeeded, failed=failed
+            )
 
-    def _create(self, ordinal: int) -> list[Action]:
+    def _plan_replica_creation(self, ordinal: int) -> list[Action]:
         """Return the actions that create an ordinal's missing claims or, if all claims exist, its pod.
 
         The pod is not created while another pod has its name or one of its claims is awaiting deletion.
         """
         name = pod_name(self._owner, ordinal)
-        if claims := list(self._create_claims(name)):
+        if claims := list(self._plan_claim_creations(name)):
             return claims
         if self._lister.get(PODS, self._namespace, name) or any(map(_awaits_deletion, self._list_claims(name))):
             return []
@@ -187,12 +191,12 @@ class _StatefulSetSync:
         revision = self._current if self._rolling and ordinal < self._ordinals.start + held else self._update
         pod = build_stateful_pod(self._owner, self._templates[revision], ordinal, revision)
         pod["metadata"]["name"] = name
-        cause = self._explain(
+        cause = self._build_cause(
             "Missing" if revision == self._current else "RolledOut", f"has no pod with ordinal {ordinal}"
         )
         return [Create(PODS, self._namespace, pod, *self._build_events("Create", f"Pod {name}"), cause=cause)]
 
-    def _create_claims(self, pod: str) -> Iterator[Action]:
+    def _plan_claim_creations(self, pod: str) -> Iterator[Action]:
         for volume, template in claim_templates(self._owner).items():
             if self._lister.get(CLAIMS, self._namespace, name := f"{volume}-{pod}") is None:
                 succeeded, _ = self._build_events("Create", f"Claim {name} Pod {pod}", "success")
@@ -203,7 +207,7 @@ class _StatefulSetSync:
         names = (f"{volume}-{pod}" for volume in claim_templates(self._owner))
         return [claim for name in names if (claim := self._lister.get(CLAIMS, self._namespace, name))]
 
-    def _repair(self, ordinal: int, pod: JsonObject) -> Iterator[Action]:
+    def _plan_identity_repair(self, ordinal: int, pod: JsonObject) -> Iterator[Action]:
         """Yield the actions that correct a pod's identity labels and the owner references of its claims.
 
         If the pod is pending and still desired, also recreate its missing claims.
@@ -214,7 +218,7 @@ class _StatefulSetSync:
             yield Patch(PODS, self._namespace, name, {"metadata": {"labels": labels}})
             yield self._build_events("Update", f"Pod {name}")[0]
         if ordinal in self._ordinals and pod.get("status", {}).get("phase") == "Pending":
-            yield from self._create_claims(name)
+            yield from self._plan_claim_creations(name)
         for metadata in (claim["metadata"] for claim in self._list_claims(name)):
             references = metadata.get("ownerReferences", [])
             if (owners := build_claim_owner_references(self._owner, pod, references)) != references:
@@ -223,13 +227,13 @@ class _StatefulSetSync:
                 if spec_changed and ordinal in self._ordinals:
                     yield self._build_events("Update", f"Pod {name}")[0]
 
-    def _patch_status(self) -> Patch:
+    def _build_status_patch(self) -> Patch:
         pods = self._pods.values()
         ready = [pod for pod in pods if is_ready(pod) and not is_finished(pod)]
         revisions = Counter(revision_of(pod) for pod in pods if not is_terminating(pod))
         complete = self._rolling and revisions[self._update] == len(ready) == len(pods) == len(self._ordinals)
         current = self._update if complete else self._current
-        return patch_status(
+        return build_status_patch(
             STATEFUL_SETS,
             self._owner,
             observedGeneration=self._owner["metadata"].get("generation"),
@@ -243,7 +247,7 @@ class _StatefulSetSync:
             collisionCount=self._status.get("collisionCount", 0),
         )
 
-    def _explain(self, reason: str, message: str) -> Cause:
+    def _build_cause(self, reason: str, message: str) -> Cause:
         return Cause(COMPONENT, reason, f"StatefulSet {self._name} {message}", object_ref("StatefulSet", self._owner))
 
     def _build_events(self, verb: str, subject: str, success: str = "successful") -> tuple[Emit, Emit]:

@@ -23,7 +23,7 @@ def pod_name(owner: JsonObject, ordinal: int) -> str:
     return f"{owner['metadata']['name']}-{ordinal}"
 
 
-def split_name(obj: JsonObject) -> tuple[str, int]:
+def split_name_and_ordinal(obj: JsonObject) -> tuple[str, int]:
     """Return the prefix and ordinal in an object's name, or ("", -1) if it has no ordinal."""
     match = _POD_NAME.fullmatch(obj["metadata"]["name"])
     return (match[1], int(match[2])) if match else ("", -1)
@@ -75,7 +75,7 @@ def build_claim_owner_references(owner: JsonObject, pod: JsonObject, references:
     others = [ref for ref in references if ref["uid"] not in (owner["metadata"]["uid"], pod["metadata"]["uid"])]
     if any(ref.get("controller") for ref in others):
         return others
-    if policy.get("whenScaled") == "Delete" and split_name(pod)[1] not in desired_ordinals(owner):
+    if policy.get("whenScaled") == "Delete" and split_name_and_ordinal(pod)[1] not in desired_ordinals(owner):
         return [*others, controller_reference("v1", "Pod", pod)]
     if policy.get("whenDeleted") == "Delete":
         return [*others, controller_reference("apps/v1", "StatefulSet", owner)]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_controllers.util.pod_control import int_or_percent
+from kube32_controllers.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.client import DAEMONSETS, NODES
@@ -18,11 +18,11 @@ _DELETE_MESSAGES = {
 }
 
 
-def delete_cause(owner: ObjectRef, reason: str) -> Cause:
+def build_deletion_cause(owner: ObjectRef, reason: str) -> Cause:
     return Cause(COMPONENT, reason, _DELETE_MESSAGES[reason].format(name=owner.name), owner)
 
 
-def create_cause(owner: ObjectRef, node: str) -> Cause:
+def build_creation_cause(owner: ObjectRef, node: str) -> Cause:
     message = f"DaemonSet {owner.name} is missing a pod on node {node}"
     return Cause(COMPONENT, "Missing", message, owner, (ObjectRef("Node", "", node),))
 
@@ -30,7 +30,7 @@ def create_cause(owner: ObjectRef, node: str) -> Cause:
 def max_unavailable(spec: JsonObject, desired: int) -> int:
     """Return how many nodes may lack an available pod during an update, rounded up and at least 1."""
     rolling = spec.get("updateStrategy", {}).get("rollingUpdate", {})
-    return max(1, int_or_percent(rolling.get("maxUnavailable", 1), desired, up=True))
+    return max(1, resolve_int_or_percent(rolling.get("maxUnavailable", 1), desired, up=True))
 
 
 class NodeTracker:

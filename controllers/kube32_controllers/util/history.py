@@ -8,7 +8,7 @@ import orjson
 
 from kube32_controllers.util.ownership import controller_reference, get_controller_of, is_controlled_by
 from kube32_controllers.util.pod_control import template_hash
-from kube32_controllers.util.status import patch_status
+from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
@@ -29,7 +29,7 @@ def revision_template(revision: JsonObject) -> JsonObject:
     return template
 
 
-class History:
+class RevisionHistory:
     """The ControllerRevisions of one StatefulSet or DaemonSet.
 
     Attributes:
@@ -42,7 +42,9 @@ class History:
         self._namespace = owner["metadata"]["namespace"]
         self._reference = controller_reference("apps/v1", kind, owner)
         self._collisions = owner.get("status", {}).get("collisionCount", 0)
-        self.revisions = sorted(self._list(), key=lambda item: (item.get("revision", 0), item["metadata"]["name"]))
+        self.revisions = sorted(
+            self._list_revisions(), key=lambda item: (item.get("revision", 0), item["metadata"]["name"])
+        )
         self._next_number = max((item.get("revision", 0) for item in self.revisions), default=0) + 1
         equal = [item for item in self.revisions if revision_template(item) == owner["spec"]["template"]]
         self.latest = equal[-1] if equal else self._build_revision(hash_label)
@@ -55,13 +57,13 @@ class History:
         if "deletionTimestamp" in self._owner["metadata"]:
             return []
         if orphans := [item for item in self.revisions if get_controller_of(item) is None]:
-            return [self._adopt(item["metadata"]) for item in orphans]
+            return [self._build_adoption_patch(item["metadata"]) for item in orphans]
         name = self.latest["metadata"]["name"]
         if "uid" in self.latest["metadata"]:
             renumber = Patch(CONTROLLER_REVISIONS, self._namespace, name, {"revision": self._next_number})
             return [] if self.latest is self.revisions[-1] else [renumber]
         if self._lister.get(CONTROLLER_REVISIONS, self._namespace, name) is not None:
-            return [patch_status(self._resource, self._owner, collisionCount=self._collisions + 1)]
+            return [build_status_patch(self._resource, self._owner, collisionCount=self._collisions + 1)]
         # kubectl detects a rollback to the current template by comparing `data` bytewise with sorted JSON.
         revision = orjson.loads(orjson.dumps(self.latest, option=orjson.OPT_SORT_KEYS))
         return [Create(CONTROLLER_REVISIONS, self._namespace, revision)]
@@ -77,7 +79,7 @@ class History:
         excess = unused[: count - limit] if 0 <= limit < count else []
         return [Delete(CONTROLLER_REVISIONS, self._namespace, item["name"], item["uid"]) for item in excess]
 
-    def _list(self) -> list[JsonObject]:
+    def _list_revisions(self) -> list[JsonObject]:
         """Return the controlled revisions or, if there are none, the orphans that match the selector."""
         uid, matches = self._reference["uid"], label_selector(self._owner["spec"]["selector"]).matches
         return [
@@ -88,7 +90,7 @@ class History:
             if get_controller_of(item) is None and matches(item["metadata"].get("labels") or {})
         ]
 
-    def _adopt(self, metadata: JsonObject) -> Patch:
+    def _build_adoption_patch(self, metadata: JsonObject) -> Patch:
         others = [ref for ref in metadata.get("ownerReferences") or () if ref["uid"] != self._reference["uid"]]
         changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": [*others, self._reference]}
         return Patch(CONTROLLER_REVISIONS, self._namespace, metadata["name"], {"metadata": changes})

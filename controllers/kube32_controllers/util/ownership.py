@@ -84,7 +84,7 @@ class AdoptingController(Controller):
         """Return the dependents whose controller is `owner`."""
         return [obj for obj in lister.owned(self.dependents, owner["metadata"]["uid"]) if is_controlled_by(obj, owner)]
 
-    def find_claims(
+    def find_ownership_changes(
         self, owner: JsonObject, controlled: Iterable[JsonObject], lister: Lister
     ) -> tuple[list[JsonObject], list[JsonObject]]:
         """Return the orphans that match the owner's selector, and the controlled dependents that do not."""
@@ -95,14 +95,14 @@ class AdoptingController(Controller):
         orphans = [obj for name in names if (obj := lister.get(self.dependents, namespace, name))]
         return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(labels_of(obj))]
 
-    def claim_pods(
+    def build_pod_ownership_patches(
         self, owner: JsonObject, orphans: list[JsonObject], mismatched: list[JsonObject], now: float
     ) -> tuple[Patch, ...]:
         """Return up to `BURST` patches that adopt orphans and release mismatched pods at least `MIN_AGE` old."""
         pods = orphans + [pod for pod in mismatched if creation_time(pod) + MIN_AGE <= now]
-        return tuple(self.claim(owner, pod) for pod in pods[:BURST])
+        return tuple(self.build_ownership_patch(owner, pod) for pod in pods[:BURST])
 
-    def claim(self, owner: JsonObject, obj: JsonObject) -> Patch:
+    def build_ownership_patch(self, owner: JsonObject, obj: JsonObject) -> Patch:
         """Return the patch that adopts `obj` if it is an orphan, and otherwise releases it."""
         metadata, title = obj["metadata"], f"{self.kind} {owner['metadata']['name']}"
         references = [ref for ref in metadata.get("ownerReferences") or () if ref["uid"] != owner["metadata"]["uid"]]

@@ -22,7 +22,7 @@ def with_condition(status: JsonObject, condition: JsonObject) -> JsonObject:
     return {**status, "conditions": conditions}
 
 
-def disruption_target(reason: str, message: str, now: str) -> JsonObject:
+def build_disruption_condition(reason: str, message: str, now: str) -> JsonObject:
     """Build a DisruptionTarget condition. `reason` must be one that Kubernetes defines."""
     return {
         "type": "DisruptionTarget",

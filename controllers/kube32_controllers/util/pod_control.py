@@ -86,16 +86,16 @@ def owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, lister
     if owner is None or owner.get("kind") != kind or owner["apiVersion"].partition("/")[0] != group:
         return None
     namespace = obj["metadata"]["namespace"]
-    return _key(lister, resource, namespace, owner["name"], owner["uid"])
+    return _build_reconcile_key(lister, resource, namespace, owner["name"], owner["uid"])
 
 
 def object_key(obj: JsonObject, resource: Resource, lister: Lister) -> str:
     """Return an object's own reconcile key, in the format of `owner_key`."""
     metadata = obj["metadata"]
-    return _key(lister, resource, metadata["namespace"], metadata["name"], metadata["uid"])
+    return _build_reconcile_key(lister, resource, metadata["namespace"], metadata["name"], metadata["uid"])
 
 
-def _key(lister: Lister, resource: Resource, namespace: str, name: str, uid: str) -> str:
+def _build_reconcile_key(lister: Lister, resource: Resource, namespace: str, name: str, uid: str) -> str:
     current = lister.get(resource, namespace, name)
     if current is not None and current["metadata"]["uid"] == uid:
         return f"{namespace}/{name}"
@@ -114,7 +114,7 @@ def owned_pods_query(resource: Resource, key: str, lister: Lister) -> tuple[Reso
     return None if owner is None else (PODS, owner["metadata"]["uid"])
 
 
-def delete_pod(pod: JsonObject, cause: Cause | None = None) -> Delete:
+def build_pod_deletion(pod: JsonObject, cause: Cause | None = None) -> Delete:
     metadata = pod["metadata"]
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
 
@@ -125,14 +125,14 @@ def orphaned_pods(lister: Lister, kind: str, key: str) -> Iterator[JsonObject]:
     return (pod for pod in lister.owned(PODS, uid) if _is_owned_by(pod, kind, namespace, name, uid))
 
 
-def delete_orphaned_pods(lister: Lister, kind: str, key: str) -> ReconcileResult:
+def plan_orphan_deletions(lister: Lister, kind: str, key: str) -> ReconcileResult:
     """Return a result that deletes up to `BURST` pods of a deleted owner."""
     remaining = (pod for pod in orphaned_pods(lister, kind, key) if not is_terminating(pod))
-    cause = owner_deleted_cause(kind, key)
-    return ReconcileResult(tuple(delete_pod(pod, cause) for pod in islice(remaining, BURST)))
+    cause = build_owner_deleted_cause(kind, key)
+    return ReconcileResult(tuple(build_pod_deletion(pod, cause) for pod in islice(remaining, BURST)))
 
 
-def owner_deleted_cause(kind: str, key: str) -> Cause:
+def build_owner_deleted_cause(kind: str, key: str) -> Cause:
     """Build the `Cause` for deleting the pods of a deleted owner. `key` is `namespace/name/uid`."""
     namespace, name, uid = key.split("/")
     owner = ObjectRef(kind, namespace, name, uid)
@@ -175,11 +175,11 @@ def creation_time(pod: JsonObject) -> float:
     return parse_time(pod["metadata"]["creationTimestamp"])
 
 
-def newest_first(pods: Iterable[JsonObject]) -> list[JsonObject]:
+def sort_newest_first(pods: Iterable[JsonObject]) -> list[JsonObject]:
     return sorted(pods, key=lambda pod: (-creation_time(pod), pod["metadata"]["name"]))
 
 
-def int_or_percent(value: int | str, total: int, *, up: bool) -> int:
+def resolve_int_or_percent(value: int | str, total: int, *, up: bool) -> int:
     """Resolve a value such as `3`, `"3"` or `"25%"` against a total, rounding up or down."""
     if isinstance(value, str):
         number = parse_clamped(value.removesuffix("%"))
@@ -202,7 +202,7 @@ def creation_budget(active: Sequence[JsonObject], now: float) -> tuple[int, floa
     return (BURST, None) if due <= now else (0, due)
 
 
-def create_pod(
+def build_pod_creation(
     pod: JsonObject, reference: JsonObject, component: str, *, emit_success: bool, cause: Cause | None = None
 ) -> Create:
     """Build the action that creates a pod. It records an event on failure, and optionally on success."""
@@ -213,11 +213,11 @@ def create_pod(
     return Create(PODS, reference["namespace"], pod, succeeded, failed, cause=cause)
 
 
-def delete_pod_with_event(
+def build_pod_deletion_with_event(
     pod: JsonObject, reference: JsonObject, component: str, cause: Cause | None = None
 ) -> tuple[Delete, Emit]:
     message = f"Deleted pod: {pod['metadata']['name']}"
-    return delete_pod(pod, cause), Emit(reference, "Normal", "SuccessfulDelete", message, component)
+    return build_pod_deletion(pod, cause), Emit(reference, "Normal", "SuccessfulDelete", message, component)
 
 
 def create_merge_patch(old: JsonObject, new: JsonObject) -> JsonObject:

@@ -9,7 +9,7 @@ from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Patch
 
 
-def patch_status(resource: Resource, obj: JsonObject, **fields: Any) -> Patch:
+def build_status_patch(resource: Resource, obj: JsonObject, **fields: Any) -> Patch:
     """Return a patch that sets the given status fields, omitting those that are unchanged.
 
     A value of None or "" removes the field.

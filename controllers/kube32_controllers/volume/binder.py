@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kube32_controllers.util.status import patch_status
-from kube32_controllers.volume.provisioner import PROVISIONED_BY, provision
+from kube32_controllers.util.status import build_status_patch
+from kube32_controllers.volume.provisioner import PROVISIONED_BY, plan_provisioning
 from kube32_controllers.volume_protection import CLAIMS, VOLUMES, PodsByClaim, pod_claim_names
 from kube32_sim.apimachinery.meta import annotations_of, labels_of, name_of
 from kube32_sim.apimachinery.types import JsonObject
@@ -59,15 +59,15 @@ class PersistentVolumeBinder(Controller):
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == STORAGE_CLASSES:
             return tuple(self._pending)
-        key, spec = _key(obj["metadata"]), obj["spec"]
+        key, spec = _reference_key(obj["metadata"]), obj["spec"]
         if resource == VOLUMES:
-            return (key, _key(spec["claimRef"])) if spec.get("claimRef") else (key, *self._pending)
+            return (key, _reference_key(spec["claimRef"])) if spec.get("claimRef") else (key, *self._pending)
         if spec.get("volumeName"):
             return key, f"/{spec['volumeName']}"
         if lister.get(CLAIMS, *key.split("/")):
             return (key,)
         reserved = (item for item in lister.list(VOLUMES) if refers_to(item["spec"].get("claimRef", {}), obj))
-        return key, *(_key(volume["metadata"]) for volume in reserved)
+        return key, *(_reference_key(volume["metadata"]) for volume in reserved)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
@@ -131,64 +131,68 @@ def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | No
     ]
     classless = "storageClassName" not in claim["spec"] and BETA_STORAGE_CLASS_ANNOTATION not in annotations
     if volumes:
-        yield from _bind(min(volumes, key=lambda volume: len(access_modes(volume))), claim)
+        yield from _plan_binding(min(volumes, key=lambda volume: len(access_modes(volume))), claim)
     elif classless and (default := find_default_class(lister.list(STORAGE_CLASSES), DEFAULT_STORAGE_CLASS_KEYS)):
-        yield _patch(CLAIMS, claim, {}, storageClassName=default)
+        yield _build_patch(CLAIMS, claim, {}, storageClassName=default)
     elif delayed and SELECTED_NODE not in annotations and node:
-        yield _patch(CLAIMS, claim, {SELECTED_NODE: name_of(node)})
+        yield _build_patch(CLAIMS, claim, {SELECTED_NODE: name_of(node)})
     elif delayed and SELECTED_NODE not in annotations:
-        yield _event(claim, "Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
+        yield _build_event(
+            claim, "Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding"
+        )
     elif storage_class:
         yield from _request_volume(claim, storage_class, lister)
     elif class_name:
-        yield _event(claim, "Warning", "ProvisioningFailed", f'storageclass.storage.k8s.io "{class_name}" not found')
+        yield _build_event(
+            claim, "Warning", "ProvisioningFailed", f'storageclass.storage.k8s.io "{class_name}" not found'
+        )
     else:
         message = "no persistent volumes available for this claim and no storage class is set"
-        yield _event(claim, "Normal", "FailedBinding", message)
+        yield _build_event(claim, "Normal", "FailedBinding", message)
 
 
 def _request_volume(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> Iterator[Action]:
     provisioner = storage_class["provisioner"]
     if provisioner.startswith("kubernetes.io/"):
-        yield _event(claim, "Warning", "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
+        yield _build_event(claim, "Warning", "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
     elif annotations_of(claim).get(_PROVISIONER_KEYS[0]) != provisioner:
-        yield _patch(CLAIMS, claim, dict.fromkeys(_PROVISIONER_KEYS, provisioner))
+        yield _build_patch(CLAIMS, claim, dict.fromkeys(_PROVISIONER_KEYS, provisioner))
     elif provisioner == LOCAL_PROVISIONER:
-        yield from provision(claim, storage_class, lister)
+        yield from plan_provisioning(claim, storage_class, lister)
     else:
         message = (
             f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually by "
             f"the system administrator. kube32-sim simulates only {LOCAL_PROVISIONER}."
         )
-        yield _event(claim, "Normal", "ExternalProvisioning", message)
+        yield _build_event(claim, "Normal", "ExternalProvisioning", message)
 
 
 def _sync_prebound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
     name = claim["spec"]["volumeName"]
     if (volume := lister.get(VOLUMES, "", name)) is None:
         return
-    if _is_taken(volume, claim):
-        yield _event(claim, "Warning", "FailedBinding", f'volume "{name}" already bound to a different claim.')
+    if _is_reserved_for_other_claim(volume, claim):
+        yield _build_event(claim, "Warning", "FailedBinding", f'volume "{name}" already bound to a different claim.')
     elif not volume["spec"].get("claimRef") and (mismatch := find_mismatch(volume, claim)):
-        yield _event(claim, "Warning", "VolumeMismatch", f'Cannot bind to requested volume "{name}": {mismatch}')
+        yield _build_event(claim, "Warning", "VolumeMismatch", f'Cannot bind to requested volume "{name}": {mismatch}')
     else:
-        yield from _bind(volume, claim)
+        yield from _plan_binding(volume, claim)
 
 
 def _sync_bound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
     volume = lister.get(VOLUMES, "", claim["spec"].get("volumeName", ""))
-    if volume is not None and not _is_taken(volume, claim):
-        yield from _bind(volume, claim)
+    if volume is not None and not _is_reserved_for_other_claim(volume, claim):
+        yield from _plan_binding(volume, claim)
     elif _phase(claim) != "Lost":
-        yield patch_status(CLAIMS, claim, phase="Lost", accessModes=None, capacity=None)
+        yield build_status_patch(CLAIMS, claim, phase="Lost", accessModes=None, capacity=None)
         if volume is None:
             reason, message = "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!"
         else:
             reason, message = "ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly"
-        yield _event(claim, "Warning", reason, message)
+        yield _build_event(claim, "Warning", reason, message)
 
 
-def _bind(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
+def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
     """Yield the writes that are still needed to bind a volume to a claim.
 
     The volume is updated first, so that an interrupted binding can be resumed.
@@ -196,13 +200,13 @@ def _bind(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
     spec, chosen = volume["spec"], {BOUND_BY_CONTROLLER: "yes"}
     if not spec.get("claimRef", {}).get("uid"):
         reference = object_reference("v1", "PersistentVolumeClaim", claim)
-        yield _patch(VOLUMES, volume, {} if spec.get("claimRef") else chosen, claimRef=reference)
-    yield patch_status(VOLUMES, volume, phase="Bound", message=None)
+        yield _build_patch(VOLUMES, volume, {} if spec.get("claimRef") else chosen, claimRef=reference)
+    yield build_status_patch(VOLUMES, volume, phase="Bound", message=None)
     if BIND_COMPLETED not in annotations_of(claim):
         annotations = {BIND_COMPLETED: "yes", **({} if claim["spec"].get("volumeName") else chosen)}
-        yield _patch(CLAIMS, claim, annotations, volumeName=volume["metadata"]["name"])
+        yield _build_patch(CLAIMS, claim, annotations, volumeName=volume["metadata"]["name"])
     if _phase(claim) != "Bound":
-        yield patch_status(
+        yield build_status_patch(
             CLAIMS,
             claim,
             phase="Bound",
@@ -211,30 +215,32 @@ def _bind(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
             currentVolumeAttributesClassName=spec.get("volumeAttributesClassName"),
         )
     else:
-        yield patch_status(CLAIMS, claim, accessModes=list(spec["accessModes"]))
+        yield build_status_patch(CLAIMS, claim, accessModes=list(spec["accessModes"]))
 
 
 def _sync_volume(volume: JsonObject, lister: Lister) -> Iterator[Action]:
     reference, name = volume["spec"].get("claimRef", {}), volume["metadata"]["name"]
     claim = lister.get(CLAIMS, reference.get("namespace", ""), reference.get("name", ""))
     if not reference.get("uid"):
-        yield patch_status(VOLUMES, volume, phase="Available", message=None)
+        yield build_status_patch(VOLUMES, volume, phase="Available", message=None)
     elif claim is None or not refers_to(reference, claim):
-        yield from _reclaim(volume)
+        yield from _reclaim_volume(volume)
     elif claim["spec"].get("volumeName", name) != name:
         policy = volume["spec"].get("persistentVolumeReclaimPolicy")
         yield from (
-            _reclaim(volume) if PROVISIONED_BY in annotations_of(volume) and policy == "Delete" else [_unbind(volume)]
+            _reclaim_volume(volume)
+            if PROVISIONED_BY in annotations_of(volume) and policy == "Delete"
+            else [_build_unbind_patch(volume)]
         )
 
 
-def _reclaim(volume: JsonObject) -> Iterator[Action]:
+def _reclaim_volume(volume: JsonObject) -> Iterator[Action]:
     spec, metadata = volume["spec"], volume["metadata"]
     policy, provisioner = spec.get("persistentVolumeReclaimPolicy"), annotations_of(volume).get(PROVISIONED_BY)
     if _phase(volume) not in ("Released", "Failed"):
-        yield patch_status(VOLUMES, volume, phase="Released")
+        yield build_status_patch(VOLUMES, volume, phase="Released")
     elif policy == "Recycle":
-        yield _unbind(volume)
+        yield _build_unbind_patch(volume)
     elif policy == "Delete" and not is_terminating(volume):
         static = provisioner is None and "csi" not in spec
         if provisioner == LOCAL_PROVISIONER or (
@@ -248,37 +254,37 @@ def _reclaim(volume: JsonObject) -> Iterator[Action]:
                 else f'error getting deleter volume plugin for volume "{metadata["name"]}": '
                 "no deletable volume plugin matched"
             )
-            yield patch_status(VOLUMES, volume, phase="Failed", message=message)
+            yield build_status_patch(VOLUMES, volume, phase="Failed", message=message)
             yield Emit(
                 object_reference("v1", "PersistentVolume", volume), "Warning", "VolumeFailedDelete", message, COMPONENT
             )
 
 
-def _unbind(volume: JsonObject) -> Patch:
+def _build_unbind_patch(volume: JsonObject) -> Patch:
     """Return the patch that unbinds a volume from its claim.
 
     A volume that a user pre-bound stays reserved for a claim of the same name.
     """
     reference = None if BOUND_BY_CONTROLLER in annotations_of(volume) else {"uid": None}
-    return _patch(VOLUMES, volume, {BOUND_BY_CONTROLLER: None}, claimRef=reference)
+    return _build_patch(VOLUMES, volume, {BOUND_BY_CONTROLLER: None}, claimRef=reference)
 
 
-def _is_taken(volume: JsonObject, claim: JsonObject) -> bool:
+def _is_reserved_for_other_claim(volume: JsonObject, claim: JsonObject) -> bool:
     reference = volume["spec"].get("claimRef")
     return bool(reference) and not refers_to(reference, claim)
 
 
-def _patch(resource: Resource, obj: JsonObject, annotations: JsonObject, **spec: object) -> Patch:
+def _build_patch(resource: Resource, obj: JsonObject, annotations: JsonObject, **spec: object) -> Patch:
     metadata = obj["metadata"]
     patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "annotations": annotations}, "spec": spec}
     return Patch(resource, metadata.get("namespace", ""), metadata["name"], patch)
 
 
-def _event(claim: JsonObject, event_type: str, reason: str, message: str) -> Emit:
+def _build_event(claim: JsonObject, event_type: str, reason: str, message: str) -> Emit:
     return Emit(object_reference("v1", "PersistentVolumeClaim", claim), event_type, reason, message, COMPONENT)
 
 
-def _key(reference: JsonObject) -> str:
+def _reference_key(reference: JsonObject) -> str:
     return f"{reference.get('namespace', '')}/{reference.get('name', '')}"
 
 

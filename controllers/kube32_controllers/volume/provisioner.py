@@ -17,7 +17,7 @@ PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 _HOSTNAME = "kubernetes.io/hostname"
 
 
-def provision(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> Iterator[Action]:
+def plan_provisioning(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> Iterator[Action]:
     """Yield the action that creates a volume for the claim, or a warning event if the claim is unsupported.
 
     The volume is pinned to the node that the scheduler selected, if any. No volume is created if it already exists or
@@ -26,12 +26,12 @@ def provision(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> I
     reference, wanted = object_reference("v1", "PersistentVolumeClaim", claim), claim["spec"]
     name, class_name = f"pvc-{reference['uid']}", storage_class["metadata"]["name"]
 
-    def report_failure(error: str) -> Emit:
+    def build_failure_event(error: str) -> Emit:
         message = f'failed to provision volume with StorageClass "{class_name}": {error}'
         return Emit(reference, "Warning", "ProvisioningFailed", message, LOCAL_PROVISIONER)
 
-    if error := _find_unsupported(wanted):
-        yield report_failure(error)
+    if error := _find_unsupported_reason(wanted):
+        yield build_failure_event(error)
     if error or is_terminating(claim) or lister.get(VOLUMES, "", name):
         return
     path = f"/var/local-path-provisioner/{name}_{reference['namespace']}_{reference['name']}"
@@ -50,10 +50,10 @@ def provision(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> I
     volume = {"metadata": {"name": name, "annotations": {PROVISIONED_BY: LOCAL_PROVISIONER}}, "spec": spec}
     message = f"Successfully provisioned volume {name}"
     succeeded = Emit(reference, "Normal", "ProvisioningSucceeded", message, LOCAL_PROVISIONER)
-    yield Create(VOLUMES, "", volume, succeeded, report_failure("{error}"))
+    yield Create(VOLUMES, "", volume, succeeded, build_failure_event("{error}"))
 
 
-def _find_unsupported(spec: JsonObject) -> str:
+def _find_unsupported_reason(spec: JsonObject) -> str:
     if not set(spec["accessModes"]) <= {"ReadWriteOnce", "ReadWriteOncePod"}:
         return "spec.accessModes must be ReadWriteOnce or ReadWriteOncePod"
     if spec.get("volumeMode") == "Block":

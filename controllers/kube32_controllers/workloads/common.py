@@ -11,7 +11,7 @@ from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Patch
 
 
-def fit_hash(value: str, length: int) -> str:
+def resize_hash(value: str, length: int) -> str:
     """Pad or truncate a template hash to `length` characters."""
     return value.rjust(length, "b")[-length:]
 
@@ -22,7 +22,7 @@ def has_hash(pod: JsonObject, label: str, value: str) -> bool:
     The label is first padded or truncated to the length of `value`, because pods from imports and older stores carry
     the full hash.
     """
-    return fit_hash(pod["metadata"].get("labels", {}).get(label, ""), len(value)) == value
+    return resize_hash(pod["metadata"].get("labels", {}).get(label, ""), len(value)) == value
 
 
 def sorted_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
@@ -33,12 +33,12 @@ def is_running_and_ready(pod: JsonObject) -> bool:
     return is_ready(pod) and pod["status"].get("phase") == "Running"
 
 
-def nonzero(**counts: int) -> JsonObject:
+def drop_zero_counts(**counts: int) -> JsonObject:
     """Drop zero counts, which the API omits from a status."""
     return {name: count for name, count in counts.items() if count}
 
 
-def patch_status(
+def build_status_patches(
     resource: Resource, owner: JsonObject, status: JsonObject, counter: str = "", created: int = 0
 ) -> list[Patch]:
     """Return a list with the patch that sets the owner's status, or [] if nothing changes.

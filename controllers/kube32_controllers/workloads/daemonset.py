@@ -11,28 +11,28 @@ from kube32_controllers.util.daemons import (
     COMPONENT,
     HASH_LABEL,
     NodeTracker,
-    create_cause,
-    delete_cause,
+    build_creation_cause,
+    build_deletion_cause,
     max_unavailable,
 )
 from kube32_controllers.util.pod_control import (
     BURST,
-    create_pod,
-    delete_orphaned_pods,
-    delete_pod_with_event,
+    build_pod_creation,
+    build_pod_deletion_with_event,
     is_namespace_terminating,
     object_key,
     owned_pods_query,
     owner_key,
+    plan_orphan_deletions,
     pod_from_template,
     template_hash,
 )
 from kube32_controllers.workloads.common import (
-    fit_hash,
+    build_status_patches,
+    drop_zero_counts,
     has_hash,
     is_running_and_ready,
-    nonzero,
-    patch_status,
+    resize_hash,
     sorted_owned_pods,
 )
 from kube32_sim.apimachinery.types import JsonObject
@@ -46,7 +46,7 @@ TOLERATED_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreacha
 
 
 def revision_hash(daemonset: JsonObject) -> str:
-    return fit_hash(template_hash(daemonset["spec"]["template"]), 10)
+    return resize_hash(template_hash(daemonset["spec"]["template"]), 10)
 
 
 def matching_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> list[str]:
@@ -105,21 +105,23 @@ def reconcile_daemonset(
     actions: list[Action] = []
     for node in sorted(eligible.difference(map(_target_node, owned)))[:BURST]:
         pod = build_pod(daemonset, reference, node)
-        actions.append(create_pod(pod, reference, COMPONENT, emit_success=True, cause=create_cause(owner, node)))
+        actions.append(
+            build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=build_creation_cause(owner, node))
+        )
     for pod, reason in to_delete[:BURST]:
-        actions += delete_pod_with_event(pod, reference, COMPONENT, delete_cause(owner, reason))
+        actions += build_pod_deletion_with_event(pod, reference, COMPONENT, build_deletion_cause(owner, reason))
     status = {
         "desiredNumberScheduled": len(eligible),
         "currentNumberScheduled": sum(pod["spec"].get("nodeName") == node for node, pod in by_node.items()),
         "numberMisscheduled": sum(reason == "NotWanted" and "nodeName" in pod["spec"] for pod, reason in to_delete),
         "numberReady": ready,
-    } | nonzero(
+    } | drop_zero_counts(
         observedGeneration=daemonset["metadata"].get("generation", 0),
         updatedNumberScheduled=len(by_node) - len(stale),
         numberAvailable=ready,
         numberUnavailable=len(eligible) - ready,
     )
-    return ReconcileResult((*actions, *patch_status(DAEMONSETS, daemonset, status)))
+    return ReconcileResult((*actions, *build_status_patches(DAEMONSETS, daemonset, status)))
 
 
 def _select_pods_to_replace(
@@ -158,7 +160,7 @@ class Kube32DaemonSetController(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name, *deleted_uid = key.split("/")
         if deleted_uid:
-            return delete_orphaned_pods(lister, "DaemonSet", key)
+            return plan_orphan_deletions(lister, "DaemonSet", key)
         daemonset = lister.get(DAEMONSETS, namespace, name)
         if daemonset is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()

@@ -9,25 +9,25 @@ from collections.abc import Iterable, Sequence
 
 from kube32_controllers.util.pod_control import (
     BURST,
-    create_pod,
+    build_pod_creation,
+    build_pod_deletion,
+    build_pod_deletion_with_event,
     creation_budget,
-    delete_orphaned_pods,
-    delete_pod,
-    delete_pod_with_event,
-    int_or_percent,
     is_namespace_terminating,
     object_key,
     owned_pods_query,
     owner_key,
+    plan_orphan_deletions,
     pod_from_template,
+    resolve_int_or_percent,
     template_hash,
 )
 from kube32_controllers.workloads.common import (
-    fit_hash,
+    build_status_patches,
+    drop_zero_counts,
     has_hash,
     is_running_and_ready,
-    nonzero,
-    patch_status,
+    resize_hash,
     sorted_owned_pods,
 )
 from kube32_sim.apimachinery.types import JsonObject
@@ -44,7 +44,7 @@ MAX_EVENTS = 64  # per pass; kube32 retains no more than this in the whole clust
 
 
 def pod_template_hash(deployment: JsonObject) -> str:
-    return fit_hash(template_hash(deployment["spec"]["template"]), 8)
+    return resize_hash(template_hash(deployment["spec"]["template"]), 8)
 
 
 def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
@@ -54,7 +54,7 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
     stale = [pod for pod in active if not has_hash(pod, HASH_LABEL, current_hash)]
     status = _calculate_status(deployment, active, len(active) - len(stale), now)
     if is_terminating(deployment):
-        return ReconcileResult(tuple(patch_status(DEPLOYMENTS, deployment, status)))
+        return ReconcileResult(tuple(build_status_patches(DEPLOYMENTS, deployment, status)))
     missing = deployment["spec"].get("replicas", 1) - len(active)
     budget, resume_at = creation_budget(active, now) if missing > 0 else (0, None)
     reference = object_reference("apps/v1", "Deployment", deployment)
@@ -64,18 +64,20 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
         pod = pod_from_template(
             deployment["spec"]["template"], reference, f"{name}-{current_hash}-", {HASH_LABEL: current_hash}
         )
-        actions.append(create_pod(pod, reference, COMPONENT, emit_success=number < MAX_EVENTS, cause=cause))
+        actions.append(build_pod_creation(pod, reference, COMPONENT, emit_success=number < MAX_EVENTS, cause=cause))
     created = len(actions)
     if missing < 0:
         order = active[::-1]  # The sort is stable, so the greatest name goes first in a tie.
         order.sort(key=lambda pod: (is_running_and_ready(pod), has_hash(pod, HASH_LABEL, current_hash)))
         for number, pod in enumerate(order[: min(-missing, BURST)]):
-            deletion, event = delete_pod_with_event(pod, reference, COMPONENT, cause)
+            deletion, event = build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
             actions += (deletion, event) if number < MAX_EVENTS else (deletion,)
     elif stale:
         message = f"the pod has an outdated template, and Deployment {name} is replacing it"
-        actions.append(delete_pod(stale[0], Cause(COMPONENT, "OldTemplate", message, cause.trigger)))
-    return ReconcileResult((*actions, *patch_status(DEPLOYMENTS, deployment, status, "replicas", created)), resume_at)
+        actions.append(build_pod_deletion(stale[0], Cause(COMPONENT, "OldTemplate", message, cause.trigger)))
+    return ReconcileResult(
+        (*actions, *build_status_patches(DEPLOYMENTS, deployment, status, "replicas", created)), resume_at
+    )
 
 
 def _build_scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:
@@ -103,7 +105,9 @@ def _minimum_available(spec: JsonObject) -> int:
     strategy = spec.get("strategy", {})
     if strategy.get("type") == "Recreate":
         return desired
-    return desired - int_or_percent(strategy.get("rollingUpdate", {}).get("maxUnavailable", "25%"), desired, up=False)
+    return desired - resolve_int_or_percent(
+        strategy.get("rollingUpdate", {}).get("maxUnavailable", "25%"), desired, up=False
+    )
 
 
 def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], updated: int, now: float) -> JsonObject:
@@ -128,7 +132,7 @@ def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], upda
     else:
         counts = f"{updated} of {desired} pods updated, {ready} available"
         progress = "PodsUpdating", f'Deployment "{name}" is progressing: {counts}'
-    return nonzero(
+    return drop_zero_counts(
         observedGeneration=deployment["metadata"].get("generation", 0),
         replicas=len(active),
         updatedReplicas=updated,
@@ -156,7 +160,7 @@ class Kube32DeploymentController(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name, *deleted_uid = key.split("/")
         if deleted_uid:
-            return delete_orphaned_pods(lister, "Deployment", key)
+            return plan_orphan_deletions(lister, "Deployment", key)
         deployment = lister.get(DEPLOYMENTS, namespace, name)
         if deployment is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()

@@ -6,16 +6,16 @@ from collections.abc import Iterable
 
 from kube32_controllers.job.completion import BACKOFF_LIMIT_EXCEEDED, COMPLETIONS_REACHED
 from kube32_controllers.job.controller import JobController, ensure_condition, finished_condition
-from kube32_controllers.job.pods import COMPONENT, has_tracking_finalizer, remove_finalizer_patch
+from kube32_controllers.job.pods import COMPONENT, build_remove_finalizer_patch, has_tracking_finalizer
 from kube32_controllers.util.pod_control import (
     BURST,
-    create_pod,
+    build_pod_creation,
+    build_pod_deletion,
     creation_budget,
-    delete_pod,
     filter_owned_pods,
     pod_from_template,
 )
-from kube32_controllers.workloads.common import is_running_and_ready, nonzero, patch_status
+from kube32_controllers.workloads.common import build_status_patches, drop_zero_counts, is_running_and_ready
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, object_ref
 from kube32_sim.apimachinery.util.clock import rfc3339
@@ -29,7 +29,7 @@ def _completions(job: JsonObject) -> int:
     return int(job["spec"].get("completions") or 1)
 
 
-def desired_active(job: JsonObject, succeeded: int = 0) -> int:
+def desired_active_count(job: JsonObject, succeeded: int = 0) -> int:
     """Return the parallelism, capped at the number of remaining completions."""
     return int(min(job["spec"].get("parallelism", 1), _completions(job) - succeeded))
 
@@ -54,23 +54,25 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
         key: value for key, value in job.get("status", {}).items() if key not in ("active", "succeeded", "failed")
     }
     # Imported pods and those of older stores have upstream's finalizer.
-    actions: list[Action] = [remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
+    actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
     events = [] if finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
     outcome, created, resume_at = finished_condition({"status": status}), 0, None
     if outcome is None and not is_terminating(job):
-        desired, (budget, resume_at) = desired_active(job, succeeded), creation_budget(active, now)
+        desired, (budget, resume_at) = desired_active_count(job, succeeded), creation_budget(active, now)
         created = max(0, min(desired - len(active), budget))
         summary = f"Job {owner.name} wants {pluralize(desired, 'pod')} to run and has {len(active)}"
         cause = Cause(COMPONENT, "Missing", f"{summary} ({succeeded} succeeded, {failed} failed)", owner)
         for _ in range(created):
-            actions.append(create_pod(build_pod(job, reference), reference, COMPONENT, emit_success=True, cause=cause))
+            actions.append(
+                build_pod_creation(build_pod(job, reference), reference, COMPONENT, emit_success=True, cause=cause)
+            )
     elif outcome is not None and outcome["type"] == "Failed":
         cause = Cause(COMPONENT, "JobEnded", f"Job {owner.name} has failed ({outcome.get('reason', '')})", owner)
-        actions += (delete_pod(pod, cause) for pod in active[:BURST])
+        actions += (build_pod_deletion(pod, cause) for pod in active[:BURST])
         active = []
-    status |= nonzero(active=len(active), succeeded=succeeded, failed=failed)
+    status |= drop_zero_counts(active=len(active), succeeded=succeeded, failed=failed)
     status["ready"] = sum(map(is_running_and_ready, active))
-    return ReconcileResult((*actions, *patch_status(JOBS, job, status, "active", created), *events), resume_at)
+    return ReconcileResult((*actions, *build_status_patches(JOBS, job, status, "active", created), *events), resume_at)
 
 
 def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed: int, now: float) -> list[Emit]:

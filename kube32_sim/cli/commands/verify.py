@@ -25,7 +25,7 @@ from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES, resolve_priorities
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
-from kube32_sim.scheduler.kestrel import binding_order
+from kube32_sim.scheduler.kestrel import binding_sort_key
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.storage.objects import StoredObject
 
@@ -93,10 +93,10 @@ def _order_by_age(state: ClusterState) -> list[StoreItem]:
     timestamps are removed, because Kestrel treats terminating pods like running pods.
     """
     from kube32_sim.scheduler.cache import needs_scheduling
-    from kube32_sim.scheduler.kestrel import binding_order
+    from kube32_sim.scheduler.kestrel import binding_sort_key
 
     pods = sorted(
-        (_without_deletion_metadata(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_order
+        (_without_deletion_metadata(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_sort_key
     )
     others = [
         (GROUP_RESOURCES[name], obj)
@@ -200,7 +200,9 @@ class PreemptionVerifier:
     def __init__(self, cluster: Cluster, state: ClusterState, plugins: PluginSet) -> None:
         self._cluster, self._upstream = cluster, plugins.event_driven
         bound = (pod for pod in state.pods if pod["spec"].get("nodeName") and not is_finished(pod))
-        self._bind_order = {namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=binding_order))}
+        self._bind_order = {
+            namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=binding_sort_key))
+        }
         self._previewed = {name: name for name in self._bind_order}  # maps names in the cluster to names in the preview
 
     async def compare(self, placements: Sequence[Placement]) -> list[str]:

@@ -12,7 +12,7 @@ from kube32_sim.apis.core.node_state import node_type_name, reports_free_resourc
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32 import node_resources
+from kube32_sim.scheduler.kube32 import read_node
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 
 if TYPE_CHECKING:
@@ -64,7 +64,7 @@ def node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: in
     from kube32_sim.kubelet.admission import board_usage
 
     freed = board_usage(pods, _node_type(node))
-    before = zip(KUBE32.fitted, node_resources(node).free, strict=True)
+    before = zip(KUBE32.fitted, read_node(node).free, strict=True)
     increased = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
     status = node["status"]
     allocatable = {**(status.get("allocatable") or status.get("capacity") or {}), **increased}
@@ -104,7 +104,7 @@ class KubeletAdmission:
         if name not in self._ledgers:
             self._ledgers[name] = None
             if (node := self._get_node(name)) is not None and (node_type := _node_type(node)) is not None:
-                from kube32_sim.kubelet.admission import create_ledger, restore_order
+                from kube32_sim.kubelet.admission import create_ledger, grant_restore_sort_key
 
                 ledger = self._ledgers[name] = create_ledger(node_type)
                 deferred = []  # pods whose grant depends on the other pods
@@ -115,7 +115,9 @@ class KubeletAdmission:
                         self._record_grant(ledger, pod, name, grant)
                     else:
                         deferred.append(pod)
-                for pod in sorted(deferred, key=lambda pod: (0, restore_order(pod)) if _is_running(pod) else (1,)):
+                for pod in sorted(
+                    deferred, key=lambda pod: (0, grant_restore_sort_key(pod)) if _is_running(pod) else (1,)
+                ):
                     self.add(pod, name)
         return self._ledgers[name]
 

@@ -17,7 +17,7 @@ from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.pod_changes import Change, Edit, propose_pod_changes
 from kube32_sim.features.preview.profiles import PROFILES
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
-from kube32_sim.kestrel.filters import evaluate, static_reason
+from kube32_sim.kestrel.filters import evaluate_node, static_rejection_reason
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel import UNSCHEDULABLE
 from kube32_sim.scheduler.translation.affinity import namespaced_name
@@ -111,7 +111,7 @@ def _blocking_pods(
     request = simulation.request(pod)
     for name, bound_pods in simulation.existing_pods.items():
         node = simulation.table.nodes[name]
-        if static_reason(simulation.policy, request, node):
+        if static_rejection_reason(simulation.policy, request, node):
             continue
         shortages = [
             (check.resource_index, check.minimum - node.free[check.resource_index]) for check in request.checks
@@ -172,7 +172,7 @@ def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation
         for zone in _candidate_zones(state):
             added = _with_zone(node, zone)
             fits = not isinstance(
-                evaluate(simulation.policy, simulation.request(pod), simulation.cache.model.read_node(added)), str
+                evaluate_node(simulation.policy, simulation.request(pod), simulation.cache.model.read_node(added)), str
             )
             if fits and not (
                 models_boards and KubeletAdmission.from_state(ClusterState([added], ())).rejection_reason(pod, name)

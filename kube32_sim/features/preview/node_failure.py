@@ -19,7 +19,7 @@ from kube32_sim.features.preview.capacity import CapacityPlanner
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, format_names
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
-from kube32_sim.kestrel.filters import static_ok
+from kube32_sim.kestrel.filters import passes_static_filters
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.scheduler.translation.unsupported import pinned_node
@@ -245,7 +245,9 @@ class CapacityPrecheck:
             if key not in self._counts:
                 request = simulation.request(bound_pod.obj)
                 nodes = simulation.table.nodes.values()
-                eligible = frozenset(node.name for node in nodes if static_ok(simulation.policy, request, node))
+                eligible = frozenset(
+                    node.name for node in nodes if passes_static_filters(simulation.policy, request, node)
+                )
                 self._counts[key], self._eligible[key] = Counter(), eligible
                 self._amounts[key] = request.amounts
             self.adjust_count(bound_pod, 1)

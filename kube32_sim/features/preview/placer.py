@@ -20,7 +20,7 @@ from kube32_sim.features.preview.placements import (
 )
 from kube32_sim.features.preview.profiles import PROFILES, create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
-from kube32_sim.kestrel.bindings import Pod, highest_priority_first
+from kube32_sim.kestrel.bindings import Pod, reschedule_sort_key
 from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, REASON_TAINT, find_untolerated_taint, free_percentages
 from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.cache import needs_scheduling
@@ -80,7 +80,7 @@ class Placer:
             self.simulation.admission.remove(self._objects[victim], node)
         self.simulation.reserve_volumes(pod.namespace, decision)
         note = self._bind(pod, entry, node)
-        for victim in sorted(evicted, key=highest_priority_first):
+        for victim in sorted(evicted, key=reschedule_sort_key):
             if self._is_recreated(victim) and (selected := self._framework.select_node(victim.spec)):
                 self._cache.assume(victim, selected[1].name)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)

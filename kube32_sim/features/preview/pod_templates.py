@@ -157,7 +157,7 @@ def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -
 
 
 def _job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    owner, count = _reference_to(obj), job.desired_active(obj)
+    owner, count = _reference_to(obj), job.desired_active_count(obj)
     return PodFactory(count, lambda _: job.build_pod(obj, owner), "spec.parallelism is 0", _name_prefix(obj))
 
 

@@ -26,8 +26,8 @@ from kube32_sim.scheduler.cache import (
     pod_key,
 )
 from kube32_sim.scheduler.framework import Framework, PluginSet
-from kube32_sim.scheduler.kestrel import Translation, Translator, binding_order, soft_taints, validate_new_pod
-from kube32_sim.scheduler.kubernetes.model import claims_problem
+from kube32_sim.scheduler.kestrel import Translation, Translator, binding_sort_key, soft_taints, validate_new_pod
+from kube32_sim.scheduler.kubernetes.model import check_resource_claims
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.scheduler.translation.resources import RESOURCES, pod_limit
 from kube32_sim.scheduler.translation.unsupported import Problem
@@ -81,7 +81,9 @@ def _load_kube32(
 def _load_kubernetes(
     state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
 ) -> SchedulingSimulation:
-    if problems := [f"{pod.source}: {reason}" for pod in candidates if (reason := claims_problem(pod.obj["spec"]))]:
+    if problems := [
+        f"{pod.source}: {reason}" for pod in candidates if (reason := check_resource_claims(pod.obj["spec"]))
+    ]:
         raise PreviewError("\n".join(dict.fromkeys(problems)))
     return _load_cache(kubernetes.PLUGINS, resolve_priorities(state), pending_pod_warnings)
 
@@ -105,7 +107,7 @@ def _load_cache(
         cache.put_pod(pod, revision_of(pod))
 
     def list_existing() -> Iterator[BoundPod]:
-        for pod in sorted({pod_key(pod): pod for pod in state.pods}.values(), key=binding_order):
+        for pod in sorted({pod_key(pod): pod for pod in state.pods}.values(), key=binding_sort_key):
             if _is_bound(pod) and (entry := cache.assigned_pod(pod_key(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
@@ -121,7 +123,7 @@ def _load_kestrel(
         state = release_pods(state, [*state.pods, *state.replaced])
     translated_nodes = [translator.node(node) for node in state.nodes]
     new = [_translate_candidate(pod, translator) for pod in candidates]
-    bound_objects = (_with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=binding_order))
+    bound_objects = (_with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=binding_sort_key))
     bound = [TranslatedPod(_describe_bound_pod(pod), pod, translator.pod(pod)) for pod in bound_objects]
     users = _find_pod_per_topology(new, bound)
     lines = [f"node {node.name}: {problem}" for node, problems in translated_nodes for problem in problems]

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_controllers.deployment.replica_sets import is_recreate, max_size, min_available
+from kube32_controllers.deployment.replica_sets import max_total_replicas, min_available, uses_recreate_strategy
 from kube32_controllers.replicaset import rank_for_deletion
 from kube32_controllers.util.daemons import max_unavailable
-from kube32_controllers.util.pod_control import int_or_percent
+from kube32_controllers.util.pod_control import resolve_int_or_percent
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
@@ -82,10 +82,14 @@ class ReplicaRollout(Rollout):
     def next_creations(self) -> Sequence[CandidatePod]:
         if not self.outdated:
             return self.missing
-        return () if is_recreate(self.obj) else self.missing[: max(0, max_size(self.obj) - self._pod_count)]
+        return (
+            ()
+            if uses_recreate_strategy(self.obj)
+            else self.missing[: max(0, max_total_replicas(self.obj) - self._pod_count)]
+        )
 
     def next_deletions(self) -> Sequence[JsonObject]:
-        if not self.outdated or is_recreate(self.obj):
+        if not self.outdated or uses_recreate_strategy(self.obj):
             return self.outdated
         return self._sort_for_deletion(self.outdated)[
             : max(0, self._pod_count - len(self.unready) - min_available(self.obj))
@@ -96,7 +100,7 @@ class DeploymentRollout(ReplicaRollout):
     """The rollout of an upstream Deployment, which scales to a new replica count before changing templates."""
 
     def old_template_pods_to_create(self) -> Sequence[JsonObject]:
-        if not self.outdated or is_recreate(self.obj) or (self.update and self.update.current):
+        if not self.outdated or uses_recreate_strategy(self.obj) or (self.update and self.update.current):
             return ()
         namespace, name = object_key(self.obj)
         model = self.outdated[0]
@@ -176,7 +180,7 @@ class SurgingDaemonRollout(DaemonRollout):
     """The rollout of a DaemonSet with maxSurge, which keeps a ready pod until its replacement runs."""
 
     def next_creations(self) -> Sequence[CandidatePod]:
-        surge = int_or_percent(self._limits["maxSurge"], len(self._slots), up=True)
+        surge = resolve_int_or_percent(self._limits["maxSurge"], len(self._slots), up=True)
         return super().next_creations() or self.missing[: max(0, surge - len(self.unready))]
 
     def next_deletions(self) -> Sequence[JsonObject]:

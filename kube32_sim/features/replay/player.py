@@ -23,7 +23,7 @@ from kube32_sim.features.replay.history import BOUND, GONE, PlacementStep, Place
 from kube32_sim.features.snapshot import load
 from kube32_sim.features.why import JournalIndex, causal_chain
 from kube32_sim.features.why.journal import CREATED, Journal, JournalEntry
-from kube32_sim.kubelet.imported_nodes import format_runs_as
+from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation
 from kube32_sim.options import DEFAULT_PROFILE, RENEWALS_PER_LEASE, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
@@ -310,7 +310,7 @@ def _is_precondition(operation: object) -> bool:
 def _with_runs_as_annotation(node: JsonObject) -> JsonObject:
     """Add the runs-as annotation so that the replay starts a kubelet for the node."""
     metadata = node["metadata"]
-    annotations = {RUNS_AS: format_runs_as(node), **(metadata.get("annotations") or {})}
+    annotations = {RUNS_AS: format_runs_as_annotation(node), **(metadata.get("annotations") or {})}
     return {**node, "metadata": {**metadata, "annotations": annotations}}
 
 

@@ -48,7 +48,7 @@ class SpreadConstraint(NamedTuple):
 
 
 @lru_cache(maxsize=4096)
-def shared_selector(*requirements: Requirement) -> LabelSelector:
+def intern_selector(*requirements: Requirement) -> LabelSelector:
     """Return a cached selector for the requirements, so that equal selectors can share cache entries."""
     return LabelSelector(requirements)
 
@@ -71,7 +71,7 @@ def _parse_expressions(expressions: Iterable[JsonObject]) -> LabelSelector:
         if operator is None or (operator in "<>" and not re.fullmatch(r"[0-9]{1,19}", ",".join(values))):
             return NOTHING
         requirements.append(Requirement(expression.get("key", ""), operator, values))
-    return shared_selector(*requirements)
+    return intern_selector(*requirements)
 
 
 def _parse_pod_selector(term: JsonObject, labels: Mapping[str, str]) -> LabelSelector:
@@ -89,7 +89,7 @@ def _parse_pod_selector(term: JsonObject, labels: Mapping[str, str]) -> LabelSel
         for key in term.get(field) or ()
         if key in labels and (key, operator) not in merged
     ]
-    return shared_selector(*selector.requirements, *missing)
+    return intern_selector(*selector.requirements, *missing)
 
 
 def parse_pod_term(term: JsonObject, namespace: str, labels: Mapping[str, str], weight: int) -> PodTerm:
@@ -98,7 +98,7 @@ def parse_pod_term(term: JsonObject, namespace: str, labels: Mapping[str, str], 
     return PodTerm(
         _parse_pod_selector(term, labels),
         frozenset(term.get("namespaces") or ((namespace,) if selector is NOTHING else ())),
-        selector if selector is NOTHING else shared_selector(*selector.requirements),
+        selector if selector is NOTHING else intern_selector(*selector.requirements),
         term.get("topologyKey") or "",
         weight,
     )

@@ -56,15 +56,15 @@ class Evaluator:
         if nominated and diagnosis.feasible[rows[nominated]]:
             score, node = None, nominated
         else:
-            score, node = self._select(cycle, diagnosis.feasible)
+            score, node = self._select_best_node(cycle, diagnosis.feasible)
         return Decision(node, score=score, volumes=select_volumes(cycle, rows[node]))
 
     def select_node(self, spec: PodSpec) -> ScoredNode | None:
         cycle = self._start_cycle(spec)
         feasible = run_filters(cycle).feasible
-        return self._select(cycle, feasible) if feasible.any() else None
+        return self._select_best_node(cycle, feasible) if feasible.any() else None
 
-    def _select(self, cycle: Cycle, feasible: Mask) -> ScoredNode:
+    def _select_best_node(self, cycle: Cycle, feasible: Mask) -> ScoredNode:
         """Return the total score and name of the highest-scoring feasible node, and update `runner_up`.
 
         Ties go to the node whose name sorts first, whereas kube-scheduler breaks them at random.

@@ -202,7 +202,7 @@ def _parse_pod(encoded: bytes) -> Requirements:
         scored_requests=pod_requests(fields | {"resources": None}, SCORING_DEFAULTS),
         scored_usage=pod_requests(fields, defaults),
         host_ports=tuple(_parse_host_ports(containers, bool(fields.get("hostNetwork")))),
-        images=tuple(_with_tag(container["image"]) for container in containers),
+        images=tuple(_normalize_image_name(container["image"]) for container in containers),
         claims=fields["claims"],
         required_nodes=parse_node_selector(nodes.get(REQUIRED)),
         preferred_nodes=tuple(
@@ -224,10 +224,10 @@ def _parse_pod(encoded: bytes) -> Requirements:
 def _blocked_reason(spec: JsonObject) -> str:
     if gates := spec.get("schedulingGates"):
         return f"waiting for scheduling gates: [{' '.join(gate.get('name', '') for gate in gates)}]"
-    return claims_problem(spec)
+    return check_resource_claims(spec)
 
 
-def claims_problem(spec: JsonObject) -> str:
+def check_resource_claims(spec: JsonObject) -> str:
     """Return the error for a pod that has dynamic resource claims, or ""."""
     if claims := spec.get("resourceClaims"):
         names = ", ".join(claim.get("name", "") for claim in claims)
@@ -251,7 +251,7 @@ def _parse_host_ports(containers: list[JsonObject], host_network: bool) -> Itera
                 yield HostPort(number, port.get("protocol") or "TCP", port.get("hostIP") or ANY_ADDRESS)
 
 
-def _with_tag(image: str) -> str:
+def _normalize_image_name(image: str) -> str:
     return image if image.rfind(":") > image.rfind("/") else f"{image}:latest"
 
 

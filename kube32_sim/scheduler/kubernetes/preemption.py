@@ -50,7 +50,7 @@ def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
     failure = f"{message} no new claims to deallocate, preemption:"
     if not pod.preempts:
         return Decision(None, f"{failure} not eligible due to preemptionPolicy=Never.", nominated=nominated)
-    if nominated and resolvable[snapshot.rows[nominated]] and _awaits_victims(cycle, nominated):
+    if nominated and resolvable[snapshot.rows[nominated]] and _has_terminating_victims(cycle, nominated):
         reason = "not eligible due to a terminating pod on the nominated node."
         return Decision(None, f"{failure} {reason}", nominated=nominated)
 
@@ -61,7 +61,7 @@ def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
     candidates, enough = list[Candidate](), max(MIN_CANDIDATES, int(np.count_nonzero(resolvable)) // 10)
     for row in np.flatnonzero(resolvable & has_victims).tolist():
         victims = _find_potential_victims(cycle, snapshot.names[row])
-        if rejections := _filter_without(cycle, row, victims):
+        if rejections := _refilter_without_victims(cycle, row, victims):
             reasons.update(rejection.reason for rejection in rejections)
             continue
         candidates.append(_reprieve_victims(cycle, row, victims))
@@ -74,7 +74,7 @@ def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
     return Decision(None, message, nominated=node, victims=tuple(victim.key for victim in victims), displaced=displaced)
 
 
-def _awaits_victims(cycle: Cycle, node: str) -> bool:
+def _has_terminating_victims(cycle: Cycle, node: str) -> bool:
     return any(pod.preempted and pod.priority < cycle.pod.priority for pod in cycle.snapshot.bound[node].values())
 
 
@@ -91,7 +91,7 @@ def _find_potential_victims(cycle: Cycle, node: str) -> list[Victim]:
     return sorted(victims)
 
 
-def _filter_without(cycle: Cycle, row: int, victims: Iterable[Victim]) -> list[Rejection]:
+def _refilter_without_victims(cycle: Cycle, row: int, victims: Iterable[Victim]) -> list[Rejection]:
     removed = Counter(victim.pod for victim in victims)
     changes = tuple(PodChange(row, pod, -count) for pod, count in removed.items())
     return refilter_node(Cycle(cycle.snapshot, cycle.pod, changes), row)
@@ -102,15 +102,15 @@ def _reprieve_victims(cycle: Cycle, row: int, victims: list[Victim]) -> Candidat
 
     Victims that a PodDisruptionBudget protects are considered first, then the others from highest to lowest priority.
     """
-    protected = _find_protected(cycle, victims)
+    protected = _find_pdb_violations(cycle, victims)
     for spared in sorted(victims, key=lambda victim: victim.key not in protected):
         others = [victim for victim in victims if victim is not spared]
-        if others and not _filter_without(cycle, row, others):
+        if others and not _refilter_without_victims(cycle, row, others):
             victims = others
     return Candidate(cycle.snapshot.names[row], victims, sum(victim.key in protected for victim in victims))
 
 
-def _find_protected(cycle: Cycle, victims: list[Victim]) -> set[str]:
+def _find_pdb_violations(cycle: Cycle, victims: list[Victim]) -> set[str]:
     """Return the keys of the victims that exceed a PodDisruptionBudget if all are evicted in order."""
     protected: set[str] = set()
     for namespace in {victim.pod.namespace for victim in victims}:

@@ -129,13 +129,13 @@ class Snapshot:
 
     def _count_pod(self, node: str, pod: KubernetesPod, sign: int) -> None:
         self._log.append((node, pod, sign))
-        _add(self._replicas.setdefault(pod, Counter()), node, sign)
+        _adjust_count(self._replicas.setdefault(pod, Counter()), node, sign)
         if not self._replicas[pod]:
             del self._replicas[pod]
         for term in pod.anti_affinity:
-            _add(self.anti_affinity, term, sign)
+            _adjust_count(self.anti_affinity, term, sign)
         for term in pod.affinity + pod.preferred_pods:
-            _add(self.scored_terms, term, sign)
+            _adjust_count(self.scored_terms, term, sign)
 
     def cached(self, compute: Callable[..., T], *args: Hashable) -> T:
         """Return `compute(snapshot, *args)`, which is cached until a node changes and must not depend on pods."""
@@ -231,7 +231,7 @@ def _build_topology(snapshot: Snapshot, key: str) -> Topology:
     return Topology(labeled, np.array(domains, np.int64), len(numbers) == len(values) and None not in values)
 
 
-def _add(counts: Counter[T], key: T, amount: int) -> None:
+def _adjust_count(counts: Counter[T], key: T, amount: int) -> None:
     counts[key] += amount
     if not counts[key]:
         del counts[key]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.kestrel.bindings import eviction_order
+from kube32_sim.kestrel.bindings import eviction_sort_key
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
 from kube32_sim.scheduler.framework import Framework, Nomination
@@ -20,11 +20,11 @@ class PriorityPreemption:
             return None
         if nominated is not None and self._fits_after_termination(spec, nominated):
             return nominated.name, ()
-        found = self._search.preempt_for(self._cache.new_pod(spec))
+        found = self._search.find_preemption(self._cache.new_pod(spec))
         if found is None:
             return None
         node, victims = found
-        return node.name, tuple(victim.name for victim in sorted(victims, key=eviction_order))
+        return node.name, tuple(victim.name for victim in sorted(victims, key=eviction_sort_key))
 
     def _fits_after_termination(self, spec: PodSpec, node: Node) -> bool:
         cache = self._cache

@@ -66,7 +66,7 @@ def check_preferred_terms(pod: JsonObject) -> Iterator[Problem]:
 
 def _parse_term(obj: JsonObject, namespace: str, field: str) -> ParsedTerm:
     problems = tuple(_check_term(obj, field))
-    term = None if problems else Term(_match_labels(obj, namespace), TOPOLOGY_KEYS[obj["topologyKey"]])
+    term = None if problems else Term(_required_labels(obj, namespace), TOPOLOGY_KEYS[obj["topologyKey"]])
     return ParsedTerm(term, problems, obj, namespace)
 
 
@@ -84,7 +84,7 @@ def _check_term(obj: JsonObject, field: str) -> Iterator[Problem]:
         yield unsupported_field(f"{field}.namespaces", "supports only one namespace or all namespaces per term")
 
 
-def _match_labels(obj: JsonObject, namespace: str) -> Labels:
+def _required_labels(obj: JsonObject, namespace: str) -> Labels:
     """Return the labels that a term requires, including the namespace unless it selects all namespaces."""
     selector = obj.get("labelSelector")
     if selector is None:

@@ -85,20 +85,20 @@ def _sum_requests(spec: JsonObject, get_requests: Callable[[JsonObject], Mapping
     """
     running: Nanos = {}
     for container in spec.get("containers") or ():
-        _add(running, get_requests(container))
+        _add_quantities(running, get_requests(container))
     sidecars: Nanos = {}
     peak: Nanos = {}
     for container in spec.get("initContainers") or ():
         sidecar = container.get("restartPolicy") == "Always"
         current = sidecars if sidecar else dict(sidecars)
-        _add(current, get_requests(container))
+        _add_quantities(current, get_requests(container))
         if sidecar:
-            _add(running, get_requests(container))
+            _add_quantities(running, get_requests(container))
         peak = {name: max(peak.get(name, 0), current.get(name, 0)) for name in RESOURCES}
     return {name: max(running.get(name, 0), peak.get(name, 0)) for name in RESOURCES}
 
 
-def _add(total: Nanos, amounts: Mapping[str, Any]) -> None:
+def _add_quantities(total: Nanos, amounts: Mapping[str, Any]) -> None:
     for name in RESOURCES:
         if name in amounts:
             total[name] = total.get(name, 0) + _to_nanos(amounts[name])

@@ -2,10 +2,10 @@
 
 from kube32_controllers.scheduler import (
     Scheduler,
-    bind_actions,
+    build_bind_actions,
+    build_unschedulable_actions,
     build_unschedulable_condition,
     retry_period,
-    unschedulable_actions,
 )
 from kube32_controllers.util.pod_conditions import with_condition
 
@@ -86,19 +86,19 @@ def test_condition_keeps_transition_time_until_status_changes():
 
 def test_unschedulable_condition_is_written_only_when_changed():
     obj = pod("p", status={"conditions": [build_unschedulable_condition("old", "2026-01-01T00:00:00Z")]})
-    update, event = unschedulable_actions(obj, "new", NOW)
+    update, event = build_unschedulable_actions(obj, "new", NOW)
     assert isinstance(update, Update)
     assert update.subresource == "status"
     assert condition(update.obj) == build_unschedulable_condition("new", "2026-01-01T00:00:00Z", 1)
     assert obj["status"]["conditions"][0]["message"] == "old"
     obj["status"]["conditions"] = [build_unschedulable_condition("old", "2026-01-01T00:00:00Z", 1)]
-    assert unschedulable_actions(obj, "old", NOW) == (
+    assert build_unschedulable_actions(obj, "old", NOW) == (
         Emit(event.about, "Warning", "FailedScheduling", "old", "default-scheduler"),
     )
 
 
 def test_binding_uses_binding_subresource():
-    (bind,) = bind_actions(pod("p"), "a")
+    (bind,) = build_bind_actions(pod("p"), "a")
     assert isinstance(bind, Create)
     assert (bind.resource, bind.namespace, bind.name, bind.subresource) == (PODS, "default", "p", "binding")
     assert bind.obj["target"] == {"apiVersion": "v1", "kind": "Node", "name": "a"}
@@ -108,7 +108,7 @@ def test_binding_uses_binding_subresource():
 
 def test_binding_of_an_evicted_pod_clears_reason_and_message_first():
     obj = pod("p", status={"reason": "Evicted", "message": "why"})
-    patch, bind = bind_actions(obj, "a")
+    patch, bind = build_bind_actions(obj, "a")
     assert patch == Patch(PODS, "default", "p", {"status": {"reason": None, "message": None}}, "status")
     assert isinstance(bind, Create)
 

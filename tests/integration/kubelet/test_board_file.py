@@ -9,7 +9,7 @@ from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.cli.main import run
 from kube32_sim.client import NODES, PODS
-from kube32_sim.kubelet.imported_nodes import format_runs_as, parse_runs_as
+from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
 from kube32_sim.kubelet.node_types import load_node_types, node_type_of
 from kube32_sim.options import OptionError
 from tests.support.objects import node, pod, with_kind
@@ -75,7 +75,7 @@ async def test_node_stores_its_definition_until_its_type_changes(tmp_path: Path)
     async with RestartableCluster(tmp_path, nodes=2, board=NAME, board_file=EXAMPLE) as server:
         stored = await (await server.restart()).client.get(NODES, "", "esp32-node-02")
         assert stored["metadata"]["labels"]["location"] == "outdoor"
-        assert parse_runs_as(format_runs_as(stored), stored) == load_node_types(EXAMPLE)[NAME]
+        assert parse_runs_as_annotation(format_runs_as_annotation(stored), stored) == load_node_types(EXAMPLE)[NAME]
         cluster = await server.restart(board="generic", board_file=None)
         changed = await cluster.client.get(NODES, "", "esp32-node-02")
         assert "location" not in changed["metadata"]["labels"]

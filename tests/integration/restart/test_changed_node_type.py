@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet.imported_nodes import format_runs_as
+from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation
 from kube32_sim.kubelet.node_object import build_full_status_patch, build_node
 from kube32_sim.kubelet.node_types import builtin_node_types
 from tests.support.objects import pod
@@ -43,7 +43,7 @@ async def test_node_reports_new_type_and_keeps_custom_fields(tmp_path: Path, bef
             assert actual[field] == expected[field] | CUSTOM_RESOURCES
         assert actual["nodeInfo"] == expected["nodeInfo"]
         assert (
-            format_runs_as(await cluster.client.get(NODES, "", NAME)) == after
+            format_runs_as_annotation(await cluster.client.get(NODES, "", NAME)) == after
         )  # The providerID still names the original type.
         restarted = await server.restart(board=after)
         assert await node_report(restarted) == actual

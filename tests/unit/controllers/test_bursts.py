@@ -10,7 +10,7 @@ from kube32_controllers.util.pod_control import (
     PENDING_THRESHOLD,
     THROTTLE_SECONDS,
     creation_budget,
-    delete_orphaned_pods,
+    plan_orphan_deletions,
 )
 
 from kube32_sim.apimachinery.util.clock import rfc3339
@@ -51,7 +51,7 @@ def test_replica_set_creates_and_deletes_one_burst_at_a_time():
 def test_orphaned_pods_are_deleted_in_bursts():
     deployment = make_deployment()
     lister = FakeLister({PODS: pods_of(deployment, 2 * BURST)})
-    assert len(delete_orphaned_pods(lister, "Deployment", "default/web/uid-web").actions) == BURST
+    assert len(plan_orphan_deletions(lister, "Deployment", "default/web/uid-web").actions) == BURST
 
 
 def test_many_pending_pods_throttle_creation():

@@ -5,9 +5,9 @@ from kube32_controllers.daemonset.controller import reconcile_daemonset
 from kube32_controllers.job.controller import reconcile_job
 from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
 from kube32_controllers.node_lifecycle.controller import NodeObservation, reconcile_node
-from kube32_controllers.node_lifecycle.taint_eviction import evict_actions
+from kube32_controllers.node_lifecycle.taint_eviction import build_eviction_actions
 from kube32_controllers.pod_garbage_collector import gc_orphaned, gc_terminated, gc_unscheduled_terminating
-from kube32_controllers.scheduler import bind_actions, unschedulable_actions
+from kube32_controllers.scheduler import build_bind_actions, build_unschedulable_actions
 
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
 from kube32_sim.apis.builtin import builtin_table
@@ -118,7 +118,7 @@ def test_lost_node_causes_report_lease_expiry_and_taint():
 
 
 def test_eviction_cause_references_node():
-    update, _ = evict_actions(lone_pod("p", node_name="n"), "n", "DeletionByTaintManager", NOW)
+    update, _ = build_eviction_actions(lone_pod("p", node_name="n"), "n", "DeletionByTaintManager", NOW)
     assert (update.cause.reason, update.cause.trigger) == ("Evicted", ObjectRef("Node", "", "n"))
 
 
@@ -145,14 +145,14 @@ def test_namespace_cleanup_cause_references_namespace():
 
 def test_binding_cause_includes_placement_scores():
     placement = Placement("n0", 73, (71, "n1"))
-    (bind,) = bind_actions(lone_pod("p"), "n0", placement)
+    (bind,) = build_bind_actions(lone_pod("p"), "n0", placement)
     assert (bind.cause.reason, bind.cause.placement) == ("Scheduled", placement)
 
 
 def test_only_first_scheduling_failure_has_a_cause():
     pod = lone_pod("p")
-    update, _ = unschedulable_actions(pod, "0/1 nodes are available.", "2026-01-01T00:00:00Z")
+    update, _ = build_unschedulable_actions(pod, "0/1 nodes are available.", "2026-01-01T00:00:00Z")
     assert isinstance(update, Update)
     assert update.cause.placement == Placement("", message="0/1 nodes are available.")
-    second, _ = unschedulable_actions(update.obj, "0/2 nodes are available.", "2026-01-01T00:00:01Z")
+    second, _ = build_unschedulable_actions(update.obj, "0/2 nodes are available.", "2026-01-01T00:00:01Z")
     assert second.cause is None

@@ -7,7 +7,7 @@ from kube32_controllers.node_lifecycle.controller import (
     NodeLifecycleController,
     NodeObservation,
     NodeTimeouts,
-    mark_unknown,
+    build_unknown_status_update,
     reconcile_node,
 )
 from kube32_controllers.node_lifecycle.taint_eviction import (
@@ -159,9 +159,9 @@ def test_only_kubelet_conditions_become_unknown():
     obj["status"]["conditions"] = [
         {"type": kind, "status": "False"} for kind in ("DiskPressure", "NetworkUnavailable", "Mine")
     ]
-    conditions = mark_unknown(NodeObservation(obj, NOW, None), NOW, ("Ready", "DiskPressure")).obj["status"][
-        "conditions"
-    ]
+    conditions = build_unknown_status_update(NodeObservation(obj, NOW, None), NOW, ("Ready", "DiskPressure")).obj[
+        "status"
+    ]["conditions"]
     assert [(condition["type"], condition["status"]) for condition in conditions] == [
         ("DiskPressure", "Unknown"),
         ("NetworkUnavailable", "False"),

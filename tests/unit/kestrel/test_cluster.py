@@ -44,7 +44,7 @@ def assert_consistent(cluster):
         bound_pods = cluster.pods_on(name).values()
         assert sorted(
             bound_pods, key=lambda pod: (pod.spec.priority, -pod.seq)
-        ) == cluster._bindings.lowest_priority_first(name)
+        ) == cluster._bindings.pods_in_victim_order(name)
     hosts = {}
     for pod in cluster.pods.values():
         if pod.node is not None:

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from kube32_sim.kestrel import columns, ranking, selection
-from kube32_sim.kestrel.filters import evaluate
+from kube32_sim.kestrel.filters import evaluate_node
 from kube32_sim.kestrel.models import Node, Request, ResourceCheck, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.policies import KESTREL, KUBE32
@@ -31,7 +31,7 @@ def use_strategy(monkeypatch):
 
 
 def naive_results(table, request):
-    results = {name: evaluate(table.policy, request, node) for name, node in table.nodes.items()}
+    results = {name: evaluate_node(table.policy, request, node) for name, node in table.nodes.items()}
     ranked = sorted(rank_key(name, value) for name, value in results.items() if not isinstance(value, str))
     best, second = [(key[1], -key[0]) if key else None for key in (*ranked, None, None)[:2]]
     tied = sorted(name for name, value in results.items() if best and value == best[1])
@@ -137,7 +137,7 @@ def test_vectorized_strategy_evaluates_no_single_nodes(monkeypatch, use_strategy
     table = table_of(200)
     picker, count = NodePicker(table), [0]
     for module in (selection, ranking):
-        monkeypatch.setattr(module, "evaluate", lambda *_: count.__setitem__(0, count[0] + 1))
+        monkeypatch.setattr(module, "evaluate_node", lambda *_: count.__setitem__(0, count[0] + 1))
     assert {place(table, picker, request_for(200, number)) for number in range(100)} == {f"n{i:04}" for i in range(100)}
     assert count == [0]
 

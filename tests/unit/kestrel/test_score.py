@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim.kestrel.policies import KESTREL, KUBE32
-from kube32_sim.kestrel.score import mean, percent, rank_key
+from kube32_sim.kestrel.score import mean, percent_or_zero, rank_key
 
 
 @pytest.mark.parametrize(
@@ -11,18 +11,18 @@ from kube32_sim.kestrel.score import mean, percent, rank_key
     [(3000, 4000, 75), (0, 5, 0), (1, 3, 33), (5, 0, 0), (5, -1, 0), (-1, 3, -34), (2**53 + 1, 2**53 + 1, 100)],
 )
 def test_percent_is_floored_and_zero_without_capacity(free, capacity, expected):
-    assert percent(free, capacity) == expected
+    assert percent_or_zero(free, capacity) == expected
 
 
 def test_the_score_is_the_floored_mean_of_floored_percentages():
-    assert mean(percent(3000, 4000), percent(7168, 8192)) == (75 + 87) // 2 == 81
-    assert mean(percent(1, 3), percent(0, 1)) == 16
+    assert mean(percent_or_zero(3000, 4000), percent_or_zero(7168, 8192)) == (75 + 87) // 2 == 81
+    assert mean(percent_or_zero(1, 3), percent_or_zero(0, 1)) == 16
     assert mean(-1, 0) == -1
 
 
 def test_the_score_does_not_round_through_floats():
     huge = 10**30
-    assert mean(percent(huge - 1, huge), percent(huge, huge)) == (99 + 100) // 2
+    assert mean(percent_or_zero(huge - 1, huge), percent_or_zero(huge, huge)) == (99 + 100) // 2
 
 
 def test_highest_score_wins_and_ties_go_to_the_smallest_name():

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.admission import Grant, Rejection, ResourceLedger, create_ledger, restore_order
+from kube32_sim.kubelet.admission import Grant, Rejection, ResourceLedger, create_ledger, grant_restore_sort_key
 from kube32_sim.kubelet.imported_nodes import ImportedNodeType
 from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, builtin_node_types
 from tests.support import objects
@@ -159,7 +159,7 @@ def test_allocatable_counts_bus_pins_but_not_infrared_led() -> None:
 
 def test_restored_counted_claims_do_not_take_named_pins() -> None:
     ledger, restored = board("generic"), []
-    for obj in sorted([pod("gpio"), pod("gpio-1")], key=restore_order):
+    for obj in sorted([pod("gpio"), pod("gpio-1")], key=grant_restore_sort_key):
         ledger.add(grant := ledger.restore(obj))
         restored.append((obj, units(grant)))
     assert restored == [(pod("gpio-1"), {"gpio1"}), (pod("gpio"), {"gpio2"})]

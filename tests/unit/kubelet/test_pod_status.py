@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.kubelet.admission import Rejection
 from kube32_sim.kubelet.pod_lifecycle import AdvanceResult, PodState, advance, reject_pod, start_pod
-from kube32_sim.kubelet.pod_status import generate_pod_status, restore_pod_state, status_patch
+from kube32_sim.kubelet.pod_status import build_status_patch, generate_pod_status, restore_pod_state
 from tests.unit.kubelet.pods import T0, deleted, pod, simulate
 
 HOST, IP = "172.16.0.1", "10.128.0.1"
@@ -143,7 +143,9 @@ def test_init_container_is_completed_and_sidecar_is_running() -> None:
 
 
 def test_status_patch_contains_only_changed_fields() -> None:
-    assert status_patch({"phase": "Pending", "qosClass": "x"}, {"phase": "Running", "qosClass": "x", "podIP": "y"}) == {
+    assert build_status_patch(
+        {"phase": "Pending", "qosClass": "x"}, {"phase": "Running", "qosClass": "x", "podIP": "y"}
+    ) == {
         "phase": "Running",
         "podIP": "y",
     }

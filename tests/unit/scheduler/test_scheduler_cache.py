@@ -7,14 +7,14 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.kestrel import ranking, selection
-from kube32_sim.kestrel.filters import evaluate, format_fit_error
+from kube32_sim.kestrel.filters import evaluate_node, format_fit_error
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.kestrel.score import rank_key
 from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.framework import Decision, Framework
-from kube32_sim.scheduler.kube32 import node_resources, pod_request
+from kube32_sim.scheduler.kube32 import pod_request, read_node
 from tests.support.scheduling_objects import container, node, pod
 from tests.support.seeds import seeds
 
@@ -34,12 +34,12 @@ def reference_decision(nodes, pods, spec):
     """Schedule a pod without a cache. `nodes` and `pods` map keys to (object, revision)."""
     request, scores, reasons = pod_request(spec), [], Counter()
     for name, (obj, revision) in nodes.items():
-        resources = node_resources(obj)
+        resources = read_node(obj)
         for other, other_revision in pods.values():
             if other["spec"].get("nodeName") == name and unreported(other, other_revision, revision):
                 taken = pod_request(other["spec"]).amounts
                 resources.free = tuple(have - take for have, take in zip(resources.free, taken, strict=True))
-        result = evaluate(KUBE32, request, resources)
+        result = evaluate_node(KUBE32, request, resources)
         if isinstance(result, str):
             reasons[result] += 1
         else:
@@ -165,7 +165,7 @@ def record_evaluations(cache, monkeypatch):
     """Return a list that collects the names of individually evaluated nodes."""
     evaluated = []
     for module in (selection, ranking):
-        monkeypatch.setattr(module, "evaluate", lambda p, r, n: evaluated.append(n.name) or evaluate(p, r, n))
+        monkeypatch.setattr(module, "evaluate_node", lambda p, r, n: evaluated.append(n.name) or evaluate_node(p, r, n))
     return evaluated
 
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 import orjson
 from kube32_controllers.deployment.replica_sets import HASH_LABEL as DEPLOYMENT_HASH_LABEL
-from kube32_controllers.deployment.replica_sets import current_hash, without_hash
+from kube32_controllers.deployment.replica_sets import current_hash, without_hash_label
 from kube32_controllers.util.daemons import HASH_LABEL as DAEMON_HASH_LABEL
 from kube32_controllers.util.pod_control import get_controller_ref, template_hash
 
@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources, simulated_node_type
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
-from kube32_sim.kubelet.imported_nodes import format_runs_as
+from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation
 from kube32_sim.kubelet.node_status import is_ready
 
 NODES, PODS = ("", "nodes"), ("", "pods")
@@ -68,7 +68,7 @@ class WorkloadConverter:
         elif resource_type.group_resource == REPLICA_SETS:
             controller = get_controller_ref(obj)
             if controller is not None and controller["kind"] == "Deployment":
-                self._replica_sets[uid] = controller["uid"], template_hash(without_hash(obj["spec"]["template"]))
+                self._replica_sets[uid] = controller["uid"], template_hash(without_hash_label(obj["spec"]["template"]))
         elif resource_type.group_resource == DAEMON_SETS:
             self._daemon_sets[uid] = template_hash(obj["spec"]["template"])
         elif resource_type.group_resource == REVISIONS:
@@ -154,6 +154,6 @@ def adopt_node(node: JsonObject, simulated_nodes: Iterable[str], pods: Iterable[
     stopped = not is_ready(node) and FAULT not in annotations
     if stopped:
         annotations[FAULT] = "stopped"
-    annotations.setdefault(RUNS_AS, format_runs_as(node, pods))
+    annotations.setdefault(RUNS_AS, format_runs_as_annotation(node, pods))
     metadata["annotations"] = annotations
     return stopped

@@ -21,10 +21,12 @@ def filter_affinity(cycle: Cycle) -> Iterator[Rejection]:
     if not cycle.pod.affinity:
         return
     terms = [_resolve_namespaces(cycle, term) for term in cycle.pod.affinity]
-    counts = cycle.sum_pods(_matches, *terms)
+    counts = cycle.sum_pods(_matches_all_terms, *terms)
     topologies = [cycle.snapshot.topology(term.topology_key) for term in terms]
     satisfied = [topology.totals(counts) > 0 for topology in topologies]
-    if not np.any(satisfied) and _matches(cycle.pod, *terms):  # The first pod of a group may start in any domain.
+    if not np.any(satisfied) and _matches_all_terms(
+        cycle.pod, *terms
+    ):  # The first pod of a group may start in any domain.
         satisfied = [topology.labeled for topology in topologies]
     yield Rejection(~np.all(satisfied, axis=0), "node(s) didn't match pod affinity rules")
 
@@ -70,7 +72,9 @@ def score_inter_pod_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
 
 def _count_matches(cycle: Cycle, term: PodTerm) -> Numbers:
     """Count the pods that a term selects in each node's domain."""
-    return cycle.snapshot.topology(term.topology_key).totals(cycle.sum_pods(_matches, _resolve_namespaces(cycle, term)))
+    return cycle.snapshot.topology(term.topology_key).totals(
+        cycle.sum_pods(_matches_all_terms, _resolve_namespaces(cycle, term))
+    )
 
 
 def _count_declarations(cycle: Cycle, term: PodTerm) -> Numbers:
@@ -82,7 +86,7 @@ def _count_occurrences(pod: KubernetesPod, term: PodTerm) -> int:
     return (pod.affinity + pod.anti_affinity + pod.preferred_pods).count(term)
 
 
-def _matches(pod: KubernetesPod, *terms: PodTerm) -> bool:
+def _matches_all_terms(pod: KubernetesPod, *terms: PodTerm) -> bool:
     """Return whether a pod matches all terms, whose namespaces must be resolved."""
     for term in terms:
         # kube-scheduler also applies the namespace selector to an empty label set here.

@@ -34,10 +34,10 @@ def _is_cordoned(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> b
 
 def filter_node_name(cycle: Cycle) -> Iterator[Rejection]:
     if name := cycle.pod.request.node_name:
-        yield Rejection(_all_except(cycle.snapshot, {name}), "node(s) didn't match the requested node name")
+        yield Rejection(_all_nodes_except(cycle.snapshot, {name}), "node(s) didn't match the requested node name")
 
 
-def _all_except(snapshot: Snapshot, names: set[str]) -> Mask:
+def _all_nodes_except(snapshot: Snapshot, names: set[str]) -> Mask:
     nodes = snapshot.all_nodes()
     nodes[[snapshot.rows[name] for name in names if name in snapshot.rows]] = False
     return nodes
@@ -53,7 +53,9 @@ def untolerated_nodes(cycle: Cycle) -> Mask:
 
 def score_taints(cycle: Cycle, feasible: Mask) -> Numbers:
     """Prefer nodes with fewer untolerated PreferNoSchedule taints."""
-    return MAX_SCORE - _normalize(cycle.snapshot.map_nodes(_count_soft_taints, cycle.pod.request.tolerations), feasible)
+    return MAX_SCORE - _normalize_scores(
+        cycle.snapshot.map_nodes(_count_soft_taints, cycle.pod.request.tolerations), feasible
+    )
 
 
 def _has_untolerated_taint(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> bool:
@@ -74,16 +76,16 @@ def _is_tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
 
 
 def check_named_nodes(cycle: Cycle) -> str:
-    return "pod affinity terms conflict" if named_nodes(cycle.pod.required_nodes) == set() else ""
+    return "pod affinity terms conflict" if allowed_node_names(cycle.pod.required_nodes) == set() else ""
 
 
 def filter_named_nodes(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes that the required node affinity excludes by name, as it does for DaemonSet pods."""
-    if names := named_nodes(cycle.pod.required_nodes):
-        yield Rejection(_all_except(cycle.snapshot, names), "node(s) didn't satisfy plugin(s) [NodeAffinity]")
+    if names := allowed_node_names(cycle.pod.required_nodes):
+        yield Rejection(_all_nodes_except(cycle.snapshot, names), "node(s) didn't satisfy plugin(s) [NodeAffinity]")
 
 
-def named_nodes(terms: tuple[NodeTerm, ...] | None) -> set[str] | None:
+def allowed_node_names(terms: tuple[NodeTerm, ...] | None) -> set[str] | None:
     """Return the only node names that the terms allow, or None if they allow any name."""
     if not terms:
         return None
@@ -97,17 +99,17 @@ def named_nodes(terms: tuple[NodeTerm, ...] | None) -> set[str] | None:
 
 
 def filter_node_affinity(cycle: Cycle) -> Iterator[Rejection]:
-    yield Rejection(~selected_nodes(cycle), "node(s) didn't match Pod's node affinity/selector")
+    yield Rejection(~node_affinity_mask(cycle), "node(s) didn't match Pod's node affinity/selector")
 
 
-def selected_nodes(cycle: Cycle) -> Mask:
+def node_affinity_mask(cycle: Cycle) -> Mask:
     """Return the nodes that match the pod's node selector and required node affinity."""
     return cycle.snapshot.cached(_match_nodes, cycle.pod.request.selector, cycle.pod.required_nodes)
 
 
 def _match_nodes(snapshot: Snapshot, selector: Labels, terms: tuple[NodeTerm, ...] | None) -> Mask:
     matching, required = ~snapshot.all_nodes(), dict(selector).items()
-    for name in named_nodes(terms) or snapshot.names:
+    for name in allowed_node_names(terms) or snapshot.names:
         if (node := snapshot.nodes.get(name)) and required <= node.labels.items():
             matching[snapshot.rows[name]] = terms is None or any(term.matches(name, node.labels) for term in terms)
     return matching
@@ -119,13 +121,13 @@ def score_node_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
     Return None if the pod has no such terms.
     """
     terms = cycle.pod.preferred_nodes
-    return _normalize(cycle.snapshot.map_nodes(_sum_weights, terms), feasible) if terms else None
+    return _normalize_scores(cycle.snapshot.map_nodes(_sum_weights, terms), feasible) if terms else None
 
 
 def _sum_weights(node: KubernetesNode, terms: tuple[tuple[int, NodeTerm], ...]) -> int:
     return sum(weight for weight, term in terms if term.matches(node.name, node.labels))
 
 
-def _normalize(scores: Numbers, feasible: Mask) -> Numbers:
+def _normalize_scores(scores: Numbers, feasible: Mask) -> Numbers:
     highest = int(scores[feasible].max())
     return scores * MAX_SCORE // highest if highest else scores

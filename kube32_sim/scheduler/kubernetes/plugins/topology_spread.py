@@ -9,9 +9,9 @@ import numpy as np
 
 from kube32_sim.apimachinery.selectors import LabelSelector, Requirement, label_selector
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
-from kube32_sim.scheduler.kubernetes.constraints import SpreadConstraint, shared_selector
+from kube32_sim.scheduler.kubernetes.constraints import SpreadConstraint, intern_selector
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
-from kube32_sim.scheduler.kubernetes.plugins.node_constraints import selected_nodes, untolerated_nodes
+from kube32_sim.scheduler.kubernetes.plugins.node_constraints import node_affinity_mask, untolerated_nodes
 from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection
 
 REASON = "node(s) didn't match pod topology spread constraints"
@@ -91,7 +91,7 @@ def _default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
             requirements = label_selector(selector).requirements
     if not labels and not requirements:
         return []
-    combined = shared_selector(*requirements, *(Requirement(key, "=", (value,)) for key, value in labels.items()))
+    combined = intern_selector(*requirements, *(Requirement(key, "=", (value,)) for key, value in labels.items()))
     return [SpreadConstraint(combined, key, max_skew) for key, max_skew in DEFAULT_MAX_SKEW.items()]
 
 
@@ -105,19 +105,19 @@ def _labeled_nodes(cycle: Cycle, constraints: list[SpreadConstraint]) -> Mask:
 def _select_eligible_nodes(cycle: Cycle, constraint: SpreadConstraint, nodes: Mask) -> Mask:
     """Return the subset of `nodes` that a constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy` include."""
     if constraint.honors_affinity:
-        nodes = nodes & selected_nodes(cycle)
+        nodes = nodes & node_affinity_mask(cycle)
     return nodes & ~untolerated_nodes(cycle) if constraint.honors_taints else nodes
 
 
 def _count_pods(cycle: Cycle, constraint: SpreadConstraint) -> Numbers:
     # kube-scheduler subtracts every matching victim, even a terminating one that it did not count.
     args = cycle.pod.namespace, constraint.selector
-    return cycle.apply_changes(cycle.snapshot.sum_pods(_is_counted, *args), _matches, *args)
+    return cycle.apply_changes(cycle.snapshot.sum_pods(_counts_toward_spread, *args), _matches_selector, *args)
 
 
-def _is_counted(pod: KubernetesPod, namespace: str, selector: LabelSelector) -> bool:
-    return not pod.terminating and not selector.matches_all and _matches(pod, namespace, selector)
+def _counts_toward_spread(pod: KubernetesPod, namespace: str, selector: LabelSelector) -> bool:
+    return not pod.terminating and not selector.matches_all and _matches_selector(pod, namespace, selector)
 
 
-def _matches(pod: KubernetesPod, namespace: str, selector: LabelSelector) -> bool:
+def _matches_selector(pod: KubernetesPod, namespace: str, selector: LabelSelector) -> bool:
     return pod.namespace == namespace and selector.matches(pod.pod_labels)

@@ -37,11 +37,11 @@ def _iter_claim_errors(cycle: Cycle) -> Iterator[str]:
     for name in cycle.pod.claims:
         if (claim := existing.get(name)) is None:
             yield f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
-        elif _get_object(claim, "status", "phase") == "Lost":
+        elif _get_nested_field(claim, "status", "phase") == "Lost":
             yield f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{_volume_name(claim)}"'
-        elif _get_object(claim, "metadata", "deletionTimestamp"):
+        elif _get_nested_field(claim, "metadata", "deletionTimestamp"):
             yield f'persistentvolumeclaim "{name}" is being deleted'
-    if not all(_is_bound(claim) or _waits_for_pod(cycle, claim) for claim in _get_claims(cycle)):
+    if not all(_is_bound(claim) or _waits_for_first_consumer(cycle, claim) for claim in _get_claims(cycle)):
         yield "pod has unbound immediate PersistentVolumeClaims"
     for name in filter(None, map(_volume_name, _get_claims(cycle))):
         if name not in cycle.snapshot.cache.objects("PersistentVolume"):
@@ -51,7 +51,7 @@ def _iter_claim_errors(cycle: Cycle) -> Iterator[str]:
 def filter_exclusive_claims(cycle: Cycle) -> Iterator[Rejection]:
     """Reject all nodes while another pod uses one of the pod's ReadWriteOncePod claims."""
     for claim in _get_claims(cycle):
-        exclusive = "ReadWriteOncePod" in (_get_object(claim, "spec", "accessModes") or ())
+        exclusive = "ReadWriteOncePod" in (_get_nested_field(claim, "spec", "accessModes") or ())
         if exclusive and cycle.sum_pods(_uses_claim, cycle.pod.namespace, claim["metadata"]["name"]).any():
             yield Rejection(cycle.snapshot.all_nodes(), CLAIM_IN_USE, resolvable=True)
             return
@@ -96,7 +96,7 @@ def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]
     unused: dict[str, Mask] = {}
     for claim in sorted((claim for claim in _get_claims(cycle) if not _is_bound(claim)), key=requested_bytes):
         remaining, options = cycle.snapshot.all_nodes(), {}
-        if selected := _get_object(claim, "metadata", "annotations", SELECTED_NODE):
+        if selected := _get_nested_field(claim, "metadata", "annotations", SELECTED_NODE):
             remaining &= cycle.snapshot.select_nodes(_has_name, selected)
         else:
             volumes = cycle.snapshot.cache.objects("PersistentVolume").values()
@@ -121,7 +121,7 @@ def _find_provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
 
 
 def _reachable_nodes(cycle: Cycle, volume: JsonObject) -> Mask:
-    terms = parse_node_selector(_get_object(volume, "spec", "nodeAffinity", "required"))
+    terms = parse_node_selector(_get_nested_field(volume, "spec", "nodeAffinity", "required"))
     return cycle.snapshot.select_nodes(_matches_labels, terms)
 
 
@@ -136,7 +136,9 @@ def _has_name(node: KubernetesNode, name: str) -> bool:
 def filter_volume_zone(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes outside the zones and regions in the labels of the bound volumes."""
     labels = [
-        item for volume in _bound_volumes(cycle) for item in (_get_object(volume, "metadata", "labels") or {}).items()
+        item
+        for volume in _bound_volumes(cycle)
+        for item in (_get_nested_field(volume, "metadata", "labels") or {}).items()
     ]
     if zones := tuple((key, value) for key, value in labels if key in ZONE_LABELS and value):
         yield Rejection(~cycle.snapshot.select_nodes(_is_in_zones, zones), "node(s) had no available volume zone")
@@ -160,11 +162,11 @@ def _bound_volumes(cycle: Cycle) -> list[JsonObject]:
 
 
 def _is_bound(claim: JsonObject) -> bool:
-    completed = _get_object(claim, "metadata", "annotations", "pv.kubernetes.io/bind-completed")
+    completed = _get_nested_field(claim, "metadata", "annotations", "pv.kubernetes.io/bind-completed")
     return bool(_volume_name(claim)) and completed is not None
 
 
-def _waits_for_pod(cycle: Cycle, claim: JsonObject) -> bool:
+def _waits_for_first_consumer(cycle: Cycle, claim: JsonObject) -> bool:
     return not _volume_name(claim) and _storage_class(cycle, claim).get("volumeBindingMode") == "WaitForFirstConsumer"
 
 
@@ -173,10 +175,10 @@ def _storage_class(cycle: Cycle, claim: JsonObject) -> JsonObject:
 
 
 def _volume_name(claim: JsonObject) -> str:
-    return _get_object(claim, "spec", "volumeName") or ""
+    return _get_nested_field(claim, "spec", "volumeName") or ""
 
 
-def _get_object(value: Any, *path: str) -> Any:
+def _get_nested_field(value: Any, *path: str) -> Any:
     for key in path:
         value = (value or {}).get(key)
     return value

@@ -12,7 +12,7 @@ from kube32_sim.features.preview.explain import would_run
 from kube32_sim.features.preview.node_failure import analyze_failures, estimate_resilient_capacity, failure_domains
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.scheduler.kestrel import binding_order
+from kube32_sim.scheduler.kestrel import binding_sort_key
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 from tests.integration.features.preview.random_states import StateGenerator
 
@@ -24,7 +24,7 @@ def find_stranded(state: ClusterState, new: list[JsonObject], lost: tuple[str, .
 
     Each pod gets a fresh placer, because a placer still counts a pod that the node rejects.
     """
-    pods = [*sorted(state.pods, key=binding_order), *new]
+    pods = [*sorted(state.pods, key=binding_sort_key), *new]
     displaced = sorted(
         (pod for pod in pods if pod["spec"]["nodeName"] in lost), key=lambda pod: -pod["spec"]["priority"]
     )
