@@ -117,8 +117,10 @@ class FaultyStream(WatchStream):
         if self._live:
             asyncio.get_running_loop().call_soon(self._terminate)
 
-    async def _catch_up(self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]) -> None:
-        await super()._catch_up(response, initial_events)
+    async def _send_initial_events(
+        self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]
+    ) -> None:
+        await super()._send_initial_events(response, initial_events)
         seconds = self._fault.seconds
         if self._limit_reached:
             self._terminate()
