@@ -73,7 +73,7 @@ def _encode_base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
-def _account_name(secret: JsonObject) -> str:
+def _get_account_name(secret: JsonObject) -> str:
     name: str = (secret["metadata"].get("annotations") or {}).get(NAME_ANNOTATION, "")
     return name
 
@@ -96,11 +96,11 @@ class ServiceAccountTokenController(Controller):
         return [
             f"{metadata['namespace']}/{secret['metadata']['name']}"
             for secret in secrets
-            if secret.get("type") == TOKEN_SECRET_TYPE and _account_name(secret) == metadata["name"]
+            if secret.get("type") == TOKEN_SECRET_TYPE and _get_account_name(secret) == metadata["name"]
         ]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         secret = lister.get(SECRETS, namespace, name)
-        account = lister.get(SERVICE_ACCOUNTS, namespace, _account_name(secret)) if secret is not None else None
+        account = lister.get(SERVICE_ACCOUNTS, namespace, _get_account_name(secret)) if secret is not None else None
         return reconcile_token(secret, account, self._ca, self._key)

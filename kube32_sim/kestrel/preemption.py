@@ -50,7 +50,7 @@ class PreemptionEvaluator:
             if best is not None and bound >= best[0]:
                 break
             if bound.node not in sensitive:
-                best = self._pick_cheaper(best, bound.node, self._victims_by_requests(pod, bound.node))
+                best = self._pick_cheaper(best, bound.node, self._select_victims_by_requests(pod, bound.node))
                 continue
             tightened = self._tighten_bound(pod, conflicts_with, bound)
             if tightened is not None:
@@ -140,11 +140,13 @@ class PreemptionEvaluator:
                 return True
         return False
 
-    def _lower_priority_pods(self, pod: Pod, node: str) -> list[Pod]:
+    def _list_lower_priority_pods(self, pod: Pod, node: str) -> list[Pod]:
         return [other for other in self._bindings.pods_in_victim_order(node) if other.spec.priority < pod.spec.priority]
 
-    def _victims_by_requests(self, pod: Pod, name: str) -> list[Pod]:
-        return select_victims_by_requests(pod, self._bindings.table.nodes[name], self._lower_priority_pods(pod, name))
+    def _select_victims_by_requests(self, pod: Pod, name: str) -> list[Pod]:
+        return select_victims_by_requests(
+            pod, self._bindings.table.nodes[name], self._list_lower_priority_pods(pod, name)
+        )
 
     def _select_victims_with_affinity(self, pod: Pod, name: str) -> list[Pod]:
         """Return the pods to evict from a node so that `pod` fits and all affinity rules are satisfied.
@@ -155,7 +157,7 @@ class PreemptionEvaluator:
         node = self._bindings.table.nodes[name]
         removed: list[Pod] = []
         free = node.free
-        for other in self._lower_priority_pods(pod, name):
+        for other in self._list_lower_priority_pods(pod, name):
             affinity.remove(other.affinity_info, node)
             removed.append(other)
             free = _add_requests(free, other)

@@ -35,7 +35,7 @@ _LABELS = {GPIO: "GPIO", ADC: "ADC1 channel", I2C: "I2C bus", UART: "UART", RMT_
 
 
 class FirewallError(Exception):
-    """The firewall rejects a pod."""
+    """The capability firewall cannot grant a pod's hardware claims."""
 
 
 @dataclass(slots=True)

@@ -182,7 +182,7 @@ class CapacityPlanner:
             usage,
             by_node,
             sum(map(len, self.rounds)),
-            (*self.simulation.warnings, *self._pod_limit_warnings(nodes)),
+            (*self.simulation.warnings, *self._collect_pod_limit_warnings(nodes)),
         )
 
     def _place_candidates(self) -> tuple[list[BoundPod], tuple[int, ...]]:
@@ -262,7 +262,7 @@ class CapacityPlanner:
         rows = zip(self.simulation.resources, capacity, before, after, strict=True)
         return tuple(ResourceUsage(*row) for row in rows)
 
-    def _pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
+    def _collect_pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
         """Return a warning if any node would exceed its pod limit, and an empty list otherwise.
 
         Only the kubernetes profile enforces that limit during scheduling.

@@ -21,7 +21,7 @@ from kube32_sim.features.preview.boards import (
 from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.objects import POD, WORKLOADS, resource_type_for
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
-from kube32_sim.features.preview.profiles import kube32_warnings
+from kube32_sim.features.preview.profiles import collect_kube32_warnings
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.cache import pod_key
@@ -158,7 +158,7 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
             if (node := get_node(name)) is not None and reports_free_resources(node):
                 # The board's next report is newer than all of its pods.
                 cache.put_node(node_without_pods(node, pods, 0), sys.maxsize)
-        warnings = kube32_warnings(state.nodes, sorted(cache.waiting))
+        warnings = collect_kube32_warnings(state.nodes, sorted(cache.waiting))
         yield SchedulingSimulation(framework, KubeletAdmission(get_node, pods_on), warnings)
 
 

@@ -33,7 +33,7 @@ def propose_node_fixes(state: ClusterState, simulation: SchedulingSimulation, po
     ranked = []
     for obj in state.nodes:
         name = obj["metadata"]["name"]
-        for change, fixed in _fixes_for_node(obj):
+        for change, fixed in _propose_fixes_for_node(obj):
             if (score := _score_fixed_node(simulation, pod, fixed)) is not None:
                 ranked.append((-score, name, change))
     yield from (change for _, _, change in sorted(ranked, key=lambda item: item[:2]))
@@ -46,7 +46,7 @@ def _score_fixed_node(simulation: SchedulingSimulation, pod: JsonObject, obj: Js
         return simulation.framework.evaluate(simulation.spec(pod), [simulation.table.nodes[name]])[0].get(name)
 
 
-def _fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
+def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
     """Yield each applicable fix together with the fixed Node object."""
     name, spec = obj["metadata"]["name"], obj.get("spec") or {}
     taints = spec.get("taints") or []
@@ -83,9 +83,9 @@ def propose_paired_fixes(
     state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
 ) -> Iterator[tuple[Change, Change]]:
     """Yield ordered pairs of changes: a pod change and a node fix, or two fixes to the same node."""
-    fixes = (fix for obj in state.nodes for fix in _fixes_for_node(obj))
+    fixes = (fix for obj in state.nodes for fix in _propose_fixes_for_node(obj))
     for change, after in islice(fixes, _MAX_NODE_FIXES):
-        for second, last in _fixes_for_node(after):
+        for second, last in _propose_fixes_for_node(after):
             if _score_fixed_node(simulation, pod, last) is not None:
                 yield change, second
         with simulation.override_node(after):
@@ -95,7 +95,7 @@ def propose_paired_fixes(
 
 def propose_pod_deletions(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Yield single pod deletions that make the pod fit, lowest priority first and then smallest first."""
-    candidates = sorted(_blocking_pods(simulation, pod), key=lambda item: item[0])
+    candidates = sorted(_find_blocking_pods(simulation, pod), key=lambda item: item[0])
     for _, bound_pod in candidates[:MAX_REMOVALS]:
         with simulation.cache.transaction():
             simulation.remove(bound_pod)
@@ -104,7 +104,7 @@ def propose_pod_deletions(simulation: SchedulingSimulation, pod: JsonObject) -> 
             yield _build_deletion(bound_pod.obj)
 
 
-def _blocking_pods(
+def _find_blocking_pods(
     simulation: SchedulingSimulation, pod: JsonObject
 ) -> Iterator[tuple[tuple[int, float, str], BoundPod]]:
     """Yield, with a sort key, each pod on an eligible node whose removal would free enough resources."""

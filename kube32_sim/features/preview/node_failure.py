@@ -107,15 +107,18 @@ def estimate_resilient_capacity(
         if not planner.rounds:
             failures = analyzer.simulate_failures()
             return FailureAnalysis(
-                domain_type, failures, _worst_failure(failures), warnings=(*warnings, *analyzer.ignored_constraints())
+                domain_type,
+                failures,
+                _find_worst_failure(failures),
+                warnings=(*warnings, *analyzer.ignored_constraints()),
             )
         last_round = planner.rounds.pop()
         analyzer.remove_pods(last_round)
     rounds, failures = len(planner.rounds), analyzer.simulate_failures()
-    worst = _worst_failure(failures)
+    worst = _find_worst_failure(failures)
     if last_round is not None:
         analyzer.restore_pods(last_round)
-        worst = _worst_failure(analyzer.simulate_failures())
+        worst = _find_worst_failure(analyzer.simulate_failures())
         analyzer.remove_pods(last_round)
     unbounded = not planner.bounded and rounds == max_rounds
     return FailureAnalysis(
@@ -141,10 +144,12 @@ def analyze_failures(
     analyzer = NodeFailureAnalyzer(simulation, domains, bound_pods)
     failures = analyzer.simulate_failures()
     warnings = (*simulation.warnings, *zone_warnings, *analyzer.ignored_constraints())
-    return FailureAnalysis(domain_type, failures, _worst_failure(failures), unplaced=tuple(unplaced), warnings=warnings)
+    return FailureAnalysis(
+        domain_type, failures, _find_worst_failure(failures), unplaced=tuple(unplaced), warnings=warnings
+    )
 
 
-def _worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | None:
+def _find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | None:
     return min(failures, key=lambda failure: (-len(failure.stranded), -failure.moved, failure.domain), default=None)
 
 
@@ -197,7 +202,7 @@ class NodeFailureAnalyzer:
         """
         simulation, nodes = self._simulation, self._domains[domain]
         displaced = sorted(
-            self._movable_pods(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0)
+            self._list_movable_pods(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0)
         )
         stranded = []
         with simulation.cache.transaction():
@@ -212,7 +217,7 @@ class NodeFailureAnalyzer:
                         break
         return DomainFailure(domain, nodes, len(displaced), tuple(stranded))
 
-    def _movable_pods(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
+    def _list_movable_pods(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
         """Yield the reschedulable pods on these nodes: existing pods by node and age, and then new pods."""
         for node in nodes:
             yield from filter(_is_movable, self._simulation.existing_pods.get(node, ()))
@@ -222,7 +227,7 @@ class NodeFailureAnalyzer:
     def ignored_constraints(self) -> Iterator[str]:
         """Yield warnings about constraints that Kestrel ignores when it reschedules existing pods."""
         by_problem: dict[str, list[str]] = {}
-        for bound_pod in self._movable_pods([node for nodes in self._domains.values() for node in nodes]):
+        for bound_pod in self._list_movable_pods([node for nodes in self._domains.values() for node in nodes]):
             for problem in map(str, bound_pod.ignored):
                 by_problem.setdefault(problem, []).append(namespaced_name(bound_pod.obj))
         for problem, names in by_problem.items():

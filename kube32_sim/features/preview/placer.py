@@ -155,7 +155,7 @@ class Placer:
         self._preemptors[pod] = preemptor
         if pod in self._existing and not self.simulation.is_upstream:
             self._warn("pods would be preempted, and Kestrel ignores PodDisruptionBudgets")
-            for constraint in self._ignored_constraints(self._existing[pod]):
+            for constraint in self._find_ignored_constraints(self._existing[pod]):
                 self._warn(f"pod {self._names[pod]} is evicted, and rescheduling it ignores {constraint}")
         return Victim(
             self._names[pod],
@@ -164,7 +164,7 @@ class Placer:
             not self._is_recreated(pod),
         )
 
-    def _ignored_constraints(self, victim: BoundPod) -> Iterator[str]:
+    def _find_ignored_constraints(self, victim: BoundPod) -> Iterator[str]:
         yield from map(str, victim.ignored)
         for other in self._existing.values() if victim.entry.node is not None else ():
             for term in other.unsupported_terms:

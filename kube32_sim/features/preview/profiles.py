@@ -75,7 +75,7 @@ def create_simulation(
 def _load_kube32(
     state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
 ) -> SchedulingSimulation:
-    return _load_cache(kube32.PLUGINS, state, partial(kube32_warnings, state.nodes))
+    return _load_cache(kube32.PLUGINS, state, partial(collect_kube32_warnings, state.nodes))
 
 
 def _load_kubernetes(
@@ -85,7 +85,7 @@ def _load_kubernetes(
         f"{pod.source}: {reason}" for pod in candidates if (reason := check_resource_claims(pod.obj["spec"]))
     ]:
         raise PreviewError("\n".join(dict.fromkeys(problems)))
-    return _load_cache(kubernetes.PLUGINS, resolve_priorities(state), pending_pod_warnings)
+    return _load_cache(kubernetes.PLUGINS, resolve_priorities(state), collect_pending_pod_warnings)
 
 
 def resolve_priorities(state: ClusterState) -> ClusterState:
@@ -139,9 +139,9 @@ def _load_kestrel(
         raise PreviewError("\n".join(dict.fromkeys(lines)))
     nodes = {node.name: node for node, _ in translated_nodes}
     warnings = [
-        *_node_warnings(state.nodes, nodes.values(), NODE in users),
-        *_pod_warnings(new, bound, nodes),
-        *pending_pod_warnings([namespaced_name(pod) for pod in state.pods if needs_scheduling(pod)]),
+        *_collect_node_warnings(state.nodes, nodes.values(), NODE in users),
+        *_collect_pod_warnings(new, bound, nodes),
+        *collect_pending_pod_warnings([namespaced_name(pod) for pod in state.pods if needs_scheduling(pod)]),
     ]
     for pod in bound:
         for problem in pod.translation.accounting_problems:
@@ -212,7 +212,7 @@ def _manifest_path(pod: TranslatedPod, field: str) -> str:
     return f"{pod.template_path}.{field}" if pod.template_path else field
 
 
-def _nodes_without_label(nodes: Iterable[JsonObject], label: str) -> list[str]:
+def _find_nodes_without_label(nodes: Iterable[JsonObject], label: str) -> list[str]:
     return [node["metadata"]["name"] for node in nodes if label not in (node["metadata"].get("labels") or {})]
 
 
@@ -237,7 +237,7 @@ def _find_pod_per_topology(new: Iterable[TranslatedPod], bound: Iterable[Transla
 
 def _validate_topology(nodes: Sequence[JsonObject], users: Mapping[str, str]) -> Iterator[str]:
     """Yield an error if affinity terms rely on zone labels that are missing or hostnames that are duplicated."""
-    zoneless = _nodes_without_label(nodes, ZONE_LABEL)
+    zoneless = _find_nodes_without_label(nodes, ZONE_LABEL)
     if ZONE in users and zoneless:
         yield f"no label {ZONE_LABEL} on node {format_names(zoneless)}, but {users[ZONE]} has zone affinity terms"
     if NODE in users:
@@ -258,7 +258,7 @@ def _group_by_hostname(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
 def _assume_bound_pods(
     cache: SchedulerCache, bound: Iterable[TranslatedPod], objects: Sequence[JsonObject]
 ) -> Iterator[BoundPod]:
-    zoneless = dict.fromkeys(_nodes_without_label(objects, ZONE_LABEL))
+    zoneless = dict.fromkeys(_find_nodes_without_label(objects, ZONE_LABEL))
     for pod in bound:
         node = cache.table.nodes.get(pod.obj["spec"]["nodeName"])
         if node is None:
@@ -273,20 +273,22 @@ def _assume_bound_pods(
         yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints), pod.translation.unsupported_terms)
 
 
-def kube32_warnings(nodes: Sequence[JsonObject], pending: Sequence[str]) -> Iterator[str]:
+def collect_kube32_warnings(nodes: Sequence[JsonObject], pending: Sequence[str]) -> Iterator[str]:
     """Yield warnings about pending pods and about using the kube32 profile without boards."""
     if nodes and not any(map(reports_free_resources, nodes)):
         yield "no boards found, and the kube32 profile ignores cpu, taints and affinity; use --profile kubernetes"
-    yield from pending_pod_warnings(pending)
+    yield from collect_pending_pod_warnings(pending)
 
 
-def pending_pod_warnings(names: Collection[str]) -> Iterator[str]:
+def collect_pending_pod_warnings(names: Collection[str]) -> Iterator[str]:
     """Yield a warning that the preview ignores these pending pods, if there are any."""
     if names:
         yield f"pending pods are ignored but may be scheduled first: {format_names(names)}"
 
 
-def _node_warnings(objects: Sequence[JsonObject], nodes: Collection[Node], uses_hostnames: bool) -> Iterator[str]:
+def _collect_node_warnings(
+    objects: Sequence[JsonObject], nodes: Collection[Node], uses_hostnames: bool
+) -> Iterator[str]:
     for taint, names in _group_by_soft_taint(objects).items():
         yield f"taint {taint} of node {format_names(names)} is ignored: Kestrel does not support soft taints"
     for index, resource in enumerate(RESOURCES):
@@ -301,7 +303,7 @@ def _node_warnings(objects: Sequence[JsonObject], nodes: Collection[Node], uses_
         yield (
             f"node {format_names(not_ready)} is not Ready: Kestrel checks only taints and may still place pods there"
         )
-    unlabeled = _nodes_without_label(objects, HOSTNAME_LABEL)
+    unlabeled = _find_nodes_without_label(objects, HOSTNAME_LABEL)
     if uses_hostnames and unlabeled:
         yield f"no label {HOSTNAME_LABEL} on node {format_names(unlabeled)}: affinity terms use the node name instead"
 
@@ -323,7 +325,7 @@ def _group_by_soft_taint(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
     return groups
 
 
-def _pod_warnings(
+def _collect_pod_warnings(
     new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod], nodes: Collection[str]
 ) -> Iterator[str]:
     for pod in new:

@@ -125,21 +125,21 @@ def expand_manifests(
             )
         state = with_claims(state, claims)
     parse_warnings = [f"{manifest.source}: {text}" for manifest in manifests for text in manifest.warnings]
-    missing = _namespace_warnings(manifests, workloads, state)
-    order = _creation_order_warnings(pods)
+    missing = _collect_namespace_warnings(manifests, workloads, state)
+    order = _collect_creation_order_warnings(pods)
     return pods, replace(
         state, warnings=[*state.warnings, *parse_warnings, *skipped, *replaced, *empty, *missing, *order]
     )
 
 
-def _creation_order_warnings(pods: Iterable[CandidatePod]) -> Iterator[str]:
+def _collect_creation_order_warnings(pods: Iterable[CandidatePod]) -> Iterator[str]:
     """Warn if several controllers create the pods, because they run in no fixed order."""
     kinds = list(dict.fromkeys(pod.owner.partition("/")[0] for pod in pods if pod.owner))
     if len(kinds) > 1:
         yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
 
 
-def _namespace_warnings(
+def _collect_namespace_warnings(
     manifests: Iterable[Manifest], workloads: Iterable[_Workload], state: ClusterState
 ) -> Iterator[str]:
     """Warn about workload namespaces that are in neither the cluster nor the manifests."""

@@ -108,13 +108,13 @@ def evaluated_nodes(monkeypatch):
     """The names of the nodes that preemption evaluates exactly."""
     names = []
     by_size, by_affinity = (
-        preemption.PreemptionEvaluator._victims_by_requests,
+        preemption.PreemptionEvaluator._select_victims_by_requests,
         preemption.PreemptionEvaluator._select_victims_with_affinity,
     )
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
     monkeypatch.setattr(
         preemption.PreemptionEvaluator,
-        "_victims_by_requests",
+        "_select_victims_by_requests",
         lambda self, pod, name: names.append(name) or by_size(self, pod, name),
     )
     monkeypatch.setattr(

@@ -156,7 +156,7 @@ class Dispatcher:
     async def _match(
         self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations
     ) -> ResourceType | None:
-        """Return the resource type in which to send the request, or None if the webhook does not match."""
+        """Return the resource type to convert the request to, or None if the webhook does not match."""
         resource_type = hook.matcher.find_matching_type(request, hooks.equivalents, self._cluster)
         if resource_type is None or hook.conditions is None:
             return resource_type
