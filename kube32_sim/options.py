@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     T = TypeVar("T", bound=DataclassInstance)
 
 
-def flag_name(name: str) -> str:
+def format_flag_name(name: str) -> str:
     """Return the command-line option for a field name."""
     return f"--{name.replace('_', '-')}"
 
@@ -44,7 +44,7 @@ def pop_dataclass(cls: type[T], values: dict[str, Any]) -> T:
     return cls(**{option.name: values.pop(option.name) for option in fields(cls)})
 
 
-def _limit_field(default: float, text: str, minimum: float = 1) -> Any:
+def _declare_limit_field(default: float, text: str, minimum: float = 1) -> Any:
     """Declare a limit with its help text and minimum. A float default marks a duration in seconds."""
     return field(default=default, metadata={"text": text, "minimum": minimum})
 
@@ -53,45 +53,55 @@ def _limit_field(default: float, text: str, minimum: float = 1) -> Any:
 class Limits:
     """Server limits in bytes, counts or seconds, each with a flag. Invalid values raise ValueError."""
 
-    max_request_body_bytes: int = _limit_field(3 << 20, "Maximum size of a request body. Larger requests get HTTP 413.")
-    max_object_bytes: int = _limit_field(1536 << 10, "Maximum size of a stored object. Larger writes get HTTP 413.")
-    max_url_bytes: int = _limit_field(64 << 10, "Maximum length of a request URL. Longer URLs get HTTP 414.", 1 << 10)
-    max_header_bytes: int = _limit_field(
+    max_request_body_bytes: int = _declare_limit_field(
+        3 << 20, "Maximum size of a request body. Larger requests get HTTP 413."
+    )
+    max_object_bytes: int = _declare_limit_field(
+        1536 << 10, "Maximum size of a stored object. Larger writes get HTTP 413."
+    )
+    max_url_bytes: int = _declare_limit_field(
+        64 << 10, "Maximum length of a request URL. Longer URLs get HTTP 414.", 1 << 10
+    )
+    max_header_bytes: int = _declare_limit_field(
         1 << 20, "Maximum total size of a request's headers. Larger headers get HTTP 431.", 4 << 10
     )
-    max_connections: int = _limit_field(
+    max_connections: int = _declare_limit_field(
         10_000, "Maximum number of open connections. Further connections get HTTP 429 and are closed."
     )
-    max_requests_inflight: int = _limit_field(
+    max_requests_inflight: int = _declare_limit_field(
         400,
         "Maximum number of concurrent reads. Further reads are queued, and get HTTP 429 if the queue is full or "
         "they wait too long.",
     )
-    max_mutating_requests_inflight: int = _limit_field(
+    max_mutating_requests_inflight: int = _declare_limit_field(
         200,
         "Maximum number of concurrent writes. Further writes are queued, and get HTTP 429 if the queue is full or "
         "they wait too long.",
     )
-    max_watches: int = _limit_field(
+    max_watches: int = _declare_limit_field(
         10_000, "Maximum number of open watches and log streams. Further ones get HTTP 429."
     )
-    max_watch_backlog_bytes: int = _limit_field(
+    max_watch_backlog_bytes: int = _declare_limit_field(
         32 << 20, "Maximum unread data for one watcher before it is disconnected.", 1 << 16
     )
-    max_total_backlog_bytes: int = _limit_field(
+    max_total_backlog_bytes: int = _declare_limit_field(
         512 << 20, "Maximum unread data for all watchers. Those furthest behind are disconnected first.", 1 << 16
     )
-    request_timeout: float = _limit_field(
+    request_timeout: float = _declare_limit_field(
         60.0, "Timeout for requests other than watches. Slower requests get HTTP 504.", 0.1
     )
-    min_request_timeout: int = _limit_field(1800, "Watches that set no timeout are closed after N to 2N seconds.", 1)
-    watch_history_events: int = _limit_field(
+    min_request_timeout: int = _declare_limit_field(
+        1800, "Watches that set no timeout are closed after N to 2N seconds.", 1
+    )
+    watch_history_events: int = _declare_limit_field(
         50_000,
         "Maximum number of events in the watch history. Watches and lists at an older resourceVersion get HTTP 410.",
     )
-    watch_history_bytes: int = _limit_field(64 << 20, "Maximum size of the old object versions in the watch history.")
-    watch_history_duration: float = _limit_field(600.0, "Maximum age of the events in the watch history.", 1.0)
-    read_header_timeout: float = _limit_field(
+    watch_history_bytes: int = _declare_limit_field(
+        64 << 20, "Maximum size of the old object versions in the watch history."
+    )
+    watch_history_duration: float = _declare_limit_field(600.0, "Maximum age of the events in the watch history.", 1.0)
+    read_header_timeout: float = _declare_limit_field(
         32.0, "Timeout for receiving a request's headers. Slower requests get HTTP 408.", 0.1
     )
 
@@ -99,7 +109,9 @@ class Limits:
         for limit in fields(self):
             value, minimum = getattr(self, limit.name), limit.metadata["minimum"]
             if value < minimum:
-                raise ValueError(format_invalid_value(flag_name(limit.name), value, f"must be at least {minimum}"))
+                raise ValueError(
+                    format_invalid_value(format_flag_name(limit.name), value, f"must be at least {minimum}")
+                )
 
 
 DEFAULT_LIMITS = Limits()
@@ -107,7 +119,7 @@ DEFAULT_LIMITS = Limits()
 ELECTION_JITTER = 1.2  # client-go's JitterFactor: maximum extra wait as a multiple of the retry period
 
 
-def _option_field(default: Any, text: str, default_text: str) -> Any:
+def _declare_option_field(default: Any, text: str, default_text: str) -> Any:
     return field(default=default, metadata={"text": text, "default_text": default_text})
 
 
@@ -115,20 +127,22 @@ def _option_field(default: Any, text: str, default_text: str) -> Any:
 class LeaderElectionOptions:
     """The `--leader-elect*` options. Durations are in seconds. Invalid values raise ValueError."""
 
-    leader_elect: bool | None = _option_field(
+    leader_elect: bool | None = _declare_option_field(
         None, "Elect one of the replicas that share an etcd cluster to run the controllers and nodes.", "true with etcd"
     )
-    leader_elect_lease_duration: float = _option_field(
+    leader_elect_lease_duration: float = _declare_option_field(
         15.0, "Time without a renewal after which another replica can become leader, in whole seconds.", "15s"
     )
-    leader_elect_renew_deadline: float = _option_field(
+    leader_elect_renew_deadline: float = _declare_option_field(
         10.0, "Time without a successful renewal after which the leader steps down.", "10s"
     )
-    leader_elect_retry_period: float = _option_field(
+    leader_elect_retry_period: float = _declare_option_field(
         2.0, "Interval between attempts to acquire or renew the Lease.", "2s"
     )
-    leader_elect_resource_name: str = _option_field("kube32-sim", "Name of the leader election Lease.", "kube32-sim")
-    leader_elect_resource_namespace: str = _option_field(
+    leader_elect_resource_name: str = _declare_option_field(
+        "kube32-sim", "Name of the leader election Lease.", "kube32-sim"
+    )
+    leader_elect_resource_namespace: str = _declare_option_field(
         "kube-system", "Namespace of the leader election Lease.", "kube-system"
     )
 
@@ -148,14 +162,14 @@ class LeaderElectionOptions:
             raise ValueError(format_invalid_value("--leader-elect-renew-deadline", f"{deadline:g}s", reason))
         for name in ("leader_elect_resource_name", "leader_elect_resource_namespace"):
             if not getattr(self, name):
-                raise ValueError(format_invalid_value(flag_name(name), "", "must not be empty"))
+                raise ValueError(format_invalid_value(format_flag_name(name), "", "must not be empty"))
 
 
 def add_election_flags(group: argparse._ArgumentGroup, parse_duration: Callable[[str], float]) -> None:
     """Add the leader election flags to an argument group."""
     for option in fields(LeaderElectionOptions):
         text = f"{option.metadata['text']} (default: {option.metadata['default_text']})"
-        add = partial(group.add_argument, flag_name(option.name), default=option.default, help=text)
+        add = partial(group.add_argument, format_flag_name(option.name), default=option.default, help=text)
         if option.default is None:
             add(type=_parse_bool, metavar="BOOL", nargs="?", const=True)
         elif isinstance(option.default, float):
@@ -199,7 +213,7 @@ class EtcdTlsOptions:
 
 def add_etcd_flags(group: argparse._ArgumentGroup) -> None:
     for option in fields(EtcdTlsOptions):
-        group.add_argument(flag_name(option.name), type=Path, metavar="FILE", help=option.metadata["text"])
+        group.add_argument(format_flag_name(option.name), type=Path, metavar="FILE", help=option.metadata["text"])
 
 
 NO_ETCD_TLS = EtcdTlsOptions()
@@ -613,7 +627,7 @@ def _check_numeric_options(options: ServeOptions) -> None:
             raise OptionError(format_invalid_value(option, f"{seconds:g}s", "must be at least 10ms"))
 
 
-def default_node_type(profile: str) -> str:
+def get_default_node_type(profile: str) -> str:
     """Return the default of `--board` for a profile."""
     return _resolve_node_types(ServeOptions(profile=profile))[0]
 

@@ -22,7 +22,7 @@ def run_until_stopped(work: Work) -> None:
     logging.basicConfig(stream=sys.stderr, level=logging.INFO, format=LOG_FORMAT)
     _raise_open_file_limit()
     try:
-        with asyncio.Runner(loop_factory=_loop_factory()) as runner:
+        with asyncio.Runner(loop_factory=_get_loop_factory()) as runner:
             runner.run(_run_with_signal_handlers(work))
     except KeyboardInterrupt:  # on platforms without event loop signal handlers
         return
@@ -57,7 +57,7 @@ async def _run_with_signal_handlers(work: Work) -> None:
             raise
 
 
-def _loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
+def _get_loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
     """Return uvloop's event loop factory if uvloop is installed."""
     try:
         import uvloop

@@ -16,7 +16,7 @@ _REFRESH_SECONDS = 0.1
 
 
 @contextmanager
-def progress_bar(total: int, description: str, delay: float = 0.5) -> Iterator[Callable[[int], None]]:
+def show_progress_bar(total: int, description: str, delay: float = 0.5) -> Iterator[Callable[[int], None]]:
     """Show a progress bar on stderr if it is a terminal, and erase the bar on exit.
 
     Args:
@@ -53,7 +53,7 @@ def progress_bar(total: int, description: str, delay: float = 0.5) -> Iterator[C
 
 
 @contextmanager
-def percent_bar(description: str) -> Iterator[Callable[[int, int], None]]:
+def show_percent_bar(description: str) -> Iterator[Callable[[int, int], None]]:
     """Show a percentage bar. The yielded function takes the total and completed numbers of steps."""
     reported = 0
 
@@ -63,7 +63,7 @@ def percent_bar(description: str) -> Iterator[Callable[[int, int], None]]:
         advance(percent - reported)
         reported = percent
 
-    with progress_bar(100, description) as advance:
+    with show_progress_bar(100, description) as advance:
         yield update
 
 

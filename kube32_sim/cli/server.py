@@ -7,7 +7,7 @@ import gc
 from dataclasses import replace
 
 from kube32_sim.cli.banner import format_banner
-from kube32_sim.client.kubeconfig import absolute_path
+from kube32_sim.client.kubeconfig import to_absolute_path
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import KUBECONFIG, ServeOptions
 
@@ -22,7 +22,7 @@ def _tune_gc() -> None:
 
 async def serve(options: ServeOptions) -> None:
     """Start a cluster, print the banner and run until cancelled."""
-    path = absolute_path(options.kubeconfig or KUBECONFIG)
+    path = to_absolute_path(options.kubeconfig or KUBECONFIG)
     gc.disable()  # avoid repeatedly scanning the objects being loaded from the store
     async with Cluster(replace(options, kubeconfig=path)) as cluster:
         _tune_gc()

@@ -154,7 +154,7 @@ class FailoverClient:
 
         async with AsyncExitStack() as stack:
             client, events = await self._call(open_watch, is_read=True)
-            yield _iter_until_disconnect(events) if client is self._clients[self._index] else _empty_watch()
+            yield _iter_until_disconnect(events) if client is self._clients[self._index] else _yield_no_events()
 
 
 def _describe_error(error: ApiError | UnreachableError) -> str:
@@ -177,7 +177,7 @@ async def _iter_until_disconnect(events: AsyncIterator[WatchEvent]) -> AsyncIter
         log.debug("%s", error)
 
 
-async def _empty_watch() -> AsyncIterator[WatchEvent]:
+async def _yield_no_events() -> AsyncIterator[WatchEvent]:
     """Yield no events, for a watch whose replica failed while it was being opened."""
     return
     yield

@@ -83,7 +83,7 @@ def build_kubeconfig(access: Access) -> JsonObject:
     }
 
 
-def absolute_path(path: Path) -> Path:
+def to_absolute_path(path: Path) -> Path:
     """Return an absolute path without `..`, preserving a symlink in the last component."""
     path = path.expanduser().absolute()
     return path.parent.resolve() / path.name if ".." in path.parts else path
@@ -97,7 +97,7 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     """
     import yaml
 
-    path = absolute_path(path)
+    path = to_absolute_path(path)
     if kind := special_file_type(path):
         raise KubeconfigError(f"the kubeconfig {path} is {kind}; specify a regular file with --kubeconfig")
     old_server = read_server_url(path)
@@ -151,7 +151,7 @@ def find_access(
     `context` is set, the last step also searches `~/.kube/config`, and `server` overrides the context's address.
     """
     if server and not context:
-        return _access_from_url(server if "://" in server else f"http://{server}")
+        return _build_access_from_url(server if "://" in server else f"http://{server}")
     listed = [kubeconfig] if kubeconfig else list(filter(None, environ.get("KUBECONFIG", "").split(os.pathsep)))
     defaults = [KUBECONFIG, KUBECTL_CONFIG] if context else [KUBECONFIG]
     paths = [path.expanduser() for path in (map(Path, listed) if listed else defaults)]
@@ -183,7 +183,7 @@ def find_servers(
     return list(by_url.values())
 
 
-def _access_from_url(url: str) -> Access:
+def _build_access_from_url(url: str) -> Access:
     """Move any username and password out of a URL, because the URL appears in messages."""
     scheme, _, rest = url.partition("://")
     authority, slash, path = rest.partition("/")
@@ -239,7 +239,7 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
     )
     if server:
         scheme = access.server.partition("://")[0]
-        override = _access_from_url(server if "://" in server else f"{scheme}://{server}")
+        override = _build_access_from_url(server if "://" in server else f"{scheme}://{server}")
         if scheme == "https" and not override.server.startswith("https:"):
             return replace(override, namespace=access.namespace)  # Do not send the credentials in clear text.
         access = replace(access, server=override.server)

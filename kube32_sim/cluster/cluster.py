@@ -68,7 +68,7 @@ from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.controller_manager import ControllerManager, MeteredBinder, create_recorder, create_scheduler
 from kube32_sim.cluster.credentials import ensure_signing_key
-from kube32_sim.cluster.dependencies import build_dependencies, build_server_tls, fork_dependencies
+from kube32_sim.cluster.dependencies import build_dependencies, build_fork_dependencies, build_server_tls
 from kube32_sim.cluster.leadership import LazyComponents, LeaderCandidate, LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import to_startup_error
@@ -78,8 +78,8 @@ from kube32_sim.cluster.wiring import (
     SimApiDependencies,
     Stoppable,
     build_admission_config,
+    get_placement_options,
     load_faults,
-    placement_options,
     register_metrics_api,
     register_virtual_resources,
     with_faults,
@@ -147,7 +147,7 @@ class Cluster:
 
     async def _build(self) -> None:
         options, fork_state = self.options, self._fork_state
-        deps = await build_dependencies(options) if fork_state is None else fork_dependencies(fork_state)
+        deps = await build_dependencies(options) if fork_state is None else build_fork_dependencies(fork_state)
         self._stop_stack += deps.closers
         if options.profile is None:
             options = self.options = replace(options, profile=deps.profile)
@@ -242,7 +242,7 @@ class Cluster:
         options, fork_state = self.options, self._fork_state
         self._forks = LazyForkResource(self._create_fork, self.registry, fork_state.quota if fork_state else None)
         self._recording_buffer = RecordingBuffer(
-            self.store, self.clock, self.registry.authorizer, lambda: placement_options(options)
+            self.store, self.clock, self.registry.authorizer, lambda: get_placement_options(options)
         )
         self.faults = load_faults(options, self.clock)
         components = options, self.registry, self.hooks, scheduler

@@ -68,18 +68,18 @@ _SERVICE_ACCOUNTS = {
 """Upstream's kube-system ServiceAccount for each controller. Webhooks and policies can match on the user."""
 
 
-def _system_user(component: str) -> User:
+def _build_system_user(component: str) -> User:
     return User(f"system:{component}", "", ("system:authenticated",))
 
 
-def controller_user(controller_name: str) -> User:
+def build_controller_user(controller_name: str) -> User:
     """Return the user that a controller writes as: its ServiceAccount, or else its component's system user."""
     if controller_name == "scheduler":
-        return _system_user(SCHEDULER)
+        return _build_system_user(SCHEDULER)
     return (
         service_account_user("kube-system", _SERVICE_ACCOUNTS[controller_name])
         if controller_name in _SERVICE_ACCOUNTS
-        else _system_user(CONTROLLER_MANAGER)
+        else _build_system_user(CONTROLLER_MANAGER)
     )
 
 
@@ -112,7 +112,7 @@ async def create_scheduler(
 def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
     """Create the shared event recorder, which writes as kube-controller-manager or kube-scheduler."""
     clients = {
-        component: client.with_identity(component, _system_user(component), shared_results=True)
+        component: client.with_identity(component, _build_system_user(component), shared_results=True)
         for component in (CONTROLLER_MANAGER, SCHEDULER)
     }
     return EventRecorder(
@@ -258,7 +258,7 @@ class ControllerManager:
         """Create a runner that writes as the controller's user. Without `interval`, it reacts to events at once."""
         name, is_scheduler = controller.name, controller is self._scheduler
         field_manager = SCHEDULER if is_scheduler else CONTROLLER_MANAGER
-        client = self._client.with_identity(field_manager, controller_user(name), shared_results=True)
+        client = self._client.with_identity(field_manager, build_controller_user(name), shared_results=True)
         metrics = self._metrics.controllers.setdefault(
             name, SchedulerControllerMetrics(self._metrics.scheduling) if is_scheduler else ControllerMetrics()
         )

@@ -50,6 +50,6 @@ async def ensure_admin_token(store: Store) -> str:
     return (await store.get_or_create_private("administrator", lambda: secrets.token_urlsafe(32).encode())).decode()
 
 
-def last_revision(store: Store) -> int:
+def get_last_revision(store: Store) -> int:
     """Return the store's current revision, or 0 if the store contains no objects."""
     return store.revision if any(map(store.count, store.group_resources())) else 0

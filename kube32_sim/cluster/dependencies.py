@@ -19,7 +19,7 @@ from kube32_sim.apiserver.authentication.authenticator import read_tokens, selec
 from kube32_sim.apiserver.authentication.client_certificates import configure_tls
 from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
-from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, last_revision
+from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, get_last_revision
 from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve_stored_profile
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.options import ServeOptions
@@ -86,14 +86,14 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
         seed = options.seed if options.seed is not None else (0 if virtual else None)
         users_by_token, token = await _load_tokens(options, store)
         return ClusterDependencies(
-            clock, store, IdGenerator(seed, last_revision(store)), table, users_by_token, token, (closer,), profile
+            clock, store, IdGenerator(seed, get_last_revision(store)), table, users_by_token, token, (closer,), profile
         )
     except BaseException:
         await store.close()
         raise
 
 
-def fork_dependencies(state: ForkState) -> ClusterDependencies:
+def build_fork_dependencies(state: ForkState) -> ClusterDependencies:
     """Return the dependencies of a fork, which were copied from its parent cluster."""
     return ClusterDependencies(
         state.clock, state.store, state.ids, state.table, state.credentials.users_by_token, state.credentials.token

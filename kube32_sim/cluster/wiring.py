@@ -107,7 +107,7 @@ _PLACEMENT_OPTIONS = (
 )
 
 
-def placement_options(options: ServeOptions) -> dict[str, str]:
+def get_placement_options(options: ServeOptions) -> dict[str, str]:
     """Return the options that affect pod placement and timing, by field name. Unset options are omitted."""
     values = {name: getattr(options, name) for name in _PLACEMENT_OPTIONS}
     values["not_ready_timeout"], values["eviction_timeout"] = options.node_timeouts

@@ -61,13 +61,13 @@ class ClockResource:
     def _parse_duration(self, spec: JsonObject) -> float:
         duration = spec.get("duration", "")
         if not duration:
-            raise _invalid_error(errors.required(DURATION_FIELD, "must specify how far to advance, such as 330s"))
+            raise _build_invalid_error(errors.required(DURATION_FIELD, "must specify how far to advance, such as 330s"))
         try:
             seconds = parse_duration(duration)
         except ValueError as error:
-            raise _invalid_error(errors.invalid_value(DURATION_FIELD, duration, str(error))) from None
+            raise _build_invalid_error(errors.invalid_value(DURATION_FIELD, duration, str(error))) from None
         if self._clock.now() + seconds > MAX_TIME:
-            raise _out_of_range_error(duration)
+            raise _build_out_of_range_error(duration)
         return seconds
 
     async def _advance(self, seconds: float) -> float:
@@ -80,7 +80,7 @@ class ClockResource:
             await self._persist(reached)
             return reached
         except ValueError:  # a concurrent advance moved the clock too close to MAX_TIME
-            raise _out_of_range_error(f"{seconds:g}s") from None
+            raise _build_out_of_range_error(f"{seconds:g}s") from None
         except asyncio.CancelledError:
             if self._stopped:
                 detail = f"the clock stopped at {rfc3339_micro(self._clock.now())}"
@@ -96,11 +96,11 @@ class ClockResource:
             task.cancel()
 
 
-def _invalid_error(error: errors.FieldError) -> errors.ApiError:
+def _build_invalid_error(error: errors.FieldError) -> errors.ApiError:
     return errors.invalid(GROUP, "ClockAdvance", NAME, [error])
 
 
-def _out_of_range_error(duration: str) -> errors.ApiError:
-    return _invalid_error(
+def _build_out_of_range_error(duration: str) -> errors.ApiError:
+    return _build_invalid_error(
         errors.invalid_value(DURATION_FIELD, duration, f"the clock cannot advance past {rfc3339(MAX_TIME)}")
     )

@@ -231,7 +231,7 @@ class MemoryStore:
 
     def count_after(self, group_resource: GroupResource, namespace: str, after: str, revision: int) -> int:
         bucket = self.bucket(group_resource)
-        past = self._states_at(bucket, revision, namespace, after)
+        past = self._get_states_at(bucket, revision, namespace, after)
         difference = sum((old is not None) - (key in bucket.objects) for key, old in past.items())
         return bucket.count_after(namespace, after) + difference
 
@@ -265,7 +265,7 @@ class MemoryStore:
         self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
     ) -> Iterator[StoredObject]:
         bucket = self.bucket(group_resource)
-        past = self._states_at(bucket, revision, namespace, after)
+        past = self._get_states_at(bucket, revision, namespace, after)
         if not past:
             return map(bucket.objects.__getitem__, bucket.keys(namespace, after))
         unchanged = (key for key in bucket.keys(namespace, after) if key not in past)
@@ -275,7 +275,7 @@ class MemoryStore:
     def snapshot(self, group_resource: GroupResource, namespace: str, revision: int) -> Sequence[StoredObject]:
         return list(self.page(group_resource, namespace, revision))
 
-    def _states_at(
+    def _get_states_at(
         self, bucket: Bucket, revision: int, namespace: str, after: str | None
     ) -> dict[str, StoredObject | None]:
         """Return the state at `revision` of every key that has changed since, with None for absent objects.
@@ -310,7 +310,7 @@ class MemoryStore:
         bucket = self.bucket(group_resource)
         if key in bucket.objects:
             raise KeyExistsError(key)
-        return self._insert(bucket, self._new_revision(bucket, key, obj))
+        return self._insert(bucket, self._create_revision(bucket, key, obj))
 
     async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
         bucket = self.bucket(group_resource)
@@ -341,7 +341,7 @@ class MemoryStore:
         result["metadata"]["resourceVersion"] = str(current.revision)
         if not force and json_equal(result, current.object()):
             return Change(current, current, False)
-        stored = self._new_revision(bucket, key, result)
+        stored = self._create_revision(bucket, key, result)
         bucket.put(stored, current)
         self._index(stored, current)
         self._append(bucket, "MODIFIED", stored, current)
@@ -404,7 +404,7 @@ class MemoryStore:
             self._listeners.notify_heartbeat(event)
         return event
 
-    def _new_revision(self, bucket: Bucket, key: str, obj: JsonObject) -> StoredObject:
+    def _create_revision(self, bucket: Bucket, key: str, obj: JsonObject) -> StoredObject:
         revision, paths = self.last_revision + 1, bucket.resource_type.fields
         args = bucket.group_resource, key, obj, revision, paths, bucket.values(obj), self._decode_cache
         compress = len(bucket.objects) >= COMPRESSION_THRESHOLDS.get(bucket.group_resource, inf)

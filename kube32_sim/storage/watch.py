@@ -230,7 +230,7 @@ class WatchBroadcaster:
         """Register a watcher for all events after the current `position`, optionally without heartbeats."""
         self.flush()
         scopes = self._groups.setdefault(group_resource, {})
-        groups = scopes.setdefault(self._scope(selection), {})
+        groups = scopes.setdefault(self._get_scope(selection), {})
         new = WatchGroup(group_resource, selection, encoder, heartbeats)
         group = groups.setdefault(new.key, new)
         if group is new and heartbeats:
@@ -244,7 +244,7 @@ class WatchBroadcaster:
         if group.watchers.pop(watcher, group) is group or group.watchers:
             return
         scopes = self._groups[group.group_resource]
-        scope = self._scope(group.selection)
+        scope = self._get_scope(group.selection)
         del scopes[scope][group.key]
         if group.heartbeats:
             self._update_heartbeat_subscription(group.group_resource, -1)
@@ -266,14 +266,14 @@ class WatchBroadcaster:
             )
 
     @staticmethod
-    def _scope(selection: Selection) -> Scope:
+    def _get_scope(selection: Selection) -> Scope:
         if selection.name:
             return ("name", selection.name)
         if selection.exact is not None:
             return ("field", *selection.exact)
         return ("namespace", selection.namespace) if selection.namespace else ("all",)
 
-    def _candidate_groups(self, event: Event) -> Iterator[WatchGroup]:
+    def _iter_candidate_groups(self, event: Event) -> Iterator[WatchGroup]:
         scopes = self._groups.get(event.stored.group_resource)
         if not scopes:
             return
@@ -293,7 +293,7 @@ class WatchBroadcaster:
 
     def _on_event(self, event: Event) -> None:
         frame_cache: dict[Any, Any] = {}
-        for group in tuple(self._candidate_groups(event)):
+        for group in tuple(self._iter_candidate_groups(event)):
             if event.heartbeat and not group.heartbeats:
                 continue
             try:
@@ -308,11 +308,11 @@ class WatchBroadcaster:
                 continue
             if not self._dirty:
                 self._active_tasks.increment()
-                asyncio.get_running_loop().call_soon(self._scheduled_flush)
+                asyncio.get_running_loop().call_soon(self._run_scheduled_flush)
             self._dirty[group] = None
             group.pending.append(frame)
 
-    def _scheduled_flush(self) -> None:
+    def _run_scheduled_flush(self) -> None:
         self.flush()
         self._active_tasks.decrement()
 

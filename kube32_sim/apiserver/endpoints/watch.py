@@ -24,7 +24,7 @@ from kube32_sim.apiserver.endpoints.formats import ResponseFormat, create_watch_
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.registry.lists import WatchConverter, list_page
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.options import DEFAULT_LIMITS, Limits, flag_name
+from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster, Watcher
@@ -32,7 +32,7 @@ from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadca
 MAX_UNCONVERTED_EVENTS = 10_000  # per watch, while a conversion webhook is slow
 BATCH_BYTES = 256 << 10  # initial events are written in batches of about this size
 SLOW_READER_BYTES = 256 << 10  # backlog above which a client counts as slow
-BACKLOG_FLAGS = f"{flag_name('max_watch_backlog_bytes')} or {flag_name('max_total_backlog_bytes')}"
+BACKLOG_FLAGS = f"{format_flag_name('max_watch_backlog_bytes')} or {format_flag_name('max_total_backlog_bytes')}"
 BACKLOG_LOW_WATERMARK = 0.75  # eviction reduces the total backlog to this fraction of its limit
 WRITE_TIMEOUT = 60.0  # seconds for the client to read one batch of initial events
 TIMEOUT_JITTER_STEP = 0.618034  # the golden ratio spreads the timeouts of consecutive watches evenly
@@ -102,8 +102,8 @@ class StreamTracker:
         maximum = self._limits.max_watches
         if len(self._open) >= maximum:
             raise errors.too_many_requests(
-                f"too many watches: {maximum} are open ({flag_name('max_watches')}); try again later",
-                limit=flag_name("max_watches"),
+                f"too many watches: {maximum} are open ({format_flag_name('max_watches')}); try again later",
+                limit=format_flag_name("max_watches"),
             )
 
     def next_timeout(self) -> float:

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
-from kube32_sim.options import Limits, flag_name
+from kube32_sim.options import Limits, format_flag_name
 
 HandlerFunc = Callable[[RequestContext, str], Awaitable[web.StreamResponse]]
 QUEUE_LENGTH_PER_SEAT = 25  # generous, because connections run out first
@@ -105,7 +105,7 @@ class Deadline:
         if self.request.writer.output_size == 0:
             error = errors.timeout()
             if self.timer is None:  # otherwise the client's own timeout expired
-                error.limit = flag_name("request_timeout")
+                error.limit = format_flag_name("request_timeout")
             return error
         if self.request.transport is not None:
             self.request.transport.abort()
@@ -186,9 +186,11 @@ class InflightLimiter:
 
     def __init__(self, limits: Limits) -> None:
         timeout = limits.request_timeout / QUEUE_TIMEOUT_DIVISOR
-        self.reads = ConcurrencyLimiter(limits.max_requests_inflight, timeout, flag_name("max_requests_inflight"))
+        self.reads = ConcurrencyLimiter(
+            limits.max_requests_inflight, timeout, format_flag_name("max_requests_inflight")
+        )
         self.writes = ConcurrencyLimiter(
-            limits.max_mutating_requests_inflight, timeout, flag_name("max_mutating_requests_inflight")
+            limits.max_mutating_requests_inflight, timeout, format_flag_name("max_mutating_requests_inflight")
         )
         self.deadlines = DeadlineTracker(limits.request_timeout)
         self.write_throttle = WriteThrottle()

@@ -19,7 +19,7 @@ from kube32_sim.apis import sim
 from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.options import flag_name
+from kube32_sim.options import format_flag_name
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Remove, Store, Updater
 from kube32_sim.storage.objects import StoredObject
 
@@ -118,7 +118,7 @@ class InlineImageExtractor:
             error = errors.invalid_value(field, text if len(text) <= 80 else f"{text[:40]}...", problem)
             raise errors.invalid(request.resource_type.group, request.resource_type.kind, request.name, [error])
         if len(module) > self._max_bytes:
-            option = flag_name("max_object_bytes")
+            option = format_flag_name("max_object_bytes")
             reason = f"the module in {field} has {len(module)} bytes, limit is {self._max_bytes} ({option})"
             raise errors.too_large(f"Request entity too large: {reason}", option)
         return module

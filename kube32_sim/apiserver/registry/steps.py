@@ -25,7 +25,7 @@ from kube32_sim.apiserver.admission.plugins import lifecycle
 from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo, preserve_timestamps
 from kube32_sim.apiserver.registry.identity import check_name, check_update_preconditions, ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
-from kube32_sim.options import flag_name
+from kube32_sim.options import format_flag_name
 
 TransformFunc = Callable[[JsonObject], JsonObject]
 """Computes the new, decoded object from the stored one, or raises ApiError.
@@ -210,7 +210,7 @@ class WritePipeline:
         """Raise a 413 if an object exceeds the size limit, unless it is an update that does not grow it."""
         size, maximum = len(orjson.dumps(obj)), self._config.max_object_bytes
         if size > maximum and (old is None or size > len(orjson.dumps(old))):
-            option = flag_name("max_object_bytes")
+            option = format_flag_name("max_object_bytes")
             reason = f"Request entity too large: the object has {size} bytes, limit is {maximum} ({option})"
             raise errors.too_large(reason, option)
 

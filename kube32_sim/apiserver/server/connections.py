@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apiserver.endpoints.responses import encode_status
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
-from kube32_sim.options import Limits, flag_name
+from kube32_sim.options import Limits, format_flag_name
 
 CHECK_INTERVAL = 1.0  # seconds between checks for header timeouts
 MAX_HEADERS = 256
@@ -83,7 +83,7 @@ class Connection(web.RequestHandler):
         self.awaiting_headers = True
         connections.expect_headers(self)
         if connections.count > connections.limits.max_connections:
-            maximum, option = connections.limits.max_connections, flag_name("max_connections")
+            maximum, option = connections.limits.max_connections, format_flag_name("max_connections")
             reason = f"too many connections: {maximum} are open ({option}); please try again later"
             self.reject(errors.too_many_requests(reason, limit=option))
 
@@ -119,7 +119,7 @@ class Connection(web.RequestHandler):
 
     def on_header_timeout(self) -> None:
         if self._header_bytes:
-            option = flag_name("read_header_timeout")
+            option = format_flag_name("read_header_timeout")
             error = ApiError(408, "Timeout", f"timed out reading the request headers ({option})")
             error.limit = option
             self.reject(error)
@@ -178,11 +178,11 @@ REASON_PHRASES = {408: "Request Timeout", 429: "Too Many Requests", 431: "Reques
 
 def _too_large_error(code: int, subject: str, maximum: int, limit_field: str = "") -> ApiError:
     """Build a size limit error. `limit_field` names the `Limits` field if the limit is configurable."""
-    option = f" ({flag_name(limit_field)})" if limit_field else ""
+    option = f" ({format_flag_name(limit_field)})" if limit_field else ""
     error = ApiError(
         code, "RequestEntityTooLarge", f"Request entity too large: the limit on the {subject} is {maximum}{option}"
     )
-    error.limit = flag_name(limit_field) if limit_field else f"the limit on the {subject}"
+    error.limit = format_flag_name(limit_field) if limit_field else f"the limit on the {subject}"
     return error
 
 

@@ -45,7 +45,7 @@ from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.ui import is_ui_path, serve_file
-from kube32_sim.options import DEFAULT_LIMITS, Limits, flag_name
+from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
 
@@ -115,7 +115,7 @@ def _parse_request_line(line: str) -> tuple[str, Query, RequestInfo, Attributes]
 
 def body_too_large(maximum: int) -> ApiError:
     """Build upstream's 413 for an oversized body, naming the option if the limit is not the default."""
-    option = flag_name("max_request_body_bytes")
+    option = format_flag_name("max_request_body_bytes")
     suffix = "" if maximum == DEFAULT_LIMITS.max_request_body_bytes else f" ({option})"
     return errors.too_large(f"Request entity too large: limit is {maximum}{suffix}", option)
 

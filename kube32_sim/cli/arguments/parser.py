@@ -57,7 +57,7 @@ class Parser(argparse.ArgumentParser):
             return super()._get_value(action, arg_string)
         except argparse.ArgumentError as error:
             reason = "must be an integer" if action.type is int else error.message
-            self.error(format_invalid_value(_argument_name(action), arg_string, reason))
+            self.error(format_invalid_value(_get_argument_name(action), arg_string, reason))
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         if action.choices is None or value in action.choices:
@@ -67,7 +67,7 @@ class Parser(argparse.ArgumentParser):
             choices += RUN_PY_COMMANDS
         (closest,) = difflib.get_close_matches(value, choices, 1) or [_SYNONYMS.get(value)]
         suggestion = f'; did you mean "{closest}"?' if closest in choices else ""
-        self.error(format_invalid_value(_argument_name(action), value, format_choices(choices) + suggestion))
+        self.error(format_invalid_value(_get_argument_name(action), value, format_choices(choices) + suggestion))
 
     def _subcommands(self) -> Iterator[str]:
         for action in self._actions:
@@ -75,7 +75,7 @@ class Parser(argparse.ArgumentParser):
                 yield from action.choices
 
 
-def _argument_name(action: argparse.Action) -> str:
+def _get_argument_name(action: argparse.Action) -> str:
     return action.option_strings[-1] if action.option_strings else str(action.metavar)
 
 

@@ -21,7 +21,7 @@ from kube32_sim.options import (
     Limits,
     add_election_flags,
     add_etcd_flags,
-    flag_name,
+    format_flag_name,
 )
 
 
@@ -257,7 +257,7 @@ def _add_limit_options(group: argparse._ArgumentGroup) -> None:
     for limit in dataclasses.fields(Limits):
         is_duration = isinstance(limit.default, float)
         group.add_argument(
-            flag_name(limit.name),
+            format_flag_name(limit.name),
             type=parse_duration_argument if is_duration else int,
             default=f"{limit.default:g}s" if is_duration else limit.default,
             metavar="DURATION" if is_duration else "N",

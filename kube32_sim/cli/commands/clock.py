@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
-from kube32_sim.cli.progress import progress_bar, stderr_is_tty
+from kube32_sim.cli.progress import show_progress_bar, stderr_is_tty
 from kube32_sim.client import CLOCKS, Client
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.features.clock import NAME
@@ -66,7 +66,7 @@ async def _show_progress(client: Client, seconds: float, real_clock: RealClock) 
     """Poll the simulator's clock and update a progress bar until cancelled."""
     start = await _get_time(client)
     reported = 0
-    with progress_bar(int(seconds), "seconds") as progress:
+    with show_progress_bar(int(seconds), "seconds") as progress:
         while True:
             await real_clock.sleep(POLL_INTERVAL)
             elapsed = int(await _get_time(client) - start)

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.commands.fork import build_fork_access
 from kube32_sim.cli.commands.output import format_document, write_stdout
-from kube32_sim.cli.progress import percent_bar
+from kube32_sim.cli.progress import show_percent_bar
 from kube32_sim.client import FORKS, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access, read_access
@@ -74,7 +74,7 @@ async def _load_fork_state(name: str, access: Access) -> ClusterSnapshot:
 
 
 async def _load_server_state(name: str, access: Access) -> ClusterSnapshot:
-    with percent_bar(f"percent of {name}") as report_progress:
+    with show_percent_bar(f"percent of {name}") as report_progress:
         async with HttpClient(access, timeout=None) as client:
             try:
                 return await load_from_server(name, client, report_progress)

@@ -20,9 +20,9 @@ from kube32_sim.client import FORKS, Client
 from kube32_sim.client.kubeconfig import (
     Access,
     KubeconfigError,
-    absolute_path,
     find_access,
     read_server_url,
+    to_absolute_path,
     write_kubeconfig,
 )
 from kube32_sim.options import KUBECONFIG, CommandError
@@ -53,7 +53,7 @@ def _create_fork(parsed: argparse.Namespace, access: Access) -> None:
         _check_kubeconfig_path(Path(parsed.kubeconfig), access)
     fork = _request(access, _build_create_call(parsed.name, parsed.port))
     child_access = build_fork_access(access, fork)
-    path = Path(parsed.kubeconfig) if parsed.kubeconfig else default_kubeconfig_path(fork["metadata"]["name"])
+    path = Path(parsed.kubeconfig) if parsed.kubeconfig else get_default_kubeconfig_path(fork["metadata"]["name"])
     try:
         path = write_kubeconfig(path, child_access)
     except KubeconfigError:
@@ -62,7 +62,7 @@ def _create_fork(parsed: argparse.Namespace, access: Access) -> None:
     _print_result(fork, parsed.output, _format_banner(fork, access, child_access, path))
 
 
-def default_kubeconfig_path(name: str) -> Path:
+def get_default_kubeconfig_path(name: str) -> Path:
     return KUBECONFIG.with_name(f"{KUBECONFIG.name}-{name}").expanduser()
 
 
@@ -77,13 +77,13 @@ def _check_kubeconfig_path(path: Path, access: Access) -> None:
     """Reject a path that would overwrite the parent simulator's kubeconfig."""
     if read_server_url(path) == access.server:
         raise CommandError(
-            f"--kubeconfig: {absolute_path(path)} belongs to the simulator being forked; specify another file"
+            f"--kubeconfig: {to_absolute_path(path)} belongs to the simulator being forked; specify another file"
         )
 
 
 def _remove_kubeconfig(name: str, access: Access, fork: JsonObject) -> None:
     """Delete a fork's default kubeconfig, unless it now points to another server."""
-    path = default_kubeconfig_path(name)
+    path = get_default_kubeconfig_path(name)
     try:
         if read_server_url(path) == build_fork_access(access, fork).server:
             path.unlink()

@@ -9,9 +9,9 @@ from kube32_sim.options import (
     KUBELET_RULES_BY_PROFILE,
     OptionError,
     ServeOptions,
-    default_node_type,
     format_choices,
     format_invalid_value,
+    get_default_node_type,
 )
 
 
@@ -28,7 +28,7 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
     from kube32_sim.kubelet.node_types import load_node_types
 
     node_types = load_node_types(parsed.board_file)
-    board = default_node_type(parsed.profile) if parsed.board is None else parsed.board
+    board = get_default_node_type(parsed.profile) if parsed.board is None else parsed.board
     if board not in node_types:
         raise OptionError(format_invalid_value("--board", board, format_choices(node_types)))
     if parsed.count < 1:

@@ -151,7 +151,7 @@ def run_preview(parsed: argparse.Namespace) -> int:
     from kube32_sim.features.preview.placer import (
         MAX_NODE_RESULTS,
         create_placer,
-        missing_controller_warnings,
+        iter_missing_controller_warnings,
         place_all,
     )
     from kube32_sim.features.preview.printer import render
@@ -168,7 +168,7 @@ def run_preview(parsed: argparse.Namespace) -> int:
         raise PreviewError(f"-o {output} is limited to {MAX_NODE_RESULTS} per-node results: {size}; {hint}")
     with _open_progress_bar(len(pods), "pods") as progress:
         placements = place_all(placer, pods, details=output != "table", limit=parsed.limit, progress=progress)
-    for warning in dict.fromkeys((*state.warnings, *missing_controller_warnings(pods, profile), *placer.warnings)):
+    for warning in dict.fromkeys((*state.warnings, *iter_missing_controller_warnings(pods, profile), *placer.warnings)):
         print_stderr(f"Warning: {warning}")
     write_output(render(placements, placer.profile, output, state.outcomes))
     code = verify_placements(placements, state, profile) if parsed.verify else 0
@@ -245,9 +245,9 @@ def _run_async(coroutine: Coroutine[Any, Any, Any]) -> Any:
 
 
 def _open_progress_bar(total: int, unit: str) -> AbstractContextManager[Callable[[int], None]]:
-    from kube32_sim.cli.progress import progress_bar
+    from kube32_sim.cli.progress import show_progress_bar
 
-    return progress_bar(total, unit)
+    return show_progress_bar(total, unit)
 
 
 def is_analysis_requested(parsed: argparse.Namespace) -> bool:
@@ -330,12 +330,12 @@ def _find_manifest_pod(
 
     In the returned state, the pods that precede it in the manifests have already been scheduled.
     """
-    from kube32_sim.features.preview.explain import state_after_placing
+    from kube32_sim.features.preview.explain import compute_state_after_placing
 
     profile = parsed.profile
     pods, state = _plan_changes(parsed, state, namespace)
     index = _find_pod_index(parsed.explain, pods, namespace)
-    return state_after_placing(state, pods[:index], pods[index], profile), pods[index]
+    return compute_state_after_placing(state, pods[:index], pods[index], profile), pods[index]
 
 
 def _find_pod_index(text: str, pods: Sequence[CandidatePod], namespace: str) -> int:
@@ -392,7 +392,7 @@ def _is_pending(pod: JsonObject) -> bool:
 def _analyze_capacity(parsed: argparse.Namespace) -> int:
     from dataclasses import replace
 
-    from kube32_sim.cli.progress import progress_bar
+    from kube32_sim.cli.progress import show_progress_bar
     from kube32_sim.features.preview.capacity import MAX_PODS, CapacityPlanner, group_templates
     from kube32_sim.features.preview.capacity_printer import render
     from kube32_sim.features.preview.node_failure import estimate_resilient_capacity
@@ -403,12 +403,12 @@ def _analyze_capacity(parsed: argparse.Namespace) -> int:
     pods, expanded = _expand_manifests(parsed, replace(state, pods=()), namespace)
     state = replace(expanded, pods=state.pods)
     templates = group_templates(pods, dict(parsed.count))
-    with progress_bar(MAX_PODS, "pods") as progress:
+    with show_progress_bar(MAX_PODS, "pods") as progress:
         planner = CapacityPlanner(state, templates, profile, progress)
         result = planner.estimate(mix=len(templates) > 1 or bool(parsed.count))
     survival = None
     if parsed.survive:
-        with progress_bar(len(planner.rounds) + 1, "candidates") as progress:
+        with show_progress_bar(len(planner.rounds) + 1, "candidates") as progress:
             survival = estimate_resilient_capacity(planner, parsed.survive, progress)
     warnings = (*state.warnings, *result.warnings, *(survival.warnings if survival is not None else ()))
     return _print_result(render(profile, result, survival, parsed.output or "table"), warnings)

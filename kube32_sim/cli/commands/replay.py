@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, pluralize, print_stderr
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
-from kube32_sim.cli.progress import progress_bar
+from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay.files import Recording, encode_step, read_recording, read_steps
 from kube32_sim.features.replay.history import BOUND, Difference, PlacementStep, compare
@@ -53,7 +53,7 @@ def run(parsed: argparse.Namespace) -> int:
     options = build_replay_options(recording, **{name: getattr(parsed, name, None) for name in _OVERRIDE_OPTIONS})
     clock = RealClock()
     started = clock.monotonic()
-    with progress_bar(len(recording.entries), "requests") as progress:
+    with show_progress_bar(len(recording.entries), "requests") as progress:
         result = asyncio.run(replay_recording(recording, Cluster(options), speed=parsed.speed, progress=progress))
     duration = clock.monotonic() - started
     for note in result.notes:
@@ -106,20 +106,24 @@ def _format_report(report: ReplayReport) -> Sequence[str]:
 
 
 def _report_to_json(report: ReplayReport) -> JsonObject:
-    def step_to_json(step: PlacementStep | None) -> JsonObject | None:
+    def serialize_step(step: PlacementStep | None) -> JsonObject | None:
         return step.to_json() if step is not None else None
 
     result = report.result
 
-    def difference_to_json(difference: Difference) -> JsonObject:
-        obj = {"pod": difference.pod, "before": step_to_json(difference.before), "now": step_to_json(difference.now)}
-        return obj | ({"last": step_to_json(difference.last)} if difference.last is not None else {})
+    def serialize_difference(difference: Difference) -> JsonObject:
+        obj = {
+            "pod": difference.pod,
+            "before": serialize_step(difference.before),
+            "now": serialize_step(difference.now),
+        }
+        return obj | ({"last": serialize_step(difference.last)} if difference.last is not None else {})
 
     status = {
         "requests": result.requests,
         "passedOver": result.skipped,
         "refused": result.rejected,
         "placements": [step.to_json() for step in result.steps],
-        "differences": [difference_to_json(difference) for difference in report.differences],
+        "differences": [serialize_difference(difference) for difference in report.differences],
     }
     return {"apiVersion": API_VERSION, "kind": "Replay", "status": status}

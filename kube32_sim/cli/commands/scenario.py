@@ -118,13 +118,13 @@ def format_junit(reports: Sequence[ScenarioReport]) -> str:
         scenario = report.scenario
         attributes = {"classname": str(scenario.path), "name": scenario.name, "time": f"{report.duration:.3f}"}
         case = ElementTree.SubElement(suite, "testcase", attributes)
-        for line in _failure_lines(report):
+        for line in _format_failure_lines(report):
             ElementTree.SubElement(case, "failure", {"message": line[0]}).text = line[1]
     ElementTree.indent(suite)
     return ElementTree.tostring(suite, encoding="unicode", xml_declaration=True) + "\n"
 
 
-def _failure_lines(report: ScenarioReport) -> Iterator[tuple[str, str]]:
+def _format_failure_lines(report: ScenarioReport) -> Iterator[tuple[str, str]]:
     for result in report.failed:
         details = "\n".join(map(escape_unprintable, result.problem.splitlines()))
         yield escape_unprintable(f"{result.step.location} {result.step.text}, {_format_elapsed(result)}"), details

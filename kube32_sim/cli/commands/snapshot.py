@@ -9,7 +9,7 @@ import sys
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, pluralize, print_stderr
-from kube32_sim.cli.progress import percent_bar, progress_bar
+from kube32_sim.cli.progress import show_percent_bar, show_progress_bar
 from kube32_sim.client import Resource, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access
@@ -59,7 +59,7 @@ async def _save(access: Access, file: str, excluded: frozenset[Resource]) -> Sav
     async with HttpClient(access, timeout=None) as client:
         for _ in range(MAX_ATTEMPTS):
             try:
-                with files.open_writer(file) as writer, percent_bar("percent of all types") as progress:
+                with files.open_writer(file) as writer, show_percent_bar("percent of all types") as progress:
                     return await save(SnapshotSaver(client, excluded), writer.write, progress)
             except RevisionExpiredError:
                 if files.is_stream(file):
@@ -72,7 +72,7 @@ async def _load(access: Access, objects: SnapshotContents, options: LoadOptions)
         print_stderr(f"kube32-sim: {warning}")
     name = f"load-{IdGenerator().suffix(10)}"
     async with HttpClient(access, timeout=None) as client:
-        with progress_bar(len(objects.lines), "objects") as progress:
+        with show_progress_bar(len(objects.lines), "objects") as progress:
             return await load(client, name, objects, options, progress)
 
 

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NAMESPACES, PODS
-from kube32_sim.features.preview.boards import nodes_without_pods, release_pods, revision_of
+from kube32_sim.features.preview.boards import copy_nodes_without_pods, get_revision, release_pods
 from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES, resolve_priorities
@@ -83,7 +83,7 @@ def _order_by_revision(state: ClusterState) -> list[StoreItem]:
     A node's status includes every pod that is not newer than the node, so nodes come last among equal revisions.
     """
     items = [(group_resource, obj) for name, group_resource in GROUP_RESOURCES.items() for obj in getattr(state, name)]
-    return sorted(items, key=lambda item: (revision_of(item[1]), item[0] == GROUP_RESOURCES["nodes"]))
+    return sorted(items, key=lambda item: (get_revision(item[1]), item[0] == GROUP_RESOURCES["nodes"]))
 
 
 def _order_by_age(state: ClusterState) -> list[StoreItem]:
@@ -96,7 +96,7 @@ def _order_by_age(state: ClusterState) -> list[StoreItem]:
     from kube32_sim.scheduler.kestrel import binding_sort_key
 
     pods = sorted(
-        (_without_deletion_metadata(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_sort_key
+        (_copy_without_deletion_metadata(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_sort_key
     )
     others = [
         (GROUP_RESOURCES[name], obj)
@@ -106,7 +106,7 @@ def _order_by_age(state: ClusterState) -> list[StoreItem]:
     return [*((GROUP_RESOURCES["pods"], pod) for pod in pods), *others]
 
 
-def _without_deletion_metadata(pod: JsonObject) -> JsonObject:
+def _copy_without_deletion_metadata(pod: JsonObject) -> JsonObject:
     return {**pod, "metadata": {key: value for key, value in pod["metadata"].items() if not key.startswith("deletion")}}
 
 
@@ -149,11 +149,11 @@ async def _delete_pods(cluster: Cluster, pods: Iterable[JsonObject]) -> None:
         if store.get(POD_RESOURCE, namespaced_name(pod)) is not None:
             await store.delete(POD_RESOURCE, namespaced_name(pod), lambda _: None)
         if (node := store.get(nodes, pod["spec"].get("nodeName", ""))) is not None:
-            await store.update(nodes, node.key, partial(_node_without_pod, pod))
+            await store.update(nodes, node.key, partial(_copy_node_without_pod, pod))
 
 
-def _node_without_pod(pod: JsonObject, node: StoredObject) -> JsonObject:
-    return nodes_without_pods([node.copy()], [pod], node.revision)[0]
+def _copy_node_without_pod(pod: JsonObject, node: StoredObject) -> JsonObject:
+    return copy_nodes_without_pods([node.copy()], [pod], node.revision)[0]
 
 
 async def create_pod(cluster: Cluster, pod: CandidatePod) -> JsonObject:

@@ -125,12 +125,12 @@ class ClusterCache:
 
     def on_node_event(self, event: WatchEvent) -> None:
         name = event.object["metadata"]["name"]
-        before = self._node_fingerprint(name)
+        before = self._get_node_fingerprint(name)
         if event.type == "DELETED":
             self._drop_node(name)
         else:
             self._put_node(event.object)
-        self.changes += self._node_fingerprint(name) != before  # A heartbeat changes nothing visible
+        self.changes += self._get_node_fingerprint(name) != before  # A heartbeat changes nothing visible
 
     def on_pod_event(self, event: WatchEvent) -> None:
         if event.type == "DELETED":
@@ -139,7 +139,7 @@ class ClusterCache:
             self._put_pod(event.object)
         self.changes += 1
 
-    def _node_fingerprint(self, name: str) -> object:
+    def _get_node_fingerprint(self, name: str) -> object:
         node = self._cache.table.nodes.get(name)
         return self._nodes.get(name), node and (node.free, node.capacity)
 
@@ -170,7 +170,7 @@ class ClusterCache:
         self._pods.pop(key, None)
         self._cache.drop_pod(key)
 
-    def _visible_pods(self) -> Iterable[_PodSummary]:
+    def _iter_visible_pods(self) -> Iterable[_PodSummary]:
         prefix = f"{self._namespace}/" if self._namespace else ""
         return (pod for key, pod in self._pods.items() if key.startswith(prefix))
 
@@ -178,7 +178,7 @@ class ClusterCache:
         """Return the columns for boards if the cluster has any, and otherwise the CPU and memory columns."""
         return BOARD_LAYOUT if any(node.is_board for node in self._nodes.values()) else NODE_LAYOUT
 
-    def _free_by_node(self, layout: Layout) -> Mapping[str, Mapping[str, int]]:
+    def _compute_free_by_node(self, layout: Layout) -> Mapping[str, Mapping[str, int]]:
         """Return each node's free resources, by kube32's rules for the board layout and kube-scheduler's otherwise."""
         if layout is BOARD_LAYOUT:
             return {name: amounts_by_name(node.free) for name, node in self._cache.table.nodes.items()}
@@ -190,12 +190,12 @@ class ClusterCache:
 
     def node_rows(self, sort: str = "name") -> list[NodeRow]:
         """Return the node rows, sorted by name, by highest resource usage or by most pods."""
-        pods = [pod for pod in self._visible_pods() if not pod.finished]
+        pods = [pod for pod in self._iter_visible_pods() if not pod.finished]
         count, running = Counter(pod.node for pod in pods), Counter(pod.node for pod in pods if pod.running)
         layout = self.layout()
-        free_by_node = self._free_by_node(layout)
+        free_by_node = self._compute_free_by_node(layout)
         rows = []
-        for name in sorted(self._nodes, key=_natural_sort_key):
+        for name in sorted(self._nodes, key=_build_natural_sort_key):
             node, amounts = self._nodes[name], self._cache.table.nodes[name]
             capacity = amounts_by_name(amounts.capacity) if layout is BOARD_LAYOUT else node.capacity
             capacity = {resource: capacity[resource] for resource in layout.titles if capacity.get(resource)}
@@ -209,12 +209,12 @@ class ClusterCache:
 
     def pending_pods(self) -> list[PendingPod]:
         """Return the pending pods, sorted by name."""
-        pending = [pod.pending for pod in self._visible_pods() if pod.pending is not None]
-        return sorted(pending, key=lambda entry: _natural_sort_key(entry.pod))
+        pending = [pod.pending for pod in self._iter_visible_pods() if pod.pending is not None]
+        return sorted(pending, key=lambda entry: _build_natural_sort_key(entry.pod))
 
     def count_pods(self) -> tuple[int, int]:
         """Return the number of ready pods and the total number of unfinished pods."""
-        pods = [pod for pod in self._visible_pods() if not pod.finished]
+        pods = [pod for pod in self._iter_visible_pods() if not pod.finished]
         return sum(pod.running for pod in pods), len(pods)
 
 
@@ -245,7 +245,7 @@ def _summarize_pod(pod: JsonObject) -> _PodSummary:
     )
 
 
-def _natural_sort_key(name: str) -> tuple[object, ...]:
+def _build_natural_sort_key(name: str) -> tuple[object, ...]:
     """Return a key that sorts `esp32-2` before `esp32-10`."""
     head = name.rstrip("0123456789")
     number = name[len(head) :]

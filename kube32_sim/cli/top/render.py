@@ -81,10 +81,10 @@ def _format_plain_row(node: NodeRow, layout: Layout) -> list[str]:
 
 def count_visible_rows(view: Viewport, pending: int) -> int:
     """Return how many node rows fit besides the header, the pending pods and the footer."""
-    return max(1, view.height - 4 - _pending_height(view, pending))
+    return max(1, view.height - 4 - _compute_pending_height(view, pending))
 
 
-def _pending_height(view: Viewport, pending: int) -> int:
+def _compute_pending_height(view: Viewport, pending: int) -> int:
     """Return the number of lines for the pending pods section, or 0 if it is empty or does not fit.
 
     The section takes at most half of the lines between the header and the footer.
@@ -101,7 +101,7 @@ def render_screen(cache: ClusterCache, view: Viewport) -> RenderableType:
     visible = nodes[view.offset : view.offset + lines]
     parts: list[RenderableType] = [_render_summary(nodes, cache, view), _render_table(visible, cache.layout(), view)]
     parts += [Text("")] * (lines - len(visible))
-    parts += _render_pending(pending, _pending_height(view, len(pending)))
+    parts += _render_pending(pending, _compute_pending_height(view, len(pending)))
     position = f"{view.offset + 1}-{view.offset + len(visible)} of {len(nodes)}   " if len(visible) < len(nodes) else ""
     parts.append(_render_line(f"{position}sorted by {view.sort}   {KEY_HELP}", "dim"))
     return Group(*parts)
@@ -117,17 +117,17 @@ def _render_summary(nodes: Sequence[NodeRow], cache: ClusterCache, view: Viewpor
     pending = len(cache.pending_pods())
     line = Text(no_wrap=True, overflow="ellipsis")
     line.append("kube32-sim", style="bold").append(f"   {cache.layout().noun}s ").append(
-        f"{ready}/{len(nodes)}", _alert_style(ready < len(nodes))
+        f"{ready}/{len(nodes)}", _get_alert_style(ready < len(nodes))
     )
     line.append("   pods ").append(f"{running}/{pods}").append("   pending ").append(
-        str(pending), _alert_style(pending > 0)
+        str(pending), _get_alert_style(pending > 0)
     )
     if view.clock:
         line.append(f"   {view.clock}", style="dim")
     return Group(line, _render_line(view.error, "bold red") if view.error else Text(""))
 
 
-def _alert_style(alert: bool) -> str:
+def _get_alert_style(alert: bool) -> str:
     return "bold red" if alert else "bold"
 
 
@@ -136,7 +136,7 @@ def _render_table(nodes: Sequence[NodeRow], layout: Layout, view: Viewport) -> T
     resources = tuple(layout.titles) if view.width >= NARROW_LAYOUT_WIDTH else (MEMORY,)
     columns: list[tuple[str, Callable[[NodeRow], Text]]] = [(layout.noun.upper(), lambda node: _render_line(node.name))]
     columns.append(("STATUS", lambda node: _render_line(node.status, "" if node.ready else "yellow")))
-    length = _bar_width(nodes, view, len(resources))
+    length = _compute_bar_width(nodes, view, len(resources))
     columns += [
         (layout.titles[resource], _build_gauge_renderer(resource, length, view.ascii)) for resource in resources
     ]
@@ -150,7 +150,7 @@ def _render_table(nodes: Sequence[NodeRow], layout: Layout, view: Viewport) -> T
     return table
 
 
-def _bar_width(nodes: Sequence[NodeRow], view: Viewport, count: int) -> int:
+def _compute_bar_width(nodes: Sequence[NodeRow], view: Viewport, count: int) -> int:
     """Return the width left for each of `count` usage bars, or 0 if the bars do not fit."""
     columns: list[Callable[[NodeRow], str]] = [lambda node: node.name, lambda node: node.status]
     if view.width >= WIDE_LAYOUT_WIDTH:

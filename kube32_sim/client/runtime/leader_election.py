@@ -168,7 +168,7 @@ class LeaderElector:
         while True:
             while not await self._try_acquire_or_renew(self._config.renew_deadline):
                 jitter = ELECTION_JITTER * self._ids.integer(_JITTER_STEPS) / _JITTER_STEPS
-                await self._pause(min(period * (1 + jitter), self._seconds_until_expiry()))
+                await self._pause(min(period * (1 + jitter), self._compute_seconds_until_expiry()))
             await self._lead()
             if self._failures >= MAX_START_FAILURES:
                 await self._back_off()
@@ -186,7 +186,7 @@ class LeaderElector:
         await self._release()
         await self._clock.sleep(seconds)
 
-    def _seconds_until_expiry(self) -> float:
+    def _compute_seconds_until_expiry(self) -> float:
         """Return the seconds until the observed Lease expires, or infinity if it is free or has expired."""
         remaining = self._observed_time + self._observed_record.duration - self._clock.monotonic()
         return remaining + _EPSILON if self._observed_record.holder and remaining > 0 else math.inf
@@ -326,7 +326,7 @@ class LeaderElector:
                 self._observe(EMPTY_RECORD)
                 return False
             lease = {"metadata": {"name": self._config.name}, "spec": desired.spec()}
-            with self._term_context():
+            with self._build_term_context():
                 written = await self._client.create(LEASES, self._config.namespace, lease)
             self._observe(LeaderElectionRecord.from_lease(written))
             return True
@@ -342,7 +342,7 @@ class LeaderElector:
             return False
         else:
             desired = replace(desired, transitions=old.transitions + 1)
-        with self._term_context():
+        with self._build_term_context():
             await self._write(lease, desired)
         return True
 
@@ -355,7 +355,7 @@ class LeaderElector:
             return False
         return self._clock.monotonic() < self._observed_time + record.duration
 
-    def _term_context(self) -> AbstractContextManager[None]:
+    def _build_term_context(self) -> AbstractContextManager[None]:
         """Return a context in which writing the Lease starts a new term, unless this replica already leads."""
         if self.is_leader:
             return nullcontext()

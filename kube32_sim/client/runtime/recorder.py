@@ -44,14 +44,14 @@ class _CachedEvent:
     stored: bool = False
 
 
-def _event_key(emit: Emit) -> EventKey:
+def _build_event_key(emit: Emit) -> EventKey:
     """Return the deduplication key, which excludes the time and the object's resourceVersion."""
     involved = emit.about
     parts = (str(involved.get(name, "")) for name in ("kind", "namespace", "name", "uid", "fieldPath"))
     return (*parts, emit.type, emit.reason, emit.message, emit.component)
 
 
-def _event_namespace(emit: Emit) -> str:
+def _get_event_namespace(emit: Emit) -> str:
     """Return the involved object's namespace, or `default` if the object is cluster-scoped."""
     return str(emit.about.get("namespace") or "default")
 
@@ -62,7 +62,7 @@ def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, coun
     return {
         "apiVersion": "v1",
         "kind": "Event",
-        "metadata": {"name": name, "namespace": _event_namespace(emit)},
+        "metadata": {"name": name, "namespace": _get_event_namespace(emit)},
         "involvedObject": dict(emit.about),
         "reason": emit.reason,
         "message": emit.message,
@@ -116,7 +116,7 @@ class EventRecorder:
     def record(self, emit: Emit) -> None:
         """Queue an event. Never blocks or raises."""
         now = self._clock.now()
-        key = _event_key(emit)
+        key = _build_event_key(emit)
         entry = self._entries.get(key)
         if entry is not None and now < entry.last_seen + TTL:
             entry.count += 1
@@ -196,7 +196,7 @@ class EventRecorder:
             log.warning("%d events were lost while the store was unavailable", self._lost)
             self._lost = 0
 
-    def _client_for(self, emit: Emit) -> Client:
+    def _select_client(self, emit: Emit) -> Client:
         return self._component_clients.get(emit.component, self._client)
 
     async def _create(self, entry: _CachedEvent, emit: Emit) -> None:
@@ -206,7 +206,7 @@ class EventRecorder:
             entry.name = self._generate_name(emit, entry.first_seen)
             obj = build_event(emit, entry.name, entry.first_seen, entry.last_seen, entry.count, self._host)
             try:
-                await self._client_for(emit).create(EVENTS, _event_namespace(emit), obj)
+                await self._select_client(emit).create(EVENTS, _get_event_namespace(emit), obj)
                 return
             except ApiError as error:
                 if error.reason != "AlreadyExists":
@@ -216,7 +216,7 @@ class EventRecorder:
         """Patch the count of the stored Event. Return False if the Event no longer exists."""
         patch = {"count": entry.count, "lastTimestamp": rfc3339(entry.last_seen)}
         try:
-            await self._client_for(emit).patch(EVENTS, _event_namespace(emit), entry.name, patch)
+            await self._select_client(emit).patch(EVENTS, _get_event_namespace(emit), entry.name, patch)
         except ApiError as error:
             if error.reason != "NotFound":
                 raise

@@ -162,9 +162,9 @@ class ControllerRunner:
             return
         if self._sweep is None:
             resource = self._resources[event.stored.group_resource]
-            keys = self._keys_of(resource, event.previous) if event.previous is not None else ()
+            keys = self._map_to_keys(resource, event.previous) if event.previous is not None else ()
             if event.type != "DELETED":  # a deletion carries no new state
-                keys += self._keys_of(resource, event.stored)
+                keys += self._map_to_keys(resource, event.stored)
             if not keys:
                 return
             self._dirty.update(dict.fromkeys(keys))
@@ -173,7 +173,7 @@ class ControllerRunner:
             self._dirty_since = self._clock.now()
             self._signal.set()
 
-    def _keys_of(self, resource: Resource, stored: Any) -> tuple[str, ...]:
+    def _map_to_keys(self, resource: Resource, stored: Any) -> tuple[str, ...]:
         try:
             return tuple(self._controller.keys(resource, stored.object(), self._informer))
         except Exception:
@@ -185,7 +185,7 @@ class ControllerRunner:
         """Return and clear the dirty keys. The first call includes the keys of all initial objects."""
         unseen, self._initial_objects = self._initial_objects, []
         for number, (resource, stored) in enumerate(unseen, 1):
-            self._dirty.update(dict.fromkeys(self._keys_of(resource, stored)))
+            self._dirty.update(dict.fromkeys(self._map_to_keys(resource, stored)))
             if number % INITIAL_SYNC_YIELD_EVERY == 0:
                 await yield_to_loop()
         keys, self._dirty = self._dirty, {}
@@ -198,7 +198,7 @@ class ControllerRunner:
             await self._run_pass()
 
     async def _wait_until_due(self) -> None:
-        while (when := self._next_pass_time()) is None or when > self._clock.now():
+        while (when := self._compute_next_pass_time()) is None or when > self._clock.now():
             if when is not None:
                 self._cancel_timer = self._clock.call_at(when, self._on_timer)
             try:
@@ -211,13 +211,13 @@ class ControllerRunner:
         now = self._clock.now()
         if self._dirty_since is None:
             self._queue.postpone(now, self._controller.postpone_until)
-        when = self._next_pass_time()
+        when = self._compute_next_pass_time()
         if when is None or when <= now:
             self._signal.set()
         else:
             self._cancel_timer = self._clock.call_at(when, self._on_timer)
 
-    def _next_pass_time(self) -> float | None:
+    def _compute_next_pass_time(self) -> float | None:
         """Return the time of the next pass, or None if no key is dirty or queued."""
         now = self._handle_clock_jump()
         changed, due = self._dirty_since, self._queue.next_due_time()
@@ -229,10 +229,10 @@ class ControllerRunner:
         pass_numbers = []
         if changed is not None:  # a change always waits for the next tick
             pass_numbers.append(
-                0 if self._last_pass < 0 else floor(self._intervals_since_start(changed) + INTERVAL_EPSILON) + 1
+                0 if self._last_pass < 0 else floor(self._compute_intervals_since_start(changed) + INTERVAL_EPSILON) + 1
             )
         if due is not None:
-            pass_numbers.append(ceil(self._intervals_since_start(due) - INTERVAL_EPSILON))
+            pass_numbers.append(ceil(self._compute_intervals_since_start(due) - INTERVAL_EPSILON))
         return self._start + max(min(pass_numbers), self._last_pass + 1) * self._interval
 
     def _handle_clock_jump(self) -> float:
@@ -244,13 +244,13 @@ class ControllerRunner:
         self._last_time = now
         return now
 
-    def _intervals_since_start(self, when: float) -> float:
+    def _compute_intervals_since_start(self, when: float) -> float:
         return (when - self._start) / (self._interval or 1.0)
 
     async def _run_pass(self) -> None:
         now = self._clock.now()
         if self._interval is not None:
-            self._last_pass = floor(self._intervals_since_start(now) + INTERVAL_EPSILON)
+            self._last_pass = floor(self._compute_intervals_since_start(now) + INTERVAL_EPSILON)
         self._dirty_since = None
         self._metrics.passes += 1
         if self._sweep is not None:

@@ -17,7 +17,7 @@ THREAD_NAME = "kube32-sim"
 SHUTDOWN_TIMEOUT = 1.0  # seconds to wait for cancelled tasks
 
 
-def _new_loop() -> asyncio.AbstractEventLoop:
+def _create_loop() -> asyncio.AbstractEventLoop:
     with suppress(ImportError):
         import uvloop
 
@@ -30,7 +30,7 @@ class BackgroundLoop:
 
     def __init__(self) -> None:
         self.pid = os.getpid()
-        self._loop = _new_loop()
+        self._loop = _create_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name=THREAD_NAME, daemon=True)
         self._thread.start()
 

@@ -14,7 +14,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.client.kubeconfig import absolute_path, write_kubeconfig
+from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.cluster.sync.event_loop import BackgroundLoop, acquire_loop, release_loop
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.cluster.sync.wait import RunningCluster
@@ -192,7 +192,7 @@ class BlockingCluster:
     def kubeconfig(self) -> Path:
         """Path of the kubeconfig: the configured file, or else a temporary one that `close` deletes."""
         if self.options.kubeconfig is not None:
-            return absolute_path(self.options.kubeconfig)
+            return to_absolute_path(self.options.kubeconfig)
         if self._temp_dir is None:
             temp_dir = tempfile.mkdtemp(prefix="kube32-sim-")
             self._temp_dir = temp_dir

@@ -61,7 +61,7 @@ def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Dif
             yield Difference(path or ".", "nothing", _format_value(actual))
     elif isinstance(expected, Mapping) and isinstance(actual, Mapping):
         for name, value in expected.items():
-            yield from find_differences(value, actual.get(name, _ABSENT), f"{path}{_path_segment(name)}")
+            yield from find_differences(value, actual.get(name, _ABSENT), f"{path}{_format_path_segment(name)}")
     elif _is_list(expected) and _is_list(actual):
         yield from _diff_lists(expected, actual, path)
     elif isinstance(expected, Matching):
@@ -99,7 +99,7 @@ def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> It
         yield from find_differences(entry, actual_entry, f"{path}[{index}]")
 
 
-def _path_segment(name: object) -> str:
+def _format_path_segment(name: object) -> str:
     text = str(name)
     return f".{text}" if text.replace("-", "").replace("_", "").isalnum() else f"[{text!r}]"
 

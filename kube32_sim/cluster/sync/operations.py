@@ -37,9 +37,9 @@ from kube32_sim.cluster.sync.matching import find_differences, format_difference
 from kube32_sim.cluster.sync.wait import (
     ConditionWaiter,
     RunningCluster,
-    event_time,
     format_event,
     format_section,
+    get_event_time,
     poll_real_time,
 )
 from kube32_sim.features.strict import surface
@@ -115,7 +115,7 @@ class ClusterOperations:
         (manifest,) = load_objects(obj)
         resource_type, target_namespace = (
             self._resolve_resource_type(manifest),
-            self._namespace_for(manifest, namespace),
+            self._resolve_namespace(manifest, namespace),
         )
         self._check_strict("create", resource_type, manifest)
         if resource_type.schema:
@@ -142,7 +142,7 @@ class ClusterOperations:
             raise ValueError(
                 f"{resource_type.kind}: metadata.name must be a string; to use generateName, call create()"
             )
-        target_namespace = self._namespace_for(obj, namespace) if resource_type.namespaced else ""
+        target_namespace = self._resolve_namespace(obj, namespace) if resource_type.namespaced else ""
         self._check_strict("patch", resource_type, obj)
         request = WriteRequest(
             resource_type, target_namespace, name, manager=FIELD_MANAGER, strict=self.cluster.options.strict
@@ -165,7 +165,7 @@ class ClusterOperations:
         return resource_type
 
     @staticmethod
-    def _namespace_for(obj: Mapping[str, Any], namespace: str) -> str:
+    def _resolve_namespace(obj: Mapping[str, Any], namespace: str) -> str:
         return (obj.get("metadata") or {}).get("namespace") or namespace
 
     async def patch(
@@ -204,7 +204,7 @@ class ClusterOperations:
         if target is not None and target.name:
             selector += f",involvedObject.name={target.name}"
         result = await self._client.list(EVENTS, namespace, field_selector=selector)
-        return sorted(result.items, key=event_time)
+        return sorted(result.items, key=get_event_time)
 
     async def fault(self, node: str, fault: str = "stopped") -> None:
         """Inject a fault into a node.

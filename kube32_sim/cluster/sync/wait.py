@@ -187,18 +187,18 @@ def format_pod(pod: JsonObject) -> str:
     text += f" on {node}" if node else ""
     reasons = [status.get("message") or status.get("reason")]
     reasons += [item.get("message") for item in status.get("conditions") or () if item.get("status") == "False"]
-    reasons += [_container_reason(item) for item in status.get("containerStatuses") or ()]
+    reasons += [_format_container_reason(item) for item in status.get("containerStatuses") or ()]
     unique = list(dict.fromkeys(item for item in reasons if item))
     return f"{text}: {'; '.join(unique)}" if unique else text
 
 
-def _container_reason(container: JsonObject) -> str:
+def _format_container_reason(container: JsonObject) -> str:
     state = container.get("state") or {}
     details = state.get("waiting") or state.get("terminated") or {}
     return ": ".join(part for part in (details.get("reason"), details.get("message")) if part)
 
 
-def event_time(event: JsonObject) -> str:
+def get_event_time(event: JsonObject) -> str:
     return str(event.get("lastTimestamp") or event.get("eventTime") or event["metadata"].get("creationTimestamp") or "")
 
 
@@ -208,7 +208,7 @@ def format_event(event: JsonObject) -> str:
     times = f" (x{count})" if count > 1 else ""
     reference = f"{str(involved.get('kind', '')).lower()}/{involved.get('name', '')}"
     message = event.get("message", "")
-    return f"{event_time(event)} {event.get('type', '')} {event.get('reason', '')} {reference}: {message}{times}"
+    return f"{get_event_time(event)} {event.get('type', '')} {event.get('reason', '')} {reference}: {message}{times}"
 
 
 def format_section(title: str, lines: Sequence[str], last: bool = False) -> Iterable[str]:
@@ -313,7 +313,7 @@ class ConditionWaiter:
                 objects = await self._fetch()
                 if self._is_met(objects):
                     return objects
-                raise TimeoutError(await self._timeout_message(objects, seconds))
+                raise TimeoutError(await self._format_timeout_message(objects, seconds))
 
     async def _fetch(self) -> list[JsonObject]:
         target = self._target
@@ -331,7 +331,7 @@ class ConditionWaiter:
             return self._condition.is_met(None)
         return all(map(self._condition.is_met, objects))
 
-    async def _timeout_message(self, objects: list[JsonObject], seconds: float) -> str:
+    async def _format_timeout_message(self, objects: list[JsonObject], seconds: float) -> str:
         clock = self._cluster.clock
         virtual = clock.mode == VirtualClock.mode
         time = f"virtual time, now {rfc3339(clock.now())}" if virtual else "real time"

@@ -66,7 +66,7 @@ def _group_by_owner(state: ClusterSnapshot, keys: Iterable[ObjectKey]) -> dict[t
     for key in keys:
         owner = find_root_owner(state, key)
         # A pod without an owner is paired only by name.
-        groups[key.namespace, owner or f"Pod/{key.name}", _replica_identity(state, key)].append(key)
+        groups[key.namespace, owner or f"Pod/{key.name}", _get_replica_identity(state, key)].append(key)
     for pods in groups.values():
         pods.sort(key=lambda key: (state.objects[key]["metadata"].get("creationTimestamp") or "", key.name))
     return groups
@@ -89,11 +89,11 @@ def find_root_owner(state: ClusterSnapshot, key: ObjectKey) -> str:
     return root
 
 
-def _replica_identity(state: ClusterSnapshot, key: ObjectKey) -> str:
+def _get_replica_identity(state: ClusterSnapshot, key: ObjectKey) -> str:
     """Return the node name of a DaemonSet pod, the completion index of an indexed Job's pod, or else ""."""
     owners = state.objects[key]["metadata"].get("ownerReferences") or ()
     if any(owner.get("kind") == "DaemonSet" for owner in owners):
-        return _node_name(state.objects[key])
+        return _get_node_name(state.objects[key])
     labels = state.objects[key]["metadata"].get("labels") or {}
     return str(labels.get("batch.kubernetes.io/job-completion-index") or "")
 
@@ -119,8 +119,8 @@ def _diff_pod(
         pod=_format_key(old_key),
         became=_format_key(new_key),
         owner=owner,
-        before=_node_name(before),
-        after=_node_name(after),
+        before=_get_node_name(before),
+        after=_get_node_name(after),
         phases=(_get_phase(before), _get_phase(after)),
         what=_classify_change(before, after, restarts),
         restarts=restarts,
@@ -132,8 +132,8 @@ def _classify_change(before: JsonObject | None, after: JsonObject | None, restar
     if before is None or after is None:
         if before is not None:
             return LOST
-        return NEW if _node_name(after) else PENDING
-    old_node, new_node = _node_name(before), _node_name(after)
+        return NEW if _get_node_name(after) else PENDING
+    old_node, new_node = _get_node_name(before), _get_node_name(after)
     if not new_node and _get_phase(after) in _ACTIVE_PHASES:
         return PENDING if old_node else ""
     if old_node != new_node:
@@ -155,9 +155,10 @@ def _get_change_time(before: JsonObject | None, after: JsonObject | None) -> str
         return ""
     status = after.get("status") or {}
     conditions = {entry.get("type"): entry.get("lastTransitionTime") for entry in status.get("conditions") or ()}
-    if before is not None and _node_name(before) == _node_name(after):
+    if before is not None and _get_node_name(before) == _get_node_name(after):
         start_times = [
-            ((entry.get("state") or {}).get("running") or {}).get("startedAt") for entry in _container_statuses(after)
+            ((entry.get("state") or {}).get("running") or {}).get("startedAt")
+            for entry in _get_container_statuses(after)
         ]
         times: list[str] = [time for time in start_times if time]
         return max(times, default=str(conditions.get("Ready") or ""))
@@ -168,7 +169,7 @@ def _format_key(key: ObjectKey | None) -> str:
     return f"{key.namespace}/{key.name}" if key is not None else ""
 
 
-def _node_name(pod: JsonObject | None) -> str:
+def _get_node_name(pod: JsonObject | None) -> str:
     return str(((pod or {}).get("spec") or {}).get("nodeName") or "")
 
 
@@ -176,12 +177,12 @@ def _get_phase(pod: JsonObject | None) -> str:
     return str(((pod or {}).get("status") or {}).get("phase") or "")
 
 
-def _container_statuses(pod: JsonObject) -> list[JsonObject]:
+def _get_container_statuses(pod: JsonObject) -> list[JsonObject]:
     return list((pod.get("status") or {}).get("containerStatuses") or ())
 
 
 def _count_restarts(pod: JsonObject) -> int:
-    return sum(int(status.get("restartCount") or 0) for status in _container_statuses(pod))
+    return sum(int(status.get("restartCount") or 0) for status in _get_container_statuses(pod))
 
 
 GONE = "gone"
@@ -212,12 +213,16 @@ def diff_nodes(first: ClusterSnapshot, second: ClusterSnapshot) -> list[NodeChan
         before, after = _format_status(old_nodes.get(key)), _format_status(new_nodes.get(key))
         fault = _get_fault(new_nodes.get(key))
         if before != after or fault != _get_fault(old_nodes.get(key)):
-            at = str(_ready_condition(new_nodes.get(key)).get("lastTransitionTime") or "") if before != after else ""
+            at = (
+                str(_find_ready_condition(new_nodes.get(key)).get("lastTransitionTime") or "")
+                if before != after
+                else ""
+            )
             changes.append(NodeChange(key.name, before, after, fault, at))
     return changes
 
 
-def _ready_condition(node: JsonObject | None) -> JsonObject:
+def _find_ready_condition(node: JsonObject | None) -> JsonObject:
     conditions = ((node or {}).get("status") or {}).get("conditions") or ()
     return next((condition for condition in conditions if condition.get("type") == "Ready"), {})
 
@@ -225,7 +230,7 @@ def _ready_condition(node: JsonObject | None) -> JsonObject:
 def _format_status(node: JsonObject | None) -> str:
     if node is None:
         return GONE
-    ready = _ready_condition(node).get("status")
+    ready = _find_ready_condition(node).get("status")
     status = "Ready" if ready == "True" else "NotReady"
     return f"{status},SchedulingDisabled" if (node.get("spec") or {}).get("unschedulable") else status
 

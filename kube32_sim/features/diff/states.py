@@ -62,10 +62,10 @@ class ClusterSnapshot:
 
     def add_objects(self, objects: Iterable[JsonObject]) -> None:
         for obj in objects:
-            self.objects[object_key(obj)] = obj
+            self.objects[get_object_key(obj)] = obj
 
 
-def object_key(obj: JsonObject) -> ObjectKey:
+def get_object_key(obj: JsonObject) -> ObjectKey:
     metadata = obj.get("metadata") or {}
     group = str(obj.get("apiVersion", "")).rpartition("/")[0]
     return ObjectKey(group, str(obj.get("kind", "")), metadata.get("namespace") or "", metadata.get("name") or "")

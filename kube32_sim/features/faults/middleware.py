@@ -155,7 +155,7 @@ async def inject_faults(scenario: ActiveScenario, context: RequestContext, handl
 
     Injected failures raise ApiError or ConnectionResetError.
     """
-    if context.resource_type.group == GROUP or _user_agent(context).startswith(CLI_USER_AGENT_PREFIX):
+    if context.resource_type.group == GROUP or _get_user_agent(context).startswith(CLI_USER_AGENT_PREFIX):
         return await handler()
     fault = scenario.evaluate(_build_request_attributes(context), sanitize_text(context.info.path))
     if not fault.rules:
@@ -207,7 +207,7 @@ def _build_error(effect: Effect, context: RequestContext) -> ApiError:
     if code == 409:
         return errors.conflict(resource_type.group, resource_type.plural, context.info.name, errors.OPTIMISTIC_LOCK_MSG)
     if code == 410:
-        return _expired_error(context)
+        return _build_expired_error(context)
     if code == 429:
         return errors.too_many_requests(
             TOO_MANY_REQUESTS_MESSAGE, 1 if effect.retry_after is None else effect.retry_after
@@ -217,12 +217,12 @@ def _build_error(effect: Effect, context: RequestContext) -> ApiError:
     return errors.unavailable(UNAVAILABLE_MESSAGE, effect.retry_after) if code == 503 else errors.timeout()
 
 
-def _expired_error(context: RequestContext) -> ApiError:
+def _build_expired_error(context: RequestContext) -> ApiError:
     """Build the 410 error for a list whose revision has been compacted.
 
     If the request has a continue token, the error includes a new token that resumes at the latest revision.
     """
-    token = _query_param(context, "continue")
+    token = _get_query_param(context, "continue")
     if not token:
         return errors.expired(LIST_TOO_OLD)
     return errors.expired(CONTINUE_TOO_OLD, encode_continue_token(-1, decode_continue_token(token)[1]))
@@ -233,7 +233,7 @@ def _build_request_attributes(context: RequestContext) -> RequestAttributes:
     resource = (
         f"{context.resource_type.plural}/{info.subresource}" if info.subresource else context.resource_type.plural
     )
-    agent, user = _user_agent(context), context.user.name
+    agent, user = _get_user_agent(context), context.user.name
     return RequestAttributes(
         info.verb,
         context.resource_type.group,
@@ -248,25 +248,25 @@ def _build_request_attributes(context: RequestContext) -> RequestAttributes:
 
 def _reads_history(context: RequestContext) -> bool:
     """Return whether the request needs a specific past revision, which compaction could have removed."""
-    version, token = _query_param(context, "resourceVersion"), _query_param(context, "continue")
+    version, token = _get_query_param(context, "resourceVersion"), _get_query_param(context, "continue")
     if context.info.verb == "watch":
-        return version not in ("", "0") and _query_param(context, "sendInitialEvents") != "true"
+        return version not in ("", "0") and _get_query_param(context, "sendInitialEvents") != "true"
     if context.info.verb != "list":
         return False
     if token:
         with suppress(ApiError):  # the regular handler reports an invalid token
             return decode_continue_token(token)[0] > 0
         return False
-    version_match = _query_param(context, "resourceVersionMatch")
+    version_match = _get_query_param(context, "resourceVersionMatch")
     return version not in ("", "0") and (
-        version_match == "Exact" or (not version_match and _query_param(context, "limit") not in ("", "0"))
+        version_match == "Exact" or (not version_match and _get_query_param(context, "limit") not in ("", "0"))
     )
 
 
-def _query_param(context: RequestContext, parameter: str) -> str:
+def _get_query_param(context: RequestContext, parameter: str) -> str:
     return (context.query.get(parameter) or ("",))[0]
 
 
-def _user_agent(context: RequestContext) -> str:
+def _get_user_agent(context: RequestContext) -> str:
     """Return the User-Agent header, truncated and sanitized to valid UTF-8."""
     return sanitize_text(context.request.headers.get("User-Agent", "")[:MAX_USER_AGENT_LENGTH])

@@ -89,7 +89,9 @@ class ActiveScenario:
         self._requests = 0
         self._rules = [
             _ActiveRule(
-                rule, _rule_rng(scenario.seed, rule.name, "chance"), _rule_rng(scenario.seed, rule.name, "lengths")
+                rule,
+                _create_rule_rng(scenario.seed, rule.name, "chance"),
+                _create_rule_rng(scenario.seed, rule.name, "lengths"),
             )
             for rule in scenario.rules
         ]
@@ -145,7 +147,7 @@ class ActiveScenario:
         return status | ({"forgotten": dropped} if dropped else {})
 
 
-def _rule_rng(seed: int, name: str, purpose: str) -> IdGenerator:
+def _create_rule_rng(seed: int, name: str, purpose: str) -> IdGenerator:
     """Create a deterministic generator for one rule, so that rules do not affect each other."""
     return IdGenerator(int.from_bytes(hashlib.sha256(f"{seed}/{name}/{purpose}".encode()).digest()[:8]))
 
@@ -206,7 +208,7 @@ class FaultScenarioResource:
         if field_errors:
             raise errors.invalid(GROUP, KIND, requested.get("name", NAME), field_errors)
         active = ActiveScenario(scenario, self._clock)
-        uid = _rule_rng(scenario.seed, "", f"uid {self._generation + 1}").uid()
+        uid = _create_rule_rng(scenario.seed, "", f"uid {self._generation + 1}").uid()
         metadata = {"name": NAME, "uid": uid, "creationTimestamp": self._clock.timestamp()}
         metadata |= {key: requested[key] for key in ("labels", "annotations") if requested.get(key)}
         created = {"metadata": metadata, "spec": obj["spec"]}

@@ -40,14 +40,14 @@ class LazyHandler:
         try:
             await self.ensure_started()
         except ApiError as error:
-            return _error_response(error)
+            return _build_error_response(error)
         except Exception:
             log.exception("the fork failed to start")
-            return _error_response(errors.unavailable("the fork failed to start; see the server log for details"))
+            return _build_error_response(errors.unavailable("the fork failed to start; see the server log for details"))
         if self._handler is None:
-            return _error_response(errors.unavailable("the fork is stopping"))
+            return _build_error_response(errors.unavailable("the fork is stopping"))
         return await self._handler(request)
 
 
-def _error_response(error: ApiError) -> web.Response:
+def _build_error_response(error: ApiError) -> web.Response:
     return build_response(encode_status(error), error.code)

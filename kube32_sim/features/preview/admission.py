@@ -23,8 +23,8 @@ from kube32_sim.features.preview.objects import (
     POD,
     PRIORITY_CLASS,
     build_write_context,
-    pod_strategy,
     prepare_and_validate,
+    select_pod_strategy,
 )
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
 
@@ -37,8 +37,8 @@ class StateLookup:
 
     def __init__(self, state: ClusterState) -> None:
         self._objects = {
-            priority.PRIORITY_CLASSES: {("", _name(item)): item for item in state.priority_classes},
-            limit_ranger.LIMIT_RANGES: {(_namespace(item), _name(item)): item for item in state.limit_ranges},
+            priority.PRIORITY_CLASSES: {("", _get_name(item)): item for item in state.priority_classes},
+            limit_ranger.LIMIT_RANGES: {(_get_namespace(item), _get_name(item)): item for item in state.limit_ranges},
             OTHER_KINDS["RuntimeClass"]: state.index("RuntimeClass"),
         }
 
@@ -55,12 +55,12 @@ class QuotaLedger(StateLookup):
 
     def __init__(self, state: ClusterState) -> None:
         self._objects = {quota.QUOTAS: {}, OTHER_KINDS["Namespace"]: state.index("Namespace")}
-        self._restricted = restricted_namespaces(state)
+        self._restricted = find_restricted_namespaces(state)
         for key, obj in state.index("ResourceQuota").items():
             hard = {name: limit.text for name, limit in hard_limits(obj).items() if group_resource_for(name) == PODS}
-            spec, pods = obj.get("spec") or {}, (pod for pod in state.pods if _namespace(pod) == key[0])
+            spec, pods = obj.get("spec") or {}, (pod for pod in state.pods if _get_namespace(pod) == key[0])
             used = {name: amount.text for name, amount in total_usage(spec, hard, PODS, pods).items()}
-            if state.namespaces is None and key[0] not in map(_namespace, (*state.pods, *state.replaced)):
+            if state.namespaces is None and key[0] not in map(_get_namespace, (*state.pods, *state.replaced)):
                 reported = (obj.get("status") or {}).get("used") or {}  # A file may omit the pods.
                 used = {name: reported.get(name, amount) for name, amount in used.items()}
             self._objects[quota.QUOTAS][key] = {**obj, "spec": spec, "status": {"hard": hard, "used": used}}
@@ -70,7 +70,7 @@ class QuotaLedger(StateLookup):
 
         Return "" on success, or the error message if Pod Security or a ResourceQuota denies the pod.
         """
-        if _namespace(pod) in self._restricted:
+        if _get_namespace(pod) in self._restricted:
             context = build_write_context(pod, POD, self)
             try:
                 pod_security.validate(pod, context)
@@ -84,31 +84,31 @@ class QuotaLedger(StateLookup):
         self._adjust_usage(pod, sub)
 
     def _adjust_usage(self, pod: JsonObject, combine: Callable[[Quantity, Quantity], Quantity]) -> None:
-        for obj in self.list(quota.QUOTAS, _namespace(pod)):
+        for obj in self.list(quota.QUOTAS, _get_namespace(pod)):
             used = obj["status"]["used"]
             for name, amount in scoped_usage(obj["spec"], used, PODS, pod).items():
                 used[name] = combine(parse(used[name]), amount).text
 
 
-def restricted_namespaces(state: ClusterState) -> set[str]:
+def find_restricted_namespaces(state: ClusterState) -> set[str]:
     """Return the namespaces in which a ResourceQuota or Pod Security can deny a pod."""
     return {namespace for namespace, _ in state.index("ResourceQuota")} | {
-        _name(obj)
+        _get_name(obj)
         for obj in state.objects.get("Namespace", ())
         if "pod-security.kubernetes.io/enforce" in (obj["metadata"].get("labels") or ())
     }
 
 
-def _name(obj: JsonObject) -> str:
+def _get_name(obj: JsonObject) -> str:
     return str(obj["metadata"]["name"])
 
 
-def _namespace(obj: JsonObject) -> str:
+def _get_namespace(obj: JsonObject) -> str:
     return str(obj["metadata"].get("namespace", ""))
 
 
 def with_system_priority_classes(state: ClusterState) -> ClusterState:
-    existing = {_name(item) for item in state.priority_classes}
+    existing = {_get_name(item) for item in state.priority_classes}
     added = [
         {"metadata": {"name": name}, "value": value} for name, value in SYSTEM_PRIORITY_CLASSES if name not in existing
     ]
@@ -117,13 +117,13 @@ def with_system_priority_classes(state: ClusterState) -> ClusterState:
 
 def with_node(state: ClusterState, obj: JsonObject) -> ClusterState:
     """Return the state with a node added, unless a node with that name already exists."""
-    exists = any(_name(item) == _name(obj) for item in state.nodes)
+    exists = any(_get_name(item) == _get_name(obj) for item in state.nodes)
     return state if exists else replace(state, nodes=[*state.nodes, obj])
 
 
 def with_limit_range(state: ClusterState, obj: JsonObject) -> ClusterState:
-    key = (_namespace(obj), _name(obj))
-    others = [item for item in state.limit_ranges if (_namespace(item), _name(item)) != key]
+    key = (_get_namespace(obj), _get_name(obj))
+    others = [item for item in state.limit_ranges if (_get_namespace(item), _get_name(item)) != key]
     return replace(state, limit_ranges=[*others, obj])
 
 
@@ -133,7 +133,7 @@ def with_priority_class(state: ClusterState, obj: JsonObject, title: str) -> Clu
     Raises:
         PreviewError: The class is a second global default or changes an immutable field.
     """
-    cluster, name = StateLookup(state), _name(obj)
+    cluster, name = StateLookup(state), _get_name(obj)
     existing = cluster.get(priority.PRIORITY_CLASSES, "", name)
     context = build_write_context(obj, PRIORITY_CLASS, cluster)
     if existing is not None:
@@ -145,13 +145,13 @@ def with_priority_class(state: ClusterState, obj: JsonObject, title: str) -> Clu
         priority.validate(obj, context)
     except ApiError as error:
         raise PreviewError(f"{title}: {error}") from None
-    others = [item for item in state.priority_classes if _name(item) != name]
+    others = [item for item in state.priority_classes if _get_name(item) != name]
     return replace(state, priority_classes=[*others, obj])
 
 
 def admit(pod: JsonObject, cluster: StateLookup, title: str, *, lenient: bool = True) -> None:
     """Apply defaults and admission to a pod in place. Raise PreviewError if the pod is rejected."""
-    pod_strategy(lenient).default(pod)
+    select_pod_strategy(lenient).default(pod)
     context = build_write_context(pod, POD, cluster)
     try:
         for mutate in (limit_ranger.mutate, priority.mutate, tolerations.mutate):

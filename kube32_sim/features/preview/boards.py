@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.node_types import NodeType
 
 
-def revision_of(obj: JsonObject) -> int:
+def get_revision(obj: JsonObject) -> int:
     """Return an object's resourceVersion as an integer, or 0 if it is missing or not numeric."""
     version = str(obj["metadata"].get("resourceVersion") or "")
     return parse_clamped(version) if version.isascii() and version.isdigit() else 0
@@ -31,15 +31,17 @@ def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterStat
 
     Pods that have not started or have already finished use nothing on a board, so they free nothing.
     """
-    latest = max(map(revision_of, (*state.nodes, *state.pods)), default=0)
-    return replace(state, nodes=nodes_without_pods(state.nodes, pods, latest))
+    latest = max(map(get_revision, (*state.nodes, *state.pods)), default=0)
+    return replace(state, nodes=copy_nodes_without_pods(state.nodes, pods, latest))
 
 
-def nodes_without_pods(nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0) -> list[JsonObject]:
+def copy_nodes_without_pods(
+    nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0
+) -> list[JsonObject]:
     """Return the nodes as they would be reported at `revision` after `pods` are deleted."""
     freed = group_reported_pods_by_node(pods)
     return [
-        node_without_pods(node, freed[name], revision)
+        copy_node_without_pods(node, freed[name], revision)
         if (name := node["metadata"]["name"]) in freed and reports_free_resources(node)
         else node
         for node in nodes
@@ -59,11 +61,11 @@ def group_reported_pods_by_node(pods: Iterable[JsonObject]) -> dict[str, list[Js
     return by_node
 
 
-def node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
+def copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
     from kube32_sim.kubelet.admission import board_usage
 
-    freed = board_usage(pods, _node_type(node))
+    freed = board_usage(pods, _find_node_type(node))
     before = zip(KUBE32.fitted, read_node(node).free, strict=True)
     increased = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
     status = node["status"]
@@ -103,7 +105,7 @@ class KubeletAdmission:
         """Return a node's ledger, or None if its type is unknown. The first call adds the existing pods."""
         if name not in self._ledgers:
             self._ledgers[name] = None
-            if (node := self._get_node(name)) is not None and (node_type := _node_type(node)) is not None:
+            if (node := self._get_node(name)) is not None and (node_type := _find_node_type(node)) is not None:
                 from kube32_sim.kubelet.admission import create_ledger, grant_restore_sort_key
 
                 ledger = self._ledgers[name] = create_ledger(node_type)
@@ -162,7 +164,7 @@ def _is_running(pod: JsonObject) -> bool:
     return not is_pending_or_waiting(pod.get("status") or {})
 
 
-def _node_type(node: JsonObject) -> NodeType | None:
+def _find_node_type(node: JsonObject) -> NodeType | None:
     """Return a node's type, or None if it is unknown.
 
     For a real board, the memory, PSRAM and SD card sizes come from the node's status instead of the type's defaults.

@@ -16,7 +16,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.admission import QuotaLedger
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import create_simulation
-from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation, count_shortages, resource_totals
+from kube32_sim.features.preview.simulation import (
+    BoundPod,
+    SchedulingSimulation,
+    compute_resource_totals,
+    count_shortages,
+)
 from kube32_sim.scheduler.translation.resources import pod_limit
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
@@ -117,7 +122,7 @@ def group_templates(candidates: Sequence[CandidatePod], counts: Mapping[str, int
     for name, pods in by_owner.items():
         keys = [key for key in unused_counts if key.lower() in (name.lower(), name.partition("/")[2])]
         count = unused_counts.pop(keys[0]) if keys else len(pods)
-        templates.append(Template(name, _without_preemption(pods[0]), count))
+        templates.append(Template(name, _copy_without_preemption(pods[0]), count))
     total = sum(template.count for template in templates)
     if not 0 < total <= MAX_PODS:
         raise PreviewError(f"--count: the total must be between 1 and {MAX_PODS} pods, got {total}")
@@ -128,7 +133,7 @@ def group_templates(candidates: Sequence[CandidatePod], counts: Mapping[str, int
     return templates
 
 
-def _without_preemption(pod: CandidatePod) -> CandidatePod:
+def _copy_without_preemption(pod: CandidatePod) -> CandidatePod:
     return replace(pod, obj={**pod.obj, "spec": {**pod.obj["spec"], "preemptionPolicy": "Never"}})
 
 
@@ -151,7 +156,7 @@ class CapacityPlanner:
             state, profile, [template.pod for template in templates]
         )
         self._progress = progress
-        self.free_before = _free_by_node(self.simulation)
+        self.free_before = _compute_free_by_node(self.simulation)
         divisor = gcd(*(template.count for template in templates)) or 1
         self.per_round = tuple(template.count // divisor for template in templates)
         self.rounds: list[list[BoundPod]] = []
@@ -256,7 +261,7 @@ class CapacityPlanner:
         return nodes, self._compute_usage(None), by_node
 
     def _compute_usage(self, names: Sequence[str] | None) -> tuple[ResourceUsage, ...]:
-        capacity, after = resource_totals(self.simulation, names)
+        capacity, after = compute_resource_totals(self.simulation, names)
         chosen = self.free_before if names is None else {name: self.free_before[name] for name in names}
         before = [sum(column) for column in zip(*chosen.values(), strict=True)] or [0] * len(capacity)
         rows = zip(self.simulation.resources, capacity, before, after, strict=True)
@@ -267,7 +272,7 @@ class CapacityPlanner:
 
         Only the kubernetes profile enforces that limit during scheduling.
         """
-        limits = {_name(node): _pod_limit(node) for node in self.state.nodes}
+        limits = {_get_node_name(node): _get_pod_limit(node) for node in self.state.nodes}
         existing = {name: len(bound_pods) for name, bound_pods in self.simulation.existing_pods.items()}
         exceeded = [
             name
@@ -281,7 +286,7 @@ class CapacityPlanner:
         return [f"node {names} would exceed its pod limit, which the {profile} profile does not enforce"]
 
 
-def _free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[int, ...]]:
+def _compute_free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[int, ...]]:
     zeros = (0,) * len(simulation.resources)
     return {
         name: zeros if node.unschedulable_reason else tuple(max(0, amount) for amount in node.free)
@@ -289,12 +294,12 @@ def _free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[int, ...]
     }
 
 
-def _pod_limit(node: JsonObject) -> int | None:
+def _get_pod_limit(node: JsonObject) -> int | None:
     try:
         return pod_limit(node)
     except QuantityError:
         return None
 
 
-def _name(node: JsonObject) -> str:
+def _get_node_name(node: JsonObject) -> str:
     return str(node["metadata"]["name"])

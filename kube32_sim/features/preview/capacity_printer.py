@@ -34,18 +34,18 @@ def _format_capacity_sections(
     capacity: CapacityEstimate, analysis: FailureAnalysis | None, *, wide: bool
 ) -> Iterator[list[str]]:
     yield [
-        *format_table([*_template_rows(capacity, analysis)]),
+        *format_table([*_build_template_rows(capacity, analysis)]),
         *map(escape_unprintable, _format_limiting_factor(capacity)),
     ]
-    yield format_table([*_usage_rows(capacity)])
+    yield format_table([*_build_usage_rows(capacity)])
     if wide:
         if capacity.stop is not None and capacity.stop.reasons:
             reasons = capacity.stop.reasons.items()
             yield format_table([("REASON", "NODES"), *((reason, str(count)) for reason, count in reasons)])
-        yield format_table([*_node_rows(capacity)])
+        yield format_table([*_build_node_rows(capacity)])
 
 
-def _template_rows(capacity: CapacityEstimate, analysis: FailureAnalysis | None) -> Iterator[Row]:
+def _build_template_rows(capacity: CapacityEstimate, analysis: FailureAnalysis | None) -> Iterator[Row]:
     mix = capacity.requested is not None
     header = ["TEMPLATE", *(["REQUESTED", "FIT", "RATIO", "MAX AT RATIO"] if mix else ["MORE"])]
     if analysis is not None:
@@ -92,19 +92,19 @@ def _format_node_count(count: int) -> str:
     return "1 node" if count == 1 else f"{count} nodes"
 
 
-def _usage_rows(capacity: CapacityEstimate) -> Iterator[Row]:
+def _build_usage_rows(capacity: CapacityEstimate) -> Iterator[Row]:
     yield "RESOURCE", "CAPACITY", "FREE NOW", "FREE AFTER", "USED"
     for usage in capacity.usage:
-        if usage.resource in _relevant_resources(capacity):
+        if usage.resource in _select_relevant_resources(capacity):
             amounts = (usage.capacity, usage.free_before, usage.free_after)
             yield (
                 usage.resource,
                 *(format_quantity(usage.resource, amount) for amount in amounts),
-                f"{_used_percent(usage)}%",
+                f"{_compute_used_percent(usage)}%",
             )
 
 
-def _relevant_resources(capacity: CapacityEstimate) -> list[str]:
+def _select_relevant_resources(capacity: CapacityEstimate) -> list[str]:
     """Return the resources that the new pods consume, or all available resources if they consume none."""
     available = [usage for usage in capacity.usage if usage.capacity]
     return [usage.resource for usage in available if usage.free_before != usage.free_after] or [
@@ -112,12 +112,12 @@ def _relevant_resources(capacity: CapacityEstimate) -> list[str]:
     ]
 
 
-def _used_percent(usage: ResourceUsage) -> int:
+def _compute_used_percent(usage: ResourceUsage) -> int:
     return 100 * (usage.capacity - usage.free_after) // usage.capacity if usage.capacity else 0
 
 
-def _node_rows(capacity: CapacityEstimate) -> Iterator[Row]:
-    resources = _relevant_resources(capacity)
+def _build_node_rows(capacity: CapacityEstimate) -> Iterator[Row]:
+    resources = _select_relevant_resources(capacity)
     yield (
         "NODE",
         *(template.name.upper() for template in capacity.templates),
@@ -125,7 +125,11 @@ def _node_rows(capacity: CapacityEstimate) -> Iterator[Row]:
     )
     zeros = (0,) * len(capacity.templates)
     for name, usages in capacity.by_node.items():
-        used = [str(_used_percent(usage)) if usage.capacity else "-" for usage in usages if usage.resource in resources]
+        used = [
+            str(_compute_used_percent(usage)) if usage.capacity else "-"
+            for usage in usages
+            if usage.resource in resources
+        ]
         yield name, *map(str, capacity.nodes.get(name, zeros)), *used
 
 
@@ -177,14 +181,14 @@ def build_document(profile: str, capacity: CapacityEstimate | None, analysis: Fa
     """Build the CapacityPreview object. Amounts are Kubernetes quantities."""
     status: JsonObject = {}
     if capacity is not None:
-        status["capacity"] = _capacity_to_json(capacity)
+        status["capacity"] = _serialize_capacity(capacity)
     if analysis is not None:
-        status["survival"] = _analysis_to_json(analysis, capacity)
+        status["survival"] = _serialize_analysis(analysis, capacity)
     spec = {"profile": profile}
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "CapacityPreview", "spec": spec, "status": status}
 
 
-def _capacity_to_json(capacity: CapacityEstimate) -> JsonObject:
+def _serialize_capacity(capacity: CapacityEstimate) -> JsonObject:
     obj: JsonObject = {"bounded": capacity.rounds is not None, "rounds": capacity.rounds, "templates": []}
     for index, template in enumerate(capacity.templates):
         entry: JsonObject = {"name": template.name, "namespace": template.pod.namespace}
@@ -202,27 +206,27 @@ def _capacity_to_json(capacity: CapacityEstimate) -> JsonObject:
             stop["refusal"] = capacity.stop.rejection
         stop |= {"lacking": dict(capacity.stop.shortages), "reasons": dict(capacity.stop.reasons)}
         obj["stop"] = stop
-    obj["usage"] = list(map(_usage_to_json, capacity.usage))
+    obj["usage"] = list(map(_serialize_usage, capacity.usage))
     names = [template.name for template in capacity.templates]
     zeros = (0,) * len(names)
     obj["nodes"] = [
         {
             "name": name,
             "pods": dict(zip(names, capacity.nodes.get(name, zeros), strict=True)),
-            "usage": [_usage_to_json(usage) for usage in usages if usage.capacity],
+            "usage": [_serialize_usage(usage) for usage in usages if usage.capacity],
         }
         for name, usages in capacity.by_node.items()
     ]
     return obj
 
 
-def _usage_to_json(usage: ResourceUsage) -> JsonObject:
+def _serialize_usage(usage: ResourceUsage) -> JsonObject:
     amounts = {"capacity": usage.capacity, "freeNow": usage.free_before, "freeThen": usage.free_after}
     texts = {name: format_quantity(usage.resource, amount) for name, amount in amounts.items()}
-    return {"resource": usage.resource, **texts, "usedPercent": _used_percent(usage)}
+    return {"resource": usage.resource, **texts, "usedPercent": _compute_used_percent(usage)}
 
 
-def _analysis_to_json(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> JsonObject:
+def _serialize_analysis(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> JsonObject:
     obj: JsonObject = {"of": analysis.domain_type, "survives": analysis.survives}
     if capacity is not None:
         rounds = None if analysis.unbounded else analysis.rounds
@@ -233,12 +237,12 @@ def _analysis_to_json(analysis: FailureAnalysis, capacity: CapacityEstimate | No
         ]
     if analysis.unplaced:
         obj["unplaced"] = list(analysis.unplaced)
-    obj["worst"] = None if analysis.worst is None else _failure_to_json(analysis.worst)
-    obj["losses"] = list(map(_failure_to_json, analysis.failures))
+    obj["worst"] = None if analysis.worst is None else _serialize_failure(analysis.worst)
+    obj["losses"] = list(map(_serialize_failure, analysis.failures))
     return obj
 
 
-def _failure_to_json(failure: DomainFailure) -> JsonObject:
+def _serialize_failure(failure: DomainFailure) -> JsonObject:
     return {
         "name": failure.domain,
         "nodes": list(failure.nodes),

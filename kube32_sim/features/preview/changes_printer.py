@@ -87,14 +87,14 @@ def build_document(explanation: Explanation) -> JsonObject:
             for limit in explanation.limits
         ]
     else:
-        status["changes"] = list(map(_change_to_json, explanation.changes))
-        status["pair"] = list(map(_change_to_json, explanation.pair))
+        status["changes"] = list(map(_serialize_change, explanation.changes))
+        status["pair"] = list(map(_serialize_change, explanation.pair))
     pod = placement.pod
     spec = {"profile": explanation.profile, "pod": pod.name, "namespace": pod.namespace}
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "PlacementExplanation", "spec": spec, "status": status}
 
 
-def _change_to_json(change: Change) -> JsonObject:
+def _serialize_change(change: Change) -> JsonObject:
     obj: JsonObject = {"kind": change.kind, "object": change.target}
     if change.field:
         obj["field"] = change.field

@@ -21,7 +21,7 @@ from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.pod_changes import (
     Change,
     compute_request_headroom,
-    container_requests,
+    list_container_requests,
     propose_pod_changes,
     propose_reductions,
     propose_relaxations,
@@ -105,7 +105,7 @@ def apply_changes(
     return state, replace(candidate, obj=obj)
 
 
-def state_after_placing(
+def compute_state_after_placing(
     state: ClusterState, earlier: Sequence[CandidatePod], candidate: CandidatePod, profile: str
 ) -> ClusterState:
     """Return the state after placing the `earlier` pods, including preemptions and deletions.
@@ -198,13 +198,13 @@ class ChangeVerifier:
     def find_change_pair(self) -> tuple[Change, ...]:
         """Return the smallest verified pair of changes, or an empty tuple."""
         pairs = sorted(
-            self._candidate_pairs(),
+            self._iter_candidate_pairs(),
             key=lambda pair: (*(change.sort_key[0] for change in pair), sum(change.reduction for change in pair)),
         )
         results = (self.verify(pair) for pair in pairs[:_MAX_ATTEMPTS])
         return next((result for result in results if result is not None), ())
 
-    def _candidate_pairs(self) -> Iterator[tuple[Change, Change]]:
+    def _iter_candidate_pairs(self) -> Iterator[tuple[Change, Change]]:
         """Yield unverified pairs of changes that together might let the pod run.
 
         A pair either reduces two resource requests, or combines a relaxed constraint or a node fix with a second
@@ -216,7 +216,7 @@ class ChangeVerifier:
             zeroed_pod = zeroed.edit(self._state, pod)[1]
             for second in propose_reductions(simulation, zeroed_pod):
                 changed = second.edit(self._state, pod)[1]
-                for first in propose_reductions(simulation, changed, only=_changed_resource(zeroed)):
+                for first in propose_reductions(simulation, changed, only=_get_changed_resource(zeroed)):
                     if first.field != second.field:
                         yield first, second
         for first in list(propose_relaxations(simulation, pod))[:_MAX_PAIRS]:
@@ -226,10 +226,10 @@ class ChangeVerifier:
         yield from propose_paired_fixes(self._state, simulation, pod)
 
     def _propose_zeroed_requests(self) -> Iterator[Change]:
-        for request in container_requests(self._candidate.obj, defaults=bool(self._simulation.policy.defaults)):
+        for request in list_container_requests(self._candidate.obj, defaults=bool(self._simulation.policy.defaults)):
             edit = wrap_pod_edit(partial(request.with_amount, amount=0))
             yield Change("request", "", request.field, request.text, None, "", edit)
 
 
-def _changed_resource(change: Change) -> str:
+def _get_changed_resource(change: Change) -> str:
     return change.field.partition("requests[")[2].removesuffix("]")

@@ -14,12 +14,12 @@ from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.boards import (
     KubeletAdmission,
+    copy_node_without_pods,
+    copy_nodes_without_pods,
     group_reported_pods_by_node,
-    node_without_pods,
-    nodes_without_pods,
 )
 from kube32_sim.features.preview.kinds import OTHER_KINDS
-from kube32_sim.features.preview.objects import POD, WORKLOADS, resource_type_for
+from kube32_sim.features.preview.objects import POD, WORKLOADS, find_resource_type
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import collect_kube32_warnings
 from kube32_sim.features.preview.simulation import SchedulingSimulation
@@ -104,7 +104,7 @@ def _find_related_pods(store: Store, manifests: Iterable[Manifest]) -> dict[str,
     for manifest in manifests:
         resource_type = None
         with suppress(PreviewError):  # `expand_manifests` reports the error later
-            resource_type = resource_type_for(manifest)
+            resource_type = find_resource_type(manifest)
         if resource_type not in WORKLOADS:
             continue
         key = f"{manifest.namespace}/{manifest.name}"
@@ -144,7 +144,7 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
         stored = store.get(NODES, name)
         return added.get(name) if stored is None else stored.object()
 
-    def pods_on(name: str) -> Iterator[JsonObject]:
+    def iter_pods_on_node(name: str) -> Iterator[JsonObject]:
         bound = store.by_field(PODS, "spec.nodeName", name)
         return (stored.object() for stored in bound if stored.key not in replaced)
 
@@ -157,9 +157,9 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
         for name, pods in group_reported_pods_by_node(state.replaced).items():
             if (node := get_node(name)) is not None and reports_free_resources(node):
                 # The board's next report is newer than all of its pods.
-                cache.put_node(node_without_pods(node, pods, 0), sys.maxsize)
+                cache.put_node(copy_node_without_pods(node, pods, 0), sys.maxsize)
         warnings = collect_kube32_warnings(state.nodes, sorted(cache.waiting))
-        yield SchedulingSimulation(framework, KubeletAdmission(get_node, pods_on), warnings)
+        yield SchedulingSimulation(framework, KubeletAdmission(get_node, iter_pods_on_node), warnings)
 
 
 def _find_added_nodes(nodes: Iterable[JsonObject], store: Store) -> dict[str, JsonObject]:
@@ -206,7 +206,7 @@ class TranslationCache(Translator):
             input_ids = (id(node), *map(id, pods))
             cached = self._empty_nodes.get(name)
             if cached is None or cached[0] != input_ids:
-                cached = input_ids, nodes_without_pods([node], pods)[0]
+                cached = input_ids, copy_nodes_without_pods([node], pods)[0]
             empty_nodes[name] = cached
         self._empty_nodes = empty_nodes
         return [node for _, node in empty_nodes.values()]

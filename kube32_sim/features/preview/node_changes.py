@@ -166,10 +166,10 @@ def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation
     node_types = {**boards, **({} if models_boards else load_machine_types())}
     known = (*map(node_type_of, state.nodes), *state.board_types)
     node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}
-    for node_type in sorted(node_types.values(), key=lambda item: _size_key(item.allocatable())):
-        name = _unique_name(f"{node_type.name}-new", simulation.table.nodes)
+    for node_type in sorted(node_types.values(), key=lambda item: _get_size_sort_key(item.allocatable())):
+        name = _generate_unique_name(f"{node_type.name}-new", simulation.table.nodes)
         node = build_node(name, node_type, node_type.allocatable(), 0.0)
-        for zone in _candidate_zones(state):
+        for zone in _list_candidate_zones(state):
             added = _with_zone(node, zone)
             fits = not isinstance(
                 evaluate_node(simulation.policy, simulation.request(pod), simulation.cache.model.read_node(added)), str
@@ -180,18 +180,18 @@ def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation
                 yield _build_node_addition(added, node_type.name, zone)
 
 
-def _size_key(amounts: dict[str, int]) -> tuple[int, ...]:
+def _get_size_sort_key(amounts: dict[str, int]) -> tuple[int, ...]:
     return tuple(amounts.get(name, 0) for name in ("memory", "esp32.io/psram", "cpu", "esp32.io/gpio"))
 
 
-def _unique_name(name: str, taken: Iterable[str]) -> str:
+def _generate_unique_name(name: str, taken: Iterable[str]) -> str:
     names, number = set(taken), 1
     while (unused := name if number == 1 else f"{name}-{number}") in names:
         number += 1
     return unused
 
 
-def _candidate_zones(state: ClusterState) -> list[str]:
+def _list_candidate_zones(state: ClusterState) -> list[str]:
     """Return the zones to try for a new node, or `[""]` if the cluster has none."""
     labels = (node["metadata"].get("labels") or {} for node in state.nodes)
     return sorted({node_labels[ZONE_LABEL] for node_labels in labels if ZONE_LABEL in node_labels})[:_MAX_ZONES] or [""]

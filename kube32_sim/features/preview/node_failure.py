@@ -65,7 +65,7 @@ class FailureAnalysis:
         return not self.unplaced and not any(failure.stranded for failure in self.failures)
 
 
-def failure_domains(state: ClusterState, domain_type: str) -> tuple[dict[str, tuple[str, ...]], list[str]]:
+def find_failure_domains(state: ClusterState, domain_type: str) -> tuple[dict[str, tuple[str, ...]], list[str]]:
     """Return the node names by failure domain, and warnings about nodes without a zone.
 
     Raises:
@@ -97,7 +97,7 @@ def estimate_resilient_capacity(
     `domain_type` selects node or zone failures. Call `planner.fill` first. Rounds of pods are then removed from the
     planner until the pods of any failed domain can be rescheduled, or no rounds remain.
     """
-    domains, warnings = failure_domains(planner.state, domain_type)
+    domains, warnings = find_failure_domains(planner.state, domain_type)
     analyzer = NodeFailureAnalyzer(
         planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
     )
@@ -130,7 +130,7 @@ def analyze_failures(
     state: ClusterState, candidates: Sequence[CandidatePod], profile: str, domain_type: str
 ) -> FailureAnalysis:
     """Place the candidate pods, and then simulate the failure of each node or zone."""
-    domains, zone_warnings = failure_domains(state, domain_type)
+    domains, zone_warnings = find_failure_domains(state, domain_type)
     simulation = create_simulation(state, profile, candidates)
     bound_pods, unplaced = list[BoundPod](), []
     for pod in candidates:

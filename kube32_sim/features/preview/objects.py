@@ -49,7 +49,7 @@ _CLUSTER_SCOPED = ("Namespace", "PersistentVolume", "RuntimeClass", "StorageClas
 _SCHEDULING_GROUP = "scheduling.k8s.io"
 
 
-def _resource_type(group: str, kind: str, plural: str, *, namespaced: bool = True) -> ResourceType:
+def _build_resource_type(group: str, kind: str, plural: str, *, namespaced: bool = True) -> ResourceType:
     key = f"io.k8s.api.{group.partition('.')[0] or 'core'}.v1.{kind}"
     strategy = _STRATEGIES.get((group, kind)) or Strategy()
     group_resource = (group, plural)
@@ -58,22 +58,22 @@ def _resource_type(group: str, kind: str, plural: str, *, namespaced: bool = Tru
     )
 
 
-POD = _resource_type("", "Pod", "pods")
+POD = _build_resource_type("", "Pod", "pods")
 WORKLOADS = (
     POD,
-    _resource_type("apps", "Deployment", "deployments"),
-    _resource_type("apps", "ReplicaSet", "replicasets"),
-    _resource_type("apps", "StatefulSet", "statefulsets"),
-    _resource_type("apps", "DaemonSet", "daemonsets"),
-    _resource_type("batch", "Job", "jobs"),
-    _resource_type("", "ReplicationController", "replicationcontrollers"),
+    _build_resource_type("apps", "Deployment", "deployments"),
+    _build_resource_type("apps", "ReplicaSet", "replicasets"),
+    _build_resource_type("apps", "StatefulSet", "statefulsets"),
+    _build_resource_type("apps", "DaemonSet", "daemonsets"),
+    _build_resource_type("batch", "Job", "jobs"),
+    _build_resource_type("", "ReplicationController", "replicationcontrollers"),
 )
-LIMIT_RANGE = _resource_type("", "LimitRange", "limitranges")
-PRIORITY_CLASS = _resource_type(_SCHEDULING_GROUP, "PriorityClass", "priorityclasses", namespaced=False)
-NODE = _resource_type("", "Node", "nodes", namespaced=False)
-CRON_JOB = _resource_type("batch", "CronJob", "cronjobs")
+LIMIT_RANGE = _build_resource_type("", "LimitRange", "limitranges")
+PRIORITY_CLASS = _build_resource_type(_SCHEDULING_GROUP, "PriorityClass", "priorityclasses", namespaced=False)
+NODE = _build_resource_type("", "Node", "nodes", namespaced=False)
+CRON_JOB = _build_resource_type("batch", "CronJob", "cronjobs")
 RELATED_TYPES = tuple(
-    _resource_type(group, kind, plural, namespaced=kind not in _CLUSTER_SCOPED)
+    _build_resource_type(group, kind, plural, namespaced=kind not in _CLUSTER_SCOPED)
     for kind, (group, plural) in OTHER_KINDS.items()
     if all(workload.kind != kind for workload in WORKLOADS)
 )
@@ -86,7 +86,7 @@ RESOURCE_TYPES: Mapping[tuple[str, str, str], ResourceType] = MappingProxyType(
 )
 
 
-def resource_type_for(manifest: Manifest) -> ResourceType | None:
+def find_resource_type(manifest: Manifest) -> ResourceType | None:
     """Return a manifest's resource type, or None if the kind does not affect a preview.
 
     Raises:
@@ -136,7 +136,7 @@ def prepare_manifest(
     """
     obj, unknown = _decode(manifest, resource_type, warnings, lenient=not upstream)
     if unknown:  # kubectl rejects unknown fields by default.
-        raise _preview_error(manifest.title, dict.fromkeys(map(field_validation.format_unknown_field, unknown)))
+        raise _build_preview_error(manifest.title, dict.fromkeys(map(field_validation.format_unknown_field, unknown)))
     metadata = obj.setdefault("metadata", {})
     stored_uid = metadata.get("uid")  # Set if the manifest was exported from a cluster.
     for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
@@ -157,14 +157,14 @@ def prepare_manifest(
         spec.pop("ephemeralContainers", None)
         if stored_uid:
             unmerge_label_keys(obj)
-    (pod_strategy(lenient) if resource_type is POD else resource_type.strategy).default(obj)
+    (select_pod_strategy(lenient) if resource_type is POD else resource_type.strategy).default(obj)
     prepare_and_validate(
         deepcopy(obj) if resource_type is POD else obj, resource_type, cluster, manifest.title, lenient=lenient
     )
     return obj
 
 
-def pod_strategy(lenient: bool) -> Strategy:
+def select_pod_strategy(lenient: bool) -> Strategy:
     """Return the Pod strategy: kube32's if `lenient` is set, and the upstream strategy otherwise."""
     return KUBE32_STRATEGIES[POD.group_resource] if lenient else POD.strategy
 
@@ -185,9 +185,9 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     identity = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
     field_errors = collect_field_errors(lambda: validate_metadata(identity, resource_type))
     if field_errors:
-        raise _preview_error(manifest.title, map(str, field_errors))
+        raise _build_preview_error(manifest.title, map(str, field_errors))
     # A stored pod already has the requests that its server copied from limits.
-    (pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).default(obj)
+    (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).default(obj)
     return obj, warnings + [f"{manifest.title}: {field_validation.format_unknown_field(field)}" for field in unknown]
 
 
@@ -202,7 +202,7 @@ def prepare_and_validate(
         lenient,
     )
     if field_errors:
-        raise _preview_error(title, dict.fromkeys(map(str, field_errors)))
+        raise _build_preview_error(title, dict.fromkeys(map(str, field_errors)))
     return obj
 
 
@@ -211,7 +211,7 @@ def build_write_context(obj: JsonObject, resource_type: ResourceType, cluster: O
     return WriteContext(resource_type, metadata.get("namespace", ""), metadata["name"], now="", cluster=cluster)
 
 
-def _preview_error(title: str, messages: Iterable[str]) -> PreviewError:
+def _build_preview_error(title: str, messages: Iterable[str]) -> PreviewError:
     return PreviewError("\n".join(f"{title}: {text}" for text in messages))
 
 
@@ -223,7 +223,7 @@ def _decode(
     try:
         result = decode_value(manifest.obj, resource_type.schema, lenient=lenient, warnings=messages)
     except DecodeError as error:
-        raise _preview_error(manifest.title, _describe_decode_error(str(error), manifest.obj)) from None
+        raise _build_preview_error(manifest.title, _describe_decode_error(str(error), manifest.obj)) from None
     warnings += [f"{manifest.title}: {message}" for message in messages]
     return result
 

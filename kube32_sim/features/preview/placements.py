@@ -102,15 +102,15 @@ class ClusterState:
 
     def index(self, kind: str) -> dict[tuple[str, str], JsonObject]:
         """Return the `objects` of a kind by namespace and name."""
-        return {object_key(obj): obj for obj in self.objects.get(kind, ())}
+        return {get_object_key(obj): obj for obj in self.objects.get(kind, ())}
 
     def with_objects(self, kind: str, objects: Iterable[JsonObject]) -> ClusterState:
         """Return the state with objects of one kind added or replaced."""
-        added = {object_key(obj): obj for obj in objects}
+        added = {get_object_key(obj): obj for obj in objects}
         return replace(self, objects={**self.objects, kind: [*(self.index(kind) | added).values()]}) if added else self
 
 
-def object_key(obj: JsonObject) -> tuple[str, str]:
+def get_object_key(obj: JsonObject) -> tuple[str, str]:
     return obj["metadata"].get("namespace", ""), obj["metadata"]["name"]
 
 

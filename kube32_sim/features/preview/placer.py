@@ -316,7 +316,7 @@ def place_all(
     return list(placer.finalize(placements))
 
 
-def missing_controller_warnings(candidates: Sequence[CandidatePod], profile: str) -> Iterator[str]:
+def iter_missing_controller_warnings(candidates: Sequence[CandidatePod], profile: str) -> Iterator[str]:
     """Yield a warning for each workload whose kind has no controller, if the profile is kube32."""
     if not PROFILES[profile].models_boards:
         return

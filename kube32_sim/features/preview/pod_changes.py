@@ -129,14 +129,14 @@ class ContainerRequest:
 def format_quantity(resource: str, amount: int) -> str:
     """Format an amount (millicores for CPU, otherwise whole units) as a Kubernetes quantity."""
     suffixes = quantity.BINARY_SI if resource in BYTE_RESOURCES else quantity.DECIMAL_SI
-    return quantity.from_nanos(amount * _nanos_per_unit(resource), suffixes).text
+    return quantity.from_nanos(amount * _get_nanos_per_unit(resource), suffixes).text
 
 
-def _nanos_per_unit(resource: str) -> int:
+def _get_nanos_per_unit(resource: str) -> int:
     return NANOS_PER_UNIT["cpu"] if resource == "cpu" else quantity.NANO
 
 
-def container_requests(pod: JsonObject, *, defaults: bool) -> list[ContainerRequest]:
+def list_container_requests(pod: JsonObject, *, defaults: bool) -> list[ContainerRequest]:
     """Return a pod's positive requests. With `defaults`, add the default memory request if none is set."""
     requests, has_memory = list[ContainerRequest](), False
     for kind in ("containers", "initContainers"):
@@ -147,7 +147,7 @@ def container_requests(pod: JsonObject, *, defaults: bool) -> list[ContainerRequ
                     nanos = quantity.parse(str(text)).nanos
                 except quantity.QuantityError:
                     continue
-                amount = -(-nanos // _nanos_per_unit(resource))
+                amount = -(-nanos // _get_nanos_per_unit(resource))
                 if amount > 0:
                     requests.append(
                         ContainerRequest(kind, index, str(container.get("name", "")), resource, amount, str(text))
@@ -164,7 +164,7 @@ def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: 
     `only` restricts the search to one resource.
     """
     best: dict[str, Change] = {}
-    for request in container_requests(pod, defaults=bool(simulation.policy.defaults)):
+    for request in list_container_requests(pod, defaults=bool(simulation.policy.defaults)):
         if only and request.resource != only:
             continue
         maximum = _find_largest_fitting_amount(simulation, request, pod)
@@ -216,7 +216,7 @@ def compute_request_headroom(simulation: SchedulingSimulation, pod: JsonObject) 
     The requests with the least relative headroom come first. Requests that can grow without limit are omitted.
     """
     headroom = []
-    for request in container_requests(pod, defaults=bool(simulation.policy.defaults)):
+    for request in list_container_requests(pod, defaults=bool(simulation.policy.defaults)):
         low, high = request.amount, 2 * request.amount
         while high < _SEARCH_LIMIT and simulation.can_run(request.with_amount(pod, high)):
             low, high = high, 2 * high
@@ -233,7 +233,7 @@ def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> It
     """Yield every change that drops a constraint or adds a toleration, whether or not it helps."""
     target, spec = f"pod/{namespaced_name(pod)}", pod["spec"]
     for key, value in sorted((spec.get("nodeSelector") or {}).items()):
-        edit = wrap_pod_edit(partial(_without_selector, key=key))
+        edit = wrap_pod_edit(partial(_copy_without_selector, key=key))
         yield Change(
             "selector", target, f"spec.nodeSelector[{key}]", value, None, f"remove selector {key}={value}", edit
         )
@@ -271,7 +271,7 @@ def _with_spec(pod: JsonObject, **fields: Any) -> JsonObject:
     return {**pod, "spec": {name: value for name, value in spec.items() if value is not None}}
 
 
-def _without_selector(pod: JsonObject, key: str) -> JsonObject:
+def _copy_without_selector(pod: JsonObject, key: str) -> JsonObject:
     selector = {name: value for name, value in pod["spec"]["nodeSelector"].items() if name != key}
     return _with_spec(pod, nodeSelector=selector or None)
 
@@ -280,7 +280,7 @@ def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[Change]
     affinity = pod["spec"].get("affinity") or {}
     for kind, label in (("podAffinity", "affinity"), ("podAntiAffinity", "anti-affinity")):
         for index, term in enumerate((affinity.get(kind) or {}).get(REQUIRED) or ()):
-            edit = wrap_pod_edit(partial(_without_term, kind=kind, index=index))
+            edit = wrap_pod_edit(partial(_copy_without_term, kind=kind, index=index))
             text = f"remove the {label} term for {_format_selector(term)} on {term.get('topologyKey', '')}"
             yield Change("affinity", target, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit)
     if (affinity.get("nodeAffinity") or {}).get(REQUIRED):
@@ -298,7 +298,7 @@ def _format_selector(term: JsonObject) -> str:
     return labels or ("the selected pods" if selector.get("matchExpressions") else "all pods")
 
 
-def _without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
+def _copy_without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
     affinity = pod["spec"]["affinity"]
     terms = [term for position, term in enumerate(affinity[kind][REQUIRED]) if position != index]
     return _with_spec(pod, affinity={**affinity, kind: {**affinity[kind], REQUIRED: terms}})

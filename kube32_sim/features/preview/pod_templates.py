@@ -55,25 +55,25 @@ def create_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, upstream
     return (_UPSTREAM_FACTORIES.get(obj["kind"], builder) if upstream else builder)(obj, nodes)
 
 
-def _reference_to(obj: JsonObject) -> JsonObject:
+def _build_reference(obj: JsonObject) -> JsonObject:
     return object_reference(obj["apiVersion"], obj["kind"], obj)
 
 
-def _name_prefix(obj: JsonObject) -> str:
+def _get_name_prefix(obj: JsonObject) -> str:
     return f"{obj['metadata']['name']}-"
 
 
-def _single_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+def _build_single_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     prefix, name = obj["metadata"].get("generateName", ""), obj["metadata"]["name"]
     return PodFactory(1, lambda _: obj, "", prefix, None if prefix else lambda _: name)
 
 
-def _deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    return _replicated_factory(obj, {TEMPLATE_LABEL: deployment.pod_template_hash(obj)})
+def _build_deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    return _build_replicated_factory(obj, {TEMPLATE_LABEL: deployment.pod_template_hash(obj)})
 
 
-def _upstream_deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    spec, prefix = obj["spec"], _name_prefix(obj)
+def _build_upstream_deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    spec, prefix = obj["spec"], _get_name_prefix(obj)
     revision = spec["template"]["metadata"].get("labels", {}).get(TEMPLATE_LABEL) or template_hash(spec["template"])
     labels = {**spec["selector"].get("matchLabels", {}), TEMPLATE_LABEL: revision}
     replica_set = {
@@ -82,16 +82,16 @@ def _upstream_deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -
         "metadata": {**obj["metadata"], "name": prefix + revision},
         "spec": {**spec, "selector": {**spec["selector"], "matchLabels": labels}},
     }
-    factory = replace(_replicated_factory(replica_set, {TEMPLATE_LABEL: revision}), prefix=prefix)
+    factory = replace(_build_replicated_factory(replica_set, {TEMPLATE_LABEL: revision}), prefix=prefix)
     return replace(factory, count=0, empty_reason="spec.paused is true") if obj["spec"].get("paused") else factory
 
 
-def _replica_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    return _replicated_factory(obj, {})
+def _build_replica_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    return _build_replicated_factory(obj, {})
 
 
-def _replicated_factory(obj: JsonObject, labels: dict[str, str]) -> PodFactory:
-    spec, owner, prefix = obj["spec"], _reference_to(obj), _name_prefix(obj)
+def _build_replicated_factory(obj: JsonObject, labels: dict[str, str]) -> PodFactory:
+    spec, owner, prefix = obj["spec"], _build_reference(obj), _get_name_prefix(obj)
 
     def build_pod(index: int) -> JsonObject:
         return pod_from_template(spec["template"], owner, prefix, labels)
@@ -99,8 +99,8 @@ def _replicated_factory(obj: JsonObject, labels: dict[str, str]) -> PodFactory:
     return PodFactory(spec["replicas"], build_pod, "spec.replicas is 0", prefix, controller=obj)
 
 
-def _stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    spec, prefix = obj["spec"], _name_prefix(obj)
+def _build_stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    spec, prefix = obj["spec"], _get_name_prefix(obj)
     start = spec.get("ordinals", {}).get("start", 0)
     revision = f"{prefix}{template_hash(spec['template'])}"
 
@@ -113,7 +113,7 @@ def _stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFa
         "spec.replicas is 0",
         name=lambda index: f"{prefix}{start + index}",
         identical=False,
-        volume_paths=_volume_paths(spec),
+        volume_paths=_list_volume_paths(spec),
         controller=obj,
     )
 
@@ -122,7 +122,7 @@ def _get_claim_names(spec: JsonObject) -> list[str]:
     return [claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates") or ()]
 
 
-def _volume_paths(spec: JsonObject) -> list[str]:
+def _list_volume_paths(spec: JsonObject) -> list[str]:
     """Return the StatefulSet field path of each volume of its pods, in order."""
     claims, volumes = _get_claim_names(spec), spec["template"]["spec"].get("volumes") or ()
     indexes = [index for index, volume in enumerate(volumes) if volume["name"] not in claims]
@@ -130,16 +130,18 @@ def _volume_paths(spec: JsonObject) -> list[str]:
     return from_claims + [f"spec.template.spec.volumes[{index}]" for index in indexes]
 
 
-def _daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    owner, targets = _reference_to(obj), daemonset.matching_nodes(obj, nodes)
+def _build_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    owner, targets = _build_reference(obj), daemonset.matching_nodes(obj, nodes)
 
     def build_pod(index: int) -> JsonObject:
         return daemonset.build_pod(obj, owner, targets[index])
 
-    return PodFactory(len(targets), build_pod, "no node matches its nodeSelector", _name_prefix(obj), identical=False)
+    return PodFactory(
+        len(targets), build_pod, "no node matches its nodeSelector", _get_name_prefix(obj), identical=False
+    )
 
 
-def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+def _build_upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     """Return a factory that builds one DaemonSet pod per eligible node, as kube-controller-manager does."""
     revision = template_hash(obj["spec"]["template"])
     targets = [name for name, eligible in match_nodes(obj, nodes).items() if eligible]
@@ -151,22 +153,22 @@ def _upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -
         len(targets),
         build_pod,
         "no node satisfies its node selector, affinity and tolerations",
-        _name_prefix(obj),
+        _get_name_prefix(obj),
         identical=False,
     )
 
 
-def _job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    owner, count = _reference_to(obj), job.desired_active_count(obj)
-    return PodFactory(count, lambda _: job.build_pod(obj, owner), "spec.parallelism is 0", _name_prefix(obj))
+def _build_job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+    owner, count = _build_reference(obj), job.desired_active_count(obj)
+    return PodFactory(count, lambda _: job.build_pod(obj, owner), "spec.parallelism is 0", _get_name_prefix(obj))
 
 
-def _upstream_job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+def _build_upstream_job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     """Return a factory for the initial pods of a Job, as kube-controller-manager would create them.
 
     The count is `parallelism`, capped at `completions` if that is set. A suspended Job has no pods.
     """
-    spec, owner, has_indexes = obj["spec"], _reference_to(obj), is_indexed(obj)
+    spec, owner, has_indexes = obj["spec"], _build_reference(obj), is_indexed(obj)
     annotations = {FAILURE_COUNT_ANNOTATION: "0"} if has_backoff_limit_per_index(obj) else {}
     count = min(spec["parallelism"], spec.get("completions", spec["parallelism"]))
     empty_reason = "spec.parallelism or spec.completions is 0"
@@ -176,20 +178,20 @@ def _upstream_job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFa
     def build_pod(index: int) -> JsonObject:
         return build_job_pod(obj, owner, index if has_indexes else -1, annotations)
 
-    return PodFactory(count, build_pod, empty_reason, _name_prefix(obj), identical=not has_indexes)
+    return PodFactory(count, build_pod, empty_reason, _get_name_prefix(obj), identical=not has_indexes)
 
 
 _UPSTREAM_FACTORIES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
-    "Deployment": _upstream_deployment_factory,
-    "DaemonSet": _upstream_daemon_set_factory,
-    "Job": _upstream_job_factory,
+    "Deployment": _build_upstream_deployment_factory,
+    "DaemonSet": _build_upstream_daemon_set_factory,
+    "Job": _build_upstream_job_factory,
 }
 _FACTORIES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
-    "Pod": _single_pod_factory,
-    "Deployment": _deployment_factory,
-    "ReplicaSet": _replica_set_factory,
-    "ReplicationController": _replica_set_factory,
-    "StatefulSet": _stateful_set_factory,
-    "DaemonSet": _daemon_set_factory,
-    "Job": _job_factory,
+    "Pod": _build_single_pod_factory,
+    "Deployment": _build_deployment_factory,
+    "ReplicaSet": _build_replica_set_factory,
+    "ReplicationController": _build_replica_set_factory,
+    "StatefulSet": _build_stateful_set_factory,
+    "DaemonSet": _build_daemon_set_factory,
+    "Job": _build_job_factory,
 }

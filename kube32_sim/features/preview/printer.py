@@ -44,7 +44,7 @@ def _describe_outcome(outcome: WorkloadOutcome) -> str:
     return f"{text}; the rollout is stuck" if outcome.stuck else text
 
 
-def _outcome_to_json(outcome: WorkloadOutcome) -> JsonObject:
+def _serialize_outcome(outcome: WorkloadOutcome) -> JsonObject:
     return {
         "name": outcome.name,
         "namespace": outcome.namespace,
@@ -111,7 +111,9 @@ def _format_details(placement: Placement) -> str:
     lines = [escape_unprintable(f"{pod.namespace}/{pod.name}{owner}: {placement.node or 'no node'}{note}")]
     if placement.node_results:
         marks = [" ", *("*" if result.node == placement.node else " " for result in placement.node_results)]
-        lines += [f"{mark} {line}" for mark, line in zip(marks, format_table(_result_rows(placement)), strict=True)]
+        lines += [
+            f"{mark} {line}" for mark, line in zip(marks, format_table(_build_result_rows(placement)), strict=True)
+        ]
     if placement.omitted:
         lines.append(f"  and {placement.omitted} more node{'' if placement.omitted == 1 else 's'}")
     if placement.victims:
@@ -124,7 +126,7 @@ def _format_details(placement: Placement) -> str:
     return "\n".join(lines)
 
 
-def _result_rows(placement: Placement) -> list[Row]:
+def _build_result_rows(placement: Placement) -> list[Row]:
     """Return the header and one row per node, with a column for each scored resource and plugin."""
     resources = list(dict.fromkeys(name for result in placement.node_results for name, _ in result.percentages))
     plugins = list(dict.fromkeys(name for result in placement.node_results for name, _ in result.plugins))
@@ -155,12 +157,12 @@ def build_document(
 ) -> JsonObject:
     """Build the SchedulingPreview object. Do not modify it, because equal node results share one dict."""
     cache = _ResultObjectCache()
-    workloads = {"workloads": list(map(_outcome_to_json, outcomes))} if outcomes else {}
+    workloads = {"workloads": list(map(_serialize_outcome, outcomes))} if outcomes else {}
     return {
         "apiVersion": "sim.kube32.io/v1alpha1",
         "kind": "SchedulingPreview",
         "spec": {"profile": profile},
-        "status": {"placements": [_placement_to_json(placement, cache) for placement in placements], **workloads},
+        "status": {"placements": [_serialize_placement(placement, cache) for placement in placements], **workloads},
     }
 
 
@@ -170,11 +172,11 @@ class _ResultObjectCache(dict[int, JsonObject]):
     def serialize(self, result: NodeResult) -> JsonObject:
         obj = self.get(id(result))
         if obj is None:
-            obj = self[id(result)] = _result_to_json(result)
+            obj = self[id(result)] = _serialize_node_result(result)
         return obj
 
 
-def _placement_to_json(placement: Placement, cache: _ResultObjectCache) -> JsonObject:
+def _serialize_placement(placement: Placement, cache: _ResultObjectCache) -> JsonObject:
     """Serialize a placement. Empty optional fields are omitted, but `node` and `score` become null."""
     pod = placement.pod
     obj: JsonObject = {"pod": pod.name, "namespace": pod.namespace}
@@ -198,7 +200,7 @@ def _placement_to_json(placement: Placement, cache: _ResultObjectCache) -> JsonO
     return obj
 
 
-def _result_to_json(result: NodeResult) -> JsonObject:
+def _serialize_node_result(result: NodeResult) -> JsonObject:
     obj: JsonObject = {
         "name": result.node,
         "feasible": result.feasible,

@@ -10,7 +10,7 @@ from functools import partial
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
-from kube32_sim.features.preview.boards import KubeletAdmission, release_pods, revision_of
+from kube32_sim.features.preview.boards import KubeletAdmission, get_revision, release_pods
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, format_names
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.models import NODE, ZONE, Node
@@ -102,9 +102,9 @@ def _load_cache(
         for obj in state.objects.get(kind, ()):
             cache.put_object(kind, obj)
     for node in state.nodes:
-        cache.put_node(node, revision_of(node))
+        cache.put_node(node, get_revision(node))
     for pod in state.pods:
-        cache.put_pod(pod, revision_of(pod))
+        cache.put_pod(pod, get_revision(pod))
 
     def list_existing() -> Iterator[BoundPod]:
         for pod in sorted({pod_key(pod): pod for pod in state.pods}.values(), key=binding_sort_key):
@@ -199,11 +199,11 @@ def _describe_bound_pod(pod: JsonObject) -> str:
 
 
 def _format_problem(pod: TranslatedPod, problem: Problem, advice: str = "") -> str:
-    field = _manifest_path(pod, problem.field)
+    field = _map_to_manifest_path(pod, problem.field)
     return f"{pod.source}: {field}: {problem.reason}{advice if problem.unsupported else ''}"
 
 
-def _manifest_path(pod: TranslatedPod, field: str) -> str:
+def _map_to_manifest_path(pod: TranslatedPod, field: str) -> str:
     """Map a field path in a pod to the path in the manifest that produced the pod."""
     volume = _VOLUME_PATTERN.match(field)
     if volume and int(volume[1]) < len(pod.volume_paths):

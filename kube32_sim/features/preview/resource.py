@@ -36,7 +36,7 @@ from kube32_sim.features.preview.placer import (
     MAX_NODE_RESULTS,
     Placer,
     create_placer,
-    missing_controller_warnings,
+    iter_missing_controller_warnings,
     place_all,
 )
 from kube32_sim.features.preview.printer import build_document
@@ -160,7 +160,7 @@ def _build_status(
     placements = place_all(placer, candidates, details=True, limit=request.limit, progress=report_work)
     status: JsonObject = build_document(placements, placer.profile, state.outcomes)["status"]
     warnings = dict.fromkeys(
-        (*state.warnings, *missing_controller_warnings(candidates, placer.profile), *placer.warnings)
+        (*state.warnings, *iter_missing_controller_warnings(candidates, placer.profile), *placer.warnings)
     )
     return {**status, "warnings": list(warnings)} if warnings else status
 

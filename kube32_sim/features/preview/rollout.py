@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.admission import QuotaLedger, restricted_namespaces
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, WorkloadOutcome, object_key
+from kube32_sim.features.preview.admission import QuotaLedger, find_restricted_namespaces
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, WorkloadOutcome, get_object_key
 from kube32_sim.features.preview.placer import Placer, create_placer
 from kube32_sim.features.preview.profiles import PROFILES
 from kube32_sim.scheduler import kubernetes
@@ -27,7 +27,7 @@ def needs_rollout_plan(pods: Sequence[CandidatePod], state: ClusterState, profil
     This is necessary if an existing workload is updated, if a ResourceQuota or Pod Security may deny a pod, or if,
     under the kubernetes profile, a pod may have an affinity to a later pod.
     """
-    limited = restricted_namespaces(state)
+    limited = find_restricted_namespaces(state)
     retries = profile == kubernetes.PLUGINS.name and len(pods) > 1  # A pod may have an affinity to a later one.
     return bool(state.updates) or any(
         pod.namespace in limited or (retries and "podAffinity" in (pod.obj["spec"].get("affinity") or ()))
@@ -83,13 +83,13 @@ def _scale_old_revision(rollout: Rollout, state: ClusterState, profile: str) -> 
         bound = placer.simulation.schedule(pod)
         added.append(pod if isinstance(bound, str) else {**pod, "spec": {**pod["spec"], "nodeName": bound.node}})
     rollout.outdated += added
-    warning = f"Deployment/{object_key(rollout.obj)[1]} scales up with its old template before the rollout starts"
+    warning = f"Deployment/{get_object_key(rollout.obj)[1]} scales up with its old template before the rollout starts"
     return replace(state, pods=[*state.pods, *added], warnings=[*state.warnings, warning])
 
 
 def _summarize(rollout: Rollout) -> WorkloadOutcome:
-    namespace, name = object_key(rollout.obj)
-    kept = sorted(rollout.kept + rollout.outdated, key=object_key)
+    namespace, name = get_object_key(rollout.obj)
+    kept = sorted(rollout.kept + rollout.outdated, key=get_object_key)
     return WorkloadOutcome(
         f"{rollout.obj['kind']}/{name}", namespace, kept, rollout.deleted, len(rollout.bound), bool(rollout.outdated)
     )

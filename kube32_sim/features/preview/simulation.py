@@ -11,8 +11,8 @@ from functools import cached_property
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.boards import KubeletAdmission, nodes_without_pods, revision_of
-from kube32_sim.features.preview.placements import object_key
+from kube32_sim.features.preview.boards import KubeletAdmission, copy_nodes_without_pods, get_revision
+from kube32_sim.features.preview.placements import get_object_key
 from kube32_sim.features.preview.volumes import CLAIM, VOLUME
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import static_rejection_reason
@@ -119,12 +119,12 @@ class SchedulingSimulation:
         """Permanently remove existing pods from the simulation, ignoring pending or already removed pods."""
         for obj in pods:
             neighbors = self.existing_pods.get(obj["spec"].get("nodeName", ""), [])
-            if pod := next((other for other in neighbors if object_key(other.obj) == object_key(obj)), None):
+            if pod := next((other for other in neighbors if get_object_key(other.obj) == get_object_key(obj)), None):
                 neighbors.remove(pod)
                 if report := self._reports.get(pod.node):
                     self.admission.remove(obj, pod.node)
                     self.cache.drop_pod(pod.entry.name)
-                    self._reports[pod.node] = report = nodes_without_pods([report], [obj])[0]
+                    self._reports[pod.node] = report = copy_nodes_without_pods([report], [obj])[0]
                     self.cache.put_node(report, sys.maxsize)  # The next report is newer than all pods.
                 elif pod.entry.node is not None:  # It may have been preempted.
                     self.remove(pod)
@@ -146,7 +146,7 @@ class SchedulingSimulation:
         """Apply the cordon, taints and conditions of a modified Node until the block exits."""
         with self.cache.transaction():
             if self.is_upstream:
-                self.cache.put_node(obj, revision_of(obj))
+                self.cache.put_node(obj, get_revision(obj))
             else:
                 record = self.cache.model.read_node(obj)
                 self.cache.restrict_node(record.name, record.unschedulable_reason, record.taints)
@@ -182,7 +182,9 @@ def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[s
     return dict(shortages.most_common())
 
 
-def resource_totals(simulation: SchedulingSimulation, names: Collection[str] | None = None) -> tuple[Amounts, Amounts]:
+def compute_resource_totals(
+    simulation: SchedulingSimulation, names: Collection[str] | None = None
+) -> tuple[Amounts, Amounts]:
     """Return the total capacity and the total free amount of each resource on schedulable nodes.
 
     If `names` is given, count only the schedulable nodes with those names.

@@ -141,9 +141,9 @@ class _StateCollector:
         self._seen: dict[tuple[str, str, str], str] = {}
 
     def add(self, manifest: Manifest) -> None:
-        from kube32_sim.features.preview.objects import decode_existing, resource_type_for
+        from kube32_sim.features.preview.objects import decode_existing, find_resource_type
 
-        if manifest.kind not in self.by_kind or (resource_type := resource_type_for(manifest)) is None:
+        if manifest.kind not in self.by_kind or (resource_type := find_resource_type(manifest)) is None:
             return
         obj, warnings = decode_existing(manifest, resource_type)
         self.warnings += warnings

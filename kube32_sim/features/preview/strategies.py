@@ -15,7 +15,7 @@ from kube32_controllers.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.state import is_finished
-from kube32_sim.features.preview.placements import CandidatePod, WorkloadUpdate, object_key
+from kube32_sim.features.preview.placements import CandidatePod, WorkloadUpdate, get_object_key
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL
 from kube32_sim.scheduler.translation.unsupported import pinned_node
 
@@ -38,7 +38,7 @@ class Rollout:
         self.unready: dict[str, CandidatePod] = {}
         # An up-to-date pod that is still pending is placed like a new one.
         self.kept = [pod for pod in update.current if pod["spec"].get("nodeName")] if update else []
-        self.outdated = sorted(update.outdated, key=object_key) if update else []
+        self.outdated = sorted(update.outdated, key=get_object_key) if update else []
         self.surplus, self.bound, self.deleted = list[JsonObject](), list[JsonObject](), list[JsonObject]()
         if update:
             self._account_for_existing_pods(update)
@@ -102,7 +102,7 @@ class DeploymentRollout(ReplicaRollout):
     def old_template_pods_to_create(self) -> Sequence[JsonObject]:
         if not self.outdated or uses_recreate_strategy(self.obj) or (self.update and self.update.current):
             return ()
-        namespace, name = object_key(self.obj)
+        namespace, name = get_object_key(self.obj)
         model = self.outdated[0]
         metadata = {key: value for key, value in model["metadata"].items() if key in ("labels", "ownerReferences")}
         spec = {key: value for key, value in model["spec"].items() if key != "nodeName"}
@@ -121,10 +121,10 @@ class Kube32Rollout(ReplicaRollout):
         super()._account_for_existing_pods(update)
         excess, ranked = max(0, len(self.outdated) - len(self.missing)), self._sort_for_deletion(self.outdated)
         self.surplus += ranked[:excess]
-        self.outdated = sorted(ranked[excess:], key=object_key)
+        self.outdated = sorted(ranked[excess:], key=get_object_key)
 
     def _sort_for_deletion(self, pods: Sequence[JsonObject]) -> list[JsonObject]:
-        return sorted(sorted(pods, key=object_key, reverse=True), key=_is_available)
+        return sorted(sorted(pods, key=get_object_key, reverse=True), key=_is_available)
 
     def next_creations(self) -> Sequence[CandidatePod]:
         return self.missing[: len(self.missing) - len(self.outdated)]
@@ -139,37 +139,37 @@ class DaemonRollout(Rollout):
     A pod and its replacement share a slot, which for a DaemonSet is the node name.
     """
 
-    def _slot(self, pod: JsonObject) -> str:
+    def _get_slot(self, pod: JsonObject) -> str:
         spec = pod["spec"]
         return str(spec.get("nodeName") or pinned_node(spec) or spec.get("nodeSelector", {}).get(HOSTNAME_LABEL))
 
     def _account_for_existing_pods(self, update: WorkloadUpdate) -> None:
         strategy = self.obj["spec"].get("updateStrategy", {})
         self._limits = strategy.get("rollingUpdate", {})
-        self._slots = {self._slot(pod.obj): index for index, pod in enumerate(self.missing)}
+        self._slots = {self._get_slot(pod.obj): index for index, pod in enumerate(self.missing)}
         partition = len(self._slots) if strategy.get("type") == "OnDelete" else self._limits.get("partition", 0)
         existing, outdated = self.kept + self.outdated, set(map(id, self.outdated))
         self.kept, self.outdated = [], []
         for pod in existing:
-            index = self._slots.get(self._slot(pod))
+            index = self._slots.get(self._get_slot(pod))
             if index is None:
                 (self.kept if id(pod) not in outdated and self.obj["kind"] == "DaemonSet" else self.surplus).append(pod)
             else:
                 (self.outdated if id(pod) in outdated and index >= partition else self.kept).append(pod)
-        self.outdated.sort(key=lambda pod: self._slots[self._slot(pod)])
-        self.missing = self._missing_except(self.kept)
+        self.outdated.sort(key=lambda pod: self._slots[self._get_slot(pod)])
+        self.missing = self._list_missing_except(self.kept)
 
-    def _missing_except(self, pods: Sequence[JsonObject]) -> list[CandidatePod]:
-        taken = set(map(self._slot, pods))
-        return [pod for pod in self.missing if self._slot(pod.obj) not in taken]
+    def _list_missing_except(self, pods: Sequence[JsonObject]) -> list[CandidatePod]:
+        taken = set(map(self._get_slot, pods))
+        return [pod for pod in self.missing if self._get_slot(pod.obj) not in taken]
 
     @property
     def _unavailable_count(self) -> int:
         """The number of slots that are empty or have an unready new pod."""
-        return len(self._missing_except(self.outdated)) + len(self.unready)
+        return len(self._list_missing_except(self.outdated)) + len(self.unready)
 
     def next_creations(self) -> Sequence[CandidatePod]:
-        return self._missing_except(self.outdated)
+        return self._list_missing_except(self.outdated)
 
     def next_deletions(self) -> Sequence[JsonObject]:
         budget = max(0, max_unavailable(self.obj["spec"], len(self._slots)) - self._unavailable_count)
@@ -184,14 +184,14 @@ class SurgingDaemonRollout(DaemonRollout):
         return super().next_creations() or self.missing[: max(0, surge - len(self.unready))]
 
     def next_deletions(self) -> Sequence[JsonObject]:
-        waiting = {self._slot(pod.obj) for pod in (*self.missing, *self.unready.values())}
-        return [pod for pod in self.outdated if self._slot(pod) not in waiting or not _is_available(pod)]
+        waiting = {self._get_slot(pod.obj) for pod in (*self.missing, *self.unready.values())}
+        return [pod for pod in self.outdated if self._get_slot(pod) not in waiting or not _is_available(pod)]
 
 
 class StatefulRollout(DaemonRollout):
     """The rollout of a StatefulSet, which replaces pods one at a time from the highest ordinal down."""
 
-    def _slot(self, pod: JsonObject) -> str:
+    def _get_slot(self, pod: JsonObject) -> str:
         return str(pod["metadata"]["name"])
 
     def next_creations(self) -> Sequence[CandidatePod]:

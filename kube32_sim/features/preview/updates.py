@@ -16,7 +16,7 @@ from kube32_controllers.workloads.common import has_hash, resize_hash
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WorkloadUpdate, object_key
+from kube32_sim.features.preview.placements import ClusterState, PreviewError, WorkloadUpdate, get_object_key
 from kube32_sim.features.preview.pod_templates import REVISION_LABEL
 
 RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
@@ -36,7 +36,7 @@ def find_update(
         PreviewError: The manifest changes an immutable selector.
     """
     kind, spec = obj["kind"], obj["spec"]
-    live = state.index(kind).get(object_key(obj), {})
+    live = state.index(kind).get(get_object_key(obj), {})
     is_hook = kind == "Job" and not HOOK_ANNOTATIONS.isdisjoint(obj["metadata"].get("annotations") or ())
     if is_hook or (not live and not pods):
         return None
@@ -81,13 +81,13 @@ def _is_current(pod: JsonObject, obj: JsonObject, replica_set: JsonObject, live:
 
     The first conclusive source decides: the pod's ReplicaSet, its hash label, the live workload, or the pod's fields.
     """
-    template = _comparable_template(obj)
-    if original := _comparable_template(replica_set):
+    template = _build_comparable_template(obj)
+    if original := _build_comparable_template(replica_set):
         return original == template
     revision = resize_hash(template_hash(obj["spec"]["template"]), 8)
     if has_hash(pod, HASH_LABEL, revision) or has_hash(pod, REVISION_LABEL, revision):
         return True
-    if previous := _comparable_template(live):
+    if previous := _build_comparable_template(live):
         status = live.get("status") or {}
         updated = status.get("updatedReplicas") or status.get("updatedNumberScheduled")
         observed = status.get("observedGeneration") == live["metadata"].get("generation")
@@ -98,7 +98,7 @@ def _is_current(pod: JsonObject, obj: JsonObject, replica_set: JsonObject, live:
     return _matches_template(pod, template, obj["kind"])
 
 
-def _comparable_template(workload: JsonObject) -> JsonObject:
+def _build_comparable_template(workload: JsonObject) -> JsonObject:
     """Return a workload's template without generated and empty metadata, or {} if it has none."""
     template = (workload.get("spec") or {}).get("template") or {}
     if not (template.get("spec") or {}).get("containers"):

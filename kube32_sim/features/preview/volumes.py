@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.default_classes import DEFAULT_STORAGE_CLASS_KEYS, get_storage_class, is_default
-from kube32_sim.features.preview.placements import ClusterState, object_key
+from kube32_sim.features.preview.placements import ClusterState, get_object_key
 
 CLAIM, VOLUME, STORAGE_CLASS = "PersistentVolumeClaim", "PersistentVolume", "StorageClass"
 _NO_PROVISIONER = "kubernetes.io/no-provisioner"
@@ -14,7 +14,7 @@ _NO_PROVISIONER = "kubernetes.io/no-provisioner"
 
 def generate_claims(workload: JsonObject, pod: JsonObject) -> Iterator[JsonObject]:
     """Yield the claims that controllers create for a pod's claim templates and ephemeral volumes."""
-    namespace, name = object_key(pod)
+    namespace, name = get_object_key(pod)
     templates = {
         f"{item['metadata']['name']}-{name}": item for item in workload["spec"].get("volumeClaimTemplates") or ()
     }
@@ -36,7 +36,7 @@ def with_claims(state: ClusterState, claims: Iterable[JsonObject]) -> ClusterSta
     default = max(defaults, key=lambda metadata: metadata.get("creationTimestamp") or "~", default={"name": ""})["name"]
     static = {get_storage_class(volume) for volume in state.objects.get(VOLUME, ())}
     added, delayed = [], []
-    for claim in (claim for claim in claims if object_key(claim) not in existing):
+    for claim in (claim for claim in claims if get_object_key(claim) not in existing):
         metadata, spec = claim["metadata"], {"storageClassName": default, **(claim.get("spec") or {})}
         name = spec["storageClassName"]
         storage_class = classes.get(("", name), {"metadata": {"name": name}, "provisioner": _NO_PROVISIONER})

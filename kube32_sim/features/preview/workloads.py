@@ -36,10 +36,10 @@ from kube32_sim.features.preview.objects import (
     RELATED_TYPES,
     WORKLOADS,
     decode_existing,
+    find_resource_type,
     prepare_manifest,
-    resource_type_for,
 )
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, object_key
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, get_object_key
 from kube32_sim.features.preview.pod_templates import TEMPLATE_LABEL, PodFactory, create_pod_factory
 from kube32_sim.features.preview.updates import find_update
 from kube32_sim.features.preview.volumes import CLAIM, STORAGE_CLASS, VOLUME, generate_claims, with_claims
@@ -164,7 +164,7 @@ class _ManifestCollector:
     seen: dict[_ObjectKey, str] = field(default_factory=dict)
 
     def add_manifest(self, manifest: Manifest, cluster: StateLookup) -> None:
-        resource_type = resource_type_for(manifest)
+        resource_type = find_resource_type(manifest)
         if resource_type is None:
             return
         if resource_type is CRON_JOB:
@@ -189,7 +189,7 @@ class _ManifestCollector:
     def _add_related(self, manifest: Manifest, resource_type: ResourceType) -> None:
         obj, warnings = decode_existing(manifest, resource_type)
         self.warnings += warnings
-        existing = self.state.index(manifest.kind).get(object_key(obj), {})
+        existing = self.state.index(manifest.kind).get(get_object_key(obj), {})
         if labels := existing.get("metadata", {}).get("labels"):  # Applying keeps the labels that others have set.
             obj["metadata"]["labels"] = labels | (obj["metadata"].get("labels") or {})
         if manifest.kind == CLAIM:
@@ -237,7 +237,7 @@ def _remove_replaced_pods(
     by_key: dict[_ObjectKey, list[JsonObject]] = defaultdict(list)
     replica_sets = state.index("ReplicaSet") if state.pods else {}
     for pod in state.pods:
-        for key in _workload_keys(pod, replica_sets):
+        for key in _iter_workload_keys(pod, replica_sets):
             by_key[key].append(pod)
     replaced_ids: set[int] = set()
     warnings, updates = [], []
@@ -255,7 +255,7 @@ def _remove_replaced_pods(
     return replace(state, pods=remaining, replaced=replaced, updates=updates), warnings
 
 
-def _workload_keys(pod: JsonObject, replica_sets: dict[tuple[str, str], JsonObject]) -> Iterator[_ObjectKey]:
+def _iter_workload_keys(pod: JsonObject, replica_sets: dict[tuple[str, str], JsonObject]) -> Iterator[_ObjectKey]:
     """Yield the keys of a pod, its controller, and the Deployment behind an owning ReplicaSet."""
     metadata = pod["metadata"]
     namespace, owner = metadata["namespace"], get_controller_ref(pod)
@@ -310,7 +310,7 @@ def _build_pods(
         conflicts = [name for name in fixed if not names.reserve(workload.namespace, name)]
         problems += [f'{workload.manifest.title}: pods "{name}" already exists' for name in conflicts]
     for pod in state.replaced:
-        names.reserve(*object_key(pod))
+        names.reserve(*get_object_key(pod))
     # Standalone pods are bound before any controller runs. Then each controller creates all of its pods.
     kind_order = list(dict.fromkeys([POD, *(workload.resource_type for workload in workloads)]))
     for workload, factory in sorted(

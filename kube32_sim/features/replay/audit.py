@@ -140,7 +140,7 @@ def from_json(event: Mapping[str, Any]) -> AuditEntry | None:
         body=body,
         content_type=str(annotations.get(CONTENT_TYPE_ANNOTATION) or _guess_content_type(verb, uri, body)),
         code=code if isinstance(code, int) else 200,
-        created_name=str(annotations.get(CREATED_NAME_ANNOTATION) or _created_name(event)),
+        created_name=str(annotations.get(CREATED_NAME_ANNOTATION) or _get_created_name(event)),
         revision=parse_clamped(revision) if revision.isdecimal() else 0,
         uid=_get_str(event, "auditID"),
     )
@@ -160,7 +160,7 @@ def _get_object(event: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     return value
 
 
-def _created_name(event: Mapping[str, Any]) -> str:
+def _get_created_name(event: Mapping[str, Any]) -> str:
     """Return the name of the object that an audit event created, or "" if the event does not include it.
 
     The name is logged only at the RequestResponse audit level.

@@ -159,7 +159,7 @@ class RecordingBuffer:
         self.enabled = True
         self._schedule_expiry()
         self._placements, self._start_revision = PlacementTracker(self._clock.now()), self._store.revision
-        for pod in sorted((stored.object() for stored in self._store.list(PODS)), key=creation_sort_key):
+        for pod in sorted((stored.object() for stored in self._store.list(PODS)), key=get_creation_sort_key):
             self._placements.add_existing(pod)
         self._unsubscribe = self._store.subscribe(self._on_event, [PODS], durable_only=True)
 
@@ -196,7 +196,7 @@ class RecordingBuffer:
             self._bytes -= len(self._lines.popleft().raw)
 
 
-def creation_sort_key(pod: JsonObject) -> tuple[str, str, str]:
+def get_creation_sort_key(pod: JsonObject) -> tuple[str, str, str]:
     """Return a key that sorts pods by creation time, then by namespace and name."""
     metadata = pod["metadata"]
     return metadata.get("creationTimestamp") or "", metadata["namespace"], metadata["name"]

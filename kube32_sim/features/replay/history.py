@@ -71,14 +71,14 @@ class PlacementTracker:
 
     def add_existing(self, pod: JsonObject) -> None:
         """Register a pod that existed before the run started."""
-        self._states[pod["metadata"]["uid"]] = _placement_state(pod)
+        self._states[pod["metadata"]["uid"]] = _get_placement_state(pod)
         self._assign_key(pod)
 
     def observe(self, pod: JsonObject, now: float, *, deleted: bool = False) -> PlacementStep | None:
         """Process a pod's creation, update or deletion. Return a step if its placement changed."""
         metadata = pod["metadata"]
         uid, key = metadata["uid"], self._assign_key(pod)
-        before, after = self._states.get(uid, ("", "")), (GONE, "") if deleted else _placement_state(pod)
+        before, after = self._states.get(uid, ("", "")), (GONE, "") if deleted else _get_placement_state(pod)
         if before == after or before[0] == GONE:
             return None
         self._states[uid] = after
@@ -88,13 +88,15 @@ class PlacementTracker:
                 return None
             step_type = EVICTED
         name = f"{metadata['namespace']}/{metadata['name']}"
-        return PlacementStep(round(now - self._start_time, 6), key, step_type, node, name, _step_reason(pod, step_type))
+        return PlacementStep(
+            round(now - self._start_time, 6), key, step_type, node, name, _describe_step_reason(pod, step_type)
+        )
 
     def _assign_key(self, pod: JsonObject) -> str:
         uid = pod["metadata"]["uid"]
         key = self._keys_by_uid.get(uid)
         if key is None:
-            owner = pod_identity(pod)
+            owner = compute_pod_identity(pod)
             if owner.endswith("#"):
                 self._sequence_numbers[owner] += 1
                 owner += str(self._sequence_numbers[owner])
@@ -104,7 +106,7 @@ class PlacementTracker:
 
     def next_key(self, pod: JsonObject) -> str:
         """Return the key that a pod would get if it were created now."""
-        owner = pod_identity(pod)
+        owner = compute_pod_identity(pod)
         return f"{owner}{self._sequence_numbers[owner] + 1}" if owner.endswith("#") else owner
 
     def name_of(self, key: str) -> str | None:
@@ -112,7 +114,7 @@ class PlacementTracker:
         return self._names.get(key)
 
 
-def pod_identity(pod: JsonObject) -> str:
+def compute_pod_identity(pod: JsonObject) -> str:
     """Return an identifier for a pod that does not depend on its generated name.
 
     For a pod with a controller or `generateName`, this is a prefix ending in `#`, to which the caller appends a
@@ -127,7 +129,7 @@ def pod_identity(pod: JsonObject) -> str:
     return f"{metadata['namespace']}/{metadata['name']}"
 
 
-def _placement_state(pod: JsonObject) -> tuple[str, str]:
+def _get_placement_state(pod: JsonObject) -> tuple[str, str]:
     """Return a pod's step type and node. Both are "" while the pod awaits a scheduling attempt."""
     status = pod.get("status") or {}
     if status.get("phase") in _TERMINAL_PHASES:
@@ -138,7 +140,7 @@ def _placement_state(pod: JsonObject) -> tuple[str, str]:
     return (UNSCHEDULABLE, "") if _find_condition(status, "PodScheduled").get("reason") == "Unschedulable" else ("", "")
 
 
-def _step_reason(pod: JsonObject, step_type: str) -> str:
+def _describe_step_reason(pod: JsonObject, step_type: str) -> str:
     status = pod.get("status") or {}
     if step_type == UNSCHEDULABLE:
         return str(_find_condition(status, "PodScheduled").get("message") or "")

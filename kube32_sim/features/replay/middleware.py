@@ -34,7 +34,7 @@ async def record(
             body=body,
             content_type=content_type,
             code=code,
-            created_name=_created_name(response) if info.verb == "create" and code == 201 and not info.name else "",
+            created_name=_get_created_name(response) if info.verb == "create" and code == 201 and not info.name else "",
             revision=revision,
         )
     )
@@ -71,7 +71,7 @@ def _decode_patch(data: bytes) -> Any:
     return value
 
 
-def _created_name(response: object) -> str:
+def _get_created_name(response: object) -> str:
     body = response.body if isinstance(response, web.Response) else None
     try:
         obj = orjson.loads(body) if isinstance(body, bytes) else {}

@@ -17,7 +17,7 @@ from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.features.replay.audit import METHODS, AuditEntry
-from kube32_sim.features.replay.buffer import creation_sort_key
+from kube32_sim.features.replay.buffer import get_creation_sort_key
 from kube32_sim.features.replay.files import Recording
 from kube32_sim.features.replay.history import BOUND, GONE, PlacementStep, PlacementTracker
 from kube32_sim.features.snapshot import load
@@ -196,7 +196,7 @@ class _PodWatcher:
         self._cluster = cluster
         self.placements = PlacementTracker(cluster.clock.now())
         self.steps: list[ObservedStep] = []
-        for pod in sorted((stored.object() for stored in cluster.store.list(PODS)), key=creation_sort_key):
+        for pod in sorted((stored.object() for stored in cluster.store.list(PODS)), key=get_creation_sort_key):
             self.placements.add_existing(pod)
         self.stop = cluster.store.subscribe(self._on_event, [PODS])
 
@@ -262,7 +262,7 @@ class _Player:
             response = await self._client.request(
                 METHODS[entry.verb],
                 _rewrite_path(info, name),
-                _query_params(entry),
+                _get_query_params(entry),
                 body=body,
                 media=entry.content_type or None,
             )
@@ -322,7 +322,7 @@ def _rewrite_path(info: RequestInfo, name: str) -> str:
     return "/".join(parts)
 
 
-def _query_params(entry: AuditEntry) -> dict[str, str] | None:
+def _get_query_params(entry: AuditEntry) -> dict[str, str] | None:
     """Return the request's query parameters except `timeout`. The last value of a repeated key wins."""
     pairs = dict(parse_qsl(entry.uri.partition("?")[2], keep_blank_values=True))
     pairs.pop("timeout", None)

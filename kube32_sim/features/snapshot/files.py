@@ -64,7 +64,7 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
         return
     open_file = _open_direct if is_stream(file) else _open_atomic
     try:
-        with open_file(_resolve_path(file)) as stream, _maybe_gzip(stream, compress=base_name != file) as sink:
+        with open_file(_resolve_path(file)) as stream, _compress_if_needed(stream, compress=base_name != file) as sink:
             yield ObjectWriter(sink, as_yaml=as_yaml)
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}") from None
@@ -103,7 +103,7 @@ def _open_atomic(path: Path) -> Iterator[BinaryIO]:
 
 
 @contextmanager
-def _maybe_gzip(stream: BinaryIO, *, compress: bool) -> Iterator[IO[bytes] | gzip.GzipFile]:
+def _compress_if_needed(stream: BinaryIO, *, compress: bool) -> Iterator[IO[bytes] | gzip.GzipFile]:
     if not compress:
         yield stream
         return

@@ -61,7 +61,7 @@ async def load(
         body = {"apiVersion": API_VERSION, "kind": "Snapshot", "metadata": {"name": name}, "spec": spec}
         request = client.request("POST", _PATH, {"dryRun": "All"} if options.dry_run else None, body=body)
         # Build the next part while the server validates this one.
-        outcome, next_part = await asyncio.gather(_result_or_error(request), asyncio.to_thread(next, parts, None))
+        outcome, next_part = await asyncio.gather(_await_result_or_error(request), asyncio.to_thread(next, parts, None))
         if isinstance(outcome, ApiError):
             messages = list(_format_errors(outcome, objects))
             if not messages:
@@ -129,7 +129,7 @@ def _iter_part_boundaries(lines: Sequence[bytes]) -> Iterator[int]:
     yield len(lines)
 
 
-async def _result_or_error(request: Awaitable[JsonObject]) -> JsonObject | ApiError:
+async def _await_result_or_error(request: Awaitable[JsonObject]) -> JsonObject | ApiError:
     try:
         return await request
     except ApiError as error:

@@ -131,7 +131,7 @@ class SnapshotSaver:
             seen: set[str] = set()
             for version in versions:
                 resources += await self._discover_version(group["name"], version, seen)
-        return sorted(resources, key=_dependency_sort_key)
+        return sorted(resources, key=_get_dependency_sort_key)
 
     async def _discover_version(self, group: str, version: str, seen: set[str]) -> list[DiscoveredResource]:
         path = f"/apis/{group}/{version}" if group else f"/api/{version}"
@@ -150,7 +150,7 @@ class SnapshotSaver:
         return resources
 
 
-def _dependency_sort_key(discovered: DiscoveredResource) -> int:
+def _get_dependency_sort_key(discovered: DiscoveredResource) -> int:
     """Return a sort key that puts dependencies first, and pods and events last."""
     first = ("namespaces", "customresourcedefinitions", "nodes")
     last = ("pods", "events")

@@ -53,7 +53,7 @@ class FlashUsage:
 
     def _add(self, stored: StoredObject) -> None:
         key = stored.group_resource, stored.key
-        self._sizes[key] = surface.stored_size(stored.object())
+        self._sizes[key] = surface.estimate_stored_size(stored.object())
         self._used += self._sizes[key]
         if module := _find_module(stored.object()):
             self._modules[key] = module
@@ -69,7 +69,7 @@ class FlashUsage:
         from_controller = not old_size and request.user.name.startswith(_CONTROLLER_USER_PREFIX)
         if group_resource not in surface.PERSISTED or not (request.strict or from_controller):
             return
-        size = surface.stored_size(obj)
+        size = surface.estimate_stored_size(obj)
         modules, module = dict(self._modules.values()), _find_module(obj)
         needed = size - old_size + (module[1] if module and module[0] not in modules else 0)
         if needed <= 0:

@@ -176,7 +176,7 @@ def check_body(info: RequestInfo, body: Any) -> ApiError | None:
     return None
 
 
-def stored_size(obj: JsonObject) -> int:
+def estimate_stored_size(obj: JsonObject) -> int:
     """Return the approximate number of bytes that kube32 would need to store an object.
 
     This is the size of its JSON without managedFields, which kube32 lacks, and without resourceVersion, whose length

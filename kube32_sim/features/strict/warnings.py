@@ -59,7 +59,7 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes) -> li
         if group_resource in IGNORED_FIELDS:
             messages = describe_ignored_fields(group_resource, body)
     if error is None and data and len(result) > surface.MAX_OBJECT_BYTES and group_resource in surface.PERSISTED:
-        error = surface.check_object_size(surface.stored_size(orjson.loads(result)))
+        error = surface.check_object_size(surface.estimate_stored_size(orjson.loads(result)))
     return messages if error is None else [f"{error.message}, so real boards would reject this request", *messages]
 
 

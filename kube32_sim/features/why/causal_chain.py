@@ -178,14 +178,14 @@ def build_causal_chain(index: JournalIndex, uid: str) -> list[CausalLink]:
         if indexed.position in seen:
             continue
         seen.add(indexed.position)
-        for part in _part_indexes(indexed.entry):
+        for part in _get_part_indexes(indexed.entry):
             parts[_LinkKey(indexed.position, part)] = indexed
         stack += index.causes(indexed)
     order = {part: number for number, part in enumerate(sorted(parts))}
     return [_build_link(index, parts[part], part, order) for part in order]
 
 
-def _part_indexes(entry: JournalEntry) -> Sequence[int]:
+def _get_part_indexes(entry: JournalEntry) -> Sequence[int]:
     has_placement = entry.action == CREATED and (
         entry.placement is not None or (entry.group_resource == PODS and entry.node)
     )
@@ -200,7 +200,7 @@ def _build_link(index: JournalIndex, indexed: IndexedEntry, part: _LinkKey, orde
         actor, reason, message = describe_placement(entry)
         return CausalLink(entry.at, actor, reason, message, about, entry.revision, "", entry.node, cause_indexes)
     causes = index.causes(indexed)
-    cause_indexes = tuple(order[_LinkKey(cause.position, len(_part_indexes(cause.entry)) - 1)] for cause in causes)
+    cause_indexes = tuple(order[_LinkKey(cause.position, len(_get_part_indexes(cause.entry)) - 1)] for cause in causes)
     predecessor = next(
         (cause.entry for cause in causes if cause.entry.group_resource == PODS and cause.entry.uid != entry.uid), None
     )

@@ -185,14 +185,14 @@ def _format_taint(taint: Mapping[str, Any]) -> str:
     return f"{taint.get('key', '')}{value}:{taint.get('effect', '')}"
 
 
-def _no_diff(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
+def _skip_diff(old: JsonObject, new: JsonObject) -> tuple[FieldChange, ...]:
     return ()
 
 
 TRACKED_RESOURCES = {
     PODS: _diff_spec,
     ("", "nodes"): _diff_node,
-    ("", "namespaces"): _no_diff,
+    ("", "namespaces"): _skip_diff,
     ("apps", "deployments"): _diff_spec,
     ("apps", "daemonsets"): _diff_spec,
     ("apps", "replicasets"): _diff_spec,

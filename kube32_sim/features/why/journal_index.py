@@ -84,7 +84,7 @@ class JournalIndex:
             deletions = [item for item in self.by_uid(entry.uid) if item.entry.action == DELETED]
             return self._as_list(self._find_last(deletions, write.position, _starts_deletion))
         binds = entry.group_resource == PODS and entry.action == CHANGED and entry.node and not entry.previous_node
-        if binds or _reason(entry) == "FailedScheduling":
+        if binds or _get_cause_reason(entry) == "FailedScheduling":
             return self._as_list(self._find_last(self.by_uid(entry.uid), write.position, lambda item: True))
         if entry.starts_deletion and entry.manager == KUBELET:  # The node was powered off.
             node_history = self._by_name.get((NODES, "", entry.node), ())
@@ -145,8 +145,8 @@ class JournalIndex:
         scale_positions = [item.position for item in self.by_uid(owner) if _is_scale(item.entry)]
         for item in self._owned.get(owner, ()):
             if item.entry.action != CREATED:
-                if _reason(item.entry) not in _NO_REPLACEMENT_REASONS:
-                    for key in _deletion_keys(item.entry):
+                if _get_cause_reason(item.entry) not in _NO_REPLACEMENT_REASONS:
+                    for key in _iter_deletion_keys(item.entry):
                         deletions[key][item.position] = item
                 continue
             predecessor = _pop_predecessor(deletions, item, scale_positions)
@@ -157,7 +157,7 @@ class JournalIndex:
     def _find_node_failure(self, write: IndexedEntry, cause: Cause) -> IndexedEntry | None:
         history = self.by_uid(write.entry.uid)
         if cause.reason == "Tainted":
-            return self._find_last(history, write.position, lambda item: _reason(item) == "LeaseExpired")
+            return self._find_last(history, write.position, lambda item: _get_cause_reason(item) == "LeaseExpired")
         if cause.reason != "LeaseExpired":
             return None
         fault = self._find_last(history, write.position, _is_fault_change)
@@ -165,7 +165,7 @@ class JournalIndex:
         return fault if injected else None
 
 
-def _deletion_keys(entry: JournalEntry) -> Iterable[tuple[str | None, str | None]]:
+def _iter_deletion_keys(entry: JournalEntry) -> Iterable[tuple[str | None, str | None]]:
     return product((entry.node, None), (entry.name, None))
 
 
@@ -182,14 +182,14 @@ def _pop_predecessor(deletions: _Deletions, new: IndexedEntry, scale_positions: 
     groups = [deletions[node, new.entry.name if keeps_name else None] for node in nodes or (None,)]
     while any(groups):
         item = min(next(iter(group.values())) for group in groups if group)
-        for key in _deletion_keys(item.entry):
+        for key in _iter_deletion_keys(item.entry):
             del deletions[key][item.position]
         if bisect_left(scale_positions, item.position) == bisect_left(scale_positions, new.position):
             return item
     return None
 
 
-def _reason(entry: JournalEntry) -> str:
+def _get_cause_reason(entry: JournalEntry) -> str:
     return entry.cause.reason if entry.cause is not None else ""
 
 
@@ -222,7 +222,7 @@ def _starts_deletion(entry: JournalEntry) -> bool:
 
 
 def _is_node_failure(entry: JournalEntry) -> bool:
-    return _reason(entry) in ("Tainted", "LeaseExpired")
+    return _get_cause_reason(entry) in ("Tainted", "LeaseExpired")
 
 
 _PREDICATE_BY_REASON: dict[str, EntryPredicate] = {

@@ -30,14 +30,14 @@ RELEVANT_REASONS = frozenset(
 INITIAL_REASONS = ("Created", "Scheduled", "Bound")
 
 
-def links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
+def derive_links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
     """Yield the causal links that can be inferred from a pod's metadata and conditions.
 
     Pass `scheduled=True` to omit the link for the pod's binding, if another source already provides it.
     """
     metadata, pod_ref = pod["metadata"], object_ref("Pod", pod)
     created = parse_optional_time(metadata.get("creationTimestamp"))
-    manager = _first_manager(metadata)
+    manager = _get_first_manager(metadata)
     creator = f" by {manager}" if manager else ""
     owner = next((ref for ref in metadata.get("ownerReferences") or () if ref.get("controller")), None)
     owned_by = f" for {owner['kind']} {owner['name']}, which owns it" if owner else ""
@@ -62,13 +62,13 @@ def links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
         yield CausalLink(since, "unknown", "Deleted", "deletion was requested", pod_ref, source=OBJECT)
 
 
-def _first_manager(metadata: JsonObject) -> str:
+def _get_first_manager(metadata: JsonObject) -> str:
     entries = [entry for entry in metadata.get("managedFields") or () if not entry.get("subresource")]
     entries.sort(key=lambda entry: entry.get("time") or "")
     return str(entries[0].get("manager", "")) if entries else ""
 
 
-def links_from_events(events: Iterable[JsonObject], pod_ref: ObjectRef) -> Iterator[CausalLink]:
+def derive_links_from_events(events: Iterable[JsonObject], pod_ref: ObjectRef) -> Iterator[CausalLink]:
     """Derive links from the Events of the pod `pod_ref`."""
     for event in events:
         if event.get("reason") not in RELEVANT_REASONS:
@@ -144,7 +144,7 @@ class ExplanationResource:
             "recordedSince": rfc3339_micro(self._journal.since),
             "pod": _build_pod_state(pod_ref, pod),
             "summary": _summarize(pod, links),
-            "causes": [_link_to_json(link) for link in links],
+            "causes": [_serialize_link(link) for link in links],
         }
         if nodes:
             status["nodes"] = nodes
@@ -177,7 +177,7 @@ class ExplanationResource:
         for uid in reversed([*event_uids, *journal_uids]):
             if uid and target.uid in ("", uid):
                 return target._replace(uid=uid), None
-        raise self._not_found_error(user, target, index)
+        raise self._build_not_found_error(user, target, index)
 
     def _list_events(self, pod_ref: ObjectRef) -> list[StoredObject]:
         """Return the Events for a pod name, narrowed by UID if the reference has one."""
@@ -191,7 +191,7 @@ class ExplanationResource:
     def _may_list(self, user: User, plural: str, namespace: str = "") -> bool:
         return self._registry.authorizer.decide(user, Attributes("list", "", "v1", plural, "", namespace)).allowed
 
-    def _not_found_error(self, user: User, target: ObjectRef, index: JournalIndex) -> errors.ApiError:
+    def _build_not_found_error(self, user: User, target: ObjectRef, index: JournalIndex) -> errors.ApiError:
         """Build a 404 error that suggests similar names among the pods that the user may list."""
         names: list[str] = []
         if self._may_list(user, "pods", target.namespace):
@@ -225,11 +225,11 @@ class ExplanationResource:
                 return links, []
             owner = f"{cause.trigger.kind} {cause.trigger.name}"
             return links, [f"recorded history starts at {since}, after the change to {owner} that led to this pod"]
-        event_links = list(links_from_events((item.object() for item in self._list_events(pod_ref)), pod_ref))
+        event_links = list(derive_links_from_events((item.object() for item in self._list_events(pod_ref)), pod_ref))
         scheduled = any(link.node for link in event_links) or any(
             link.node for link in links if link.about.uid == pod_ref.uid
         )
-        pod_links = list(links_from_pod(pod, scheduled)) if pod is not None else []
+        pod_links = list(derive_links_from_pod(pod, scheduled)) if pod is not None else []
         since = rfc3339(self._journal.since)
         notice = f"recorded history starts at {since}; earlier steps are inferred from the pod and its events"
         return merge_chains([*pod_links, *event_links], links), [notice]
@@ -290,7 +290,7 @@ def _summarize(pod: JsonObject | None, links: Sequence[CausalLink]) -> str:
     return f"{phase} {location}"
 
 
-def _link_to_json(link: CausalLink) -> JsonObject:
+def _serialize_link(link: CausalLink) -> JsonObject:
     pod_ref = {key: value for key, value in link.about._asdict().items() if value and key != "revision"}
     fields: dict[str, Any] = {
         "time": rfc3339_micro(link.at),

@@ -132,7 +132,7 @@ class WatchCache(MemoryStore):
             try:
                 stored = self._decode(bucket, key, kv.value, kv.mod_revision)
             except _DECODE_ERRORS as error:
-                raise _corrupt_object_error(kv, error) from None
+                raise _build_corrupt_object_error(kv, error) from None
             bucket.put(stored, None)
             self._index(stored, None)
         self._reset_revision(revision)
@@ -163,7 +163,7 @@ class WatchCache(MemoryStore):
                 try:
                     object_key = self.keys.parse(kv.key)
                 except ValueError as error:
-                    raise _corrupt_object_error(kv, error) from None
+                    raise _build_corrupt_object_error(kv, error) from None
                 yield object_key, kv
             elif kv.key.startswith(self.keys.guards):
                 self.guards.revisions[kv.key] = kv.mod_revision
@@ -325,7 +325,7 @@ def _require_dicts(parent: JsonObject, *names: str) -> None:
             raise ValueError(f"{name} must be an object")
 
 
-def _corrupt_object_error(kv: Message, error: Exception) -> StoreError:
+def _build_corrupt_object_error(kv: Message, error: Exception) -> StoreError:
     key = kv.key.decode(errors="replace")
     reason = f"missing field {error}" if isinstance(error, KeyError) else str(error)
     return StoreError(f"--store: the value of etcd key {key} is not a valid object: {reason}")

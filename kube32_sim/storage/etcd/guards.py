@@ -36,7 +36,7 @@ class GuardScope:
 _CURRENT_SCOPE: ContextVar[GuardScope | None] = ContextVar("guard_scope", default=None)
 
 
-def current_scope() -> GuardScope | None:
+def get_current_scope() -> GuardScope | None:
     """Return the guard scope of the current context, or None if there is none or its block has exited."""
     scope = _CURRENT_SCOPE.get()
     return scope if scope is not None and scope.open else None

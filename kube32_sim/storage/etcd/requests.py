@@ -78,12 +78,12 @@ def get_mod_revision(response: Message, index: int) -> int:
     return 0 if kv is None else int(kv.mod_revision)
 
 
-def key_request(key: bytes, *, with_value: bool = False) -> Message:
+def build_key_request(key: bytes, *, with_value: bool = False) -> Message:
     """Build a request for one key's revision and, optionally, its value."""
     return rpc.RangeRequest(key=key, keys_only=not with_value)
 
 
-def page_request(key: bytes, end: bytes, revision: int, limit: int) -> Message:
+def build_page_request(key: bytes, end: bytes, revision: int, limit: int) -> Message:
     """Build a request for one page of a key range at the given revision."""
     return rpc.RangeRequest(key=key, range_end=end, revision=revision, limit=limit)
 
@@ -98,7 +98,7 @@ def progress_request() -> Message:
     return rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
 
 
-def compaction_request(revision: int) -> Message:
+def build_compaction_request(revision: int) -> Message:
     return rpc.CompactionRequest(revision=revision)
 
 

@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.cache import CommittedWrite, ObjectKey, PendingWrite, WatchCache
 from kube32_sim.storage.etcd.connection import EtcdConnection, TlsConfig, sleep
-from kube32_sim.storage.etcd.guards import GuardScope, current_scope
+from kube32_sim.storage.etcd.guards import GuardScope, get_current_scope
 from kube32_sim.storage.etcd.keys import FORMAT_VERSION, ORIGIN, KeyLayout
 from kube32_sim.storage.etcd.requests import Message, Transaction
 from kube32_sim.storage.etcd.watcher import EtcdWatcher
@@ -153,7 +153,7 @@ class EtcdStore(WatchCache):
         opened = await self._etcd.txn(Transaction().put(self.keys.opened, b"").message)
         revision, kvs, start = int(opened.header.revision), [], self.keys.root
         while True:
-            page = await self._etcd.range(requests.page_request(start, self.keys.end, revision, PAGE_SIZE))
+            page = await self._etcd.range(requests.build_page_request(start, self.keys.end, revision, PAGE_SIZE))
             kvs.extend(page.kvs)
             if not page.more:
                 return kvs, revision
@@ -168,7 +168,7 @@ class EtcdStore(WatchCache):
             revision = self.revision
             await sleep(period)
             try:
-                await self._etcd.compact(requests.compaction_request(revision))
+                await self._etcd.compact(requests.build_compaction_request(revision))
             except StoreUnavailableError as error:
                 log.debug("etcd compaction failed: %s", error.message)
 
@@ -197,7 +197,7 @@ class EtcdStore(WatchCache):
 
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         key = self.keys.private(name)
-        kvs = (await self._etcd.range(requests.key_request(key, with_value=True))).kvs
+        kvs = (await self._etcd.range(requests.build_key_request(key, with_value=True))).kvs
         if kvs:
             return bytes(kvs[0].value)
         value = factory()
@@ -315,7 +315,7 @@ class EtcdStore(WatchCache):
         """
         if self.connection_error and not await self._watcher.wait_for_reconnect(RECONNECT_TIMEOUT):
             raise StoreUnavailableError(f"{self.connection_error}; nothing was written")
-        before, scope, term = self.revision, current_scope(), CURRENT_TERM.get()
+        before, scope, term = self.revision, get_current_scope(), CURRENT_TERM.get()
         txn.if_mod_revision(name, current.revision if current is not None else 0)
         guards = scope.revisions if scope is not None else {}
         for guard, last in guards.items():
@@ -334,7 +334,7 @@ class EtcdStore(WatchCache):
             return 0
         revision = int(response.header.revision)
         if revision <= before:
-            raise StoreUnavailableError(f"{self._data_loss_message()} (this write was stored)")
+            raise StoreUnavailableError(f"{self._format_data_loss_message()} (this write was stored)")
         if scope is not None:
             scope.record_write(revision)
         if write is not None:
@@ -361,7 +361,7 @@ class EtcdStore(WatchCache):
             raise StoreUnavailableError(f"{error.message}; nothing was written") from None
         origin, leader = requests.get_key_value(response, 0), requests.get_key_value(response, 1)
         if origin is None or origin.value != self._watcher.origin:
-            raise StoreUnavailableError(f"{self._data_loss_message()}; nothing was written")
+            raise StoreUnavailableError(f"{self._format_data_loss_message()}; nothing was written")
         if term and (leader is None or leader.value != term.encode()):
             raise LeadershipLostError(term)
         cached, actual = current.revision if current is not None else 0, requests.get_mod_revision(response, 2)
@@ -383,7 +383,7 @@ class EtcdStore(WatchCache):
             lambda: all(seen.get(name, 0) >= revision for name, revision in latest.items()), self._etcd.timeout
         )
         if not caught_up:
-            raise self._stale_cache_error()
+            raise self._build_stale_cache_error()
         self.guards.refresh(scope)
         if raise_conflict:
             raise TransactionConflictError
@@ -391,7 +391,7 @@ class EtcdStore(WatchCache):
     async def _is_latest(self, group_resource: GroupResource, key: str, current: StoredObject | None) -> bool:
         """Return whether the cached object is current in etcd. If it is not, wait for the cache to catch up."""
         cached = current.revision if current is not None else 0
-        kvs = (await self._etcd.range(requests.key_request(self.keys.object(group_resource, key)))).kvs
+        kvs = (await self._etcd.range(requests.build_key_request(self.keys.object(group_resource, key)))).kvs
         actual = kvs[0].mod_revision if kvs else 0
         if actual == cached:
             return True
@@ -407,12 +407,12 @@ class EtcdStore(WatchCache):
 
         timeout = self._etcd.timeout
         if not await (self.wait_until_synced(actual, timeout) if actual else self.wait_until(is_deleted, timeout)):
-            raise self._stale_cache_error()
+            raise self._build_stale_cache_error()
 
-    def _data_loss_message(self) -> str:
+    def _format_data_loss_message(self) -> str:
         return f"etcd at {self._etcd.name} has lost data that this server read earlier; restart kube32-sim"
 
-    def _stale_cache_error(self) -> StoreUnavailableError:
+    def _build_stale_cache_error(self) -> StoreUnavailableError:
         reason = f": {self.connection_error}" if self.connection_error else ""
         return StoreUnavailableError(f"timed out waiting for this server's cache to catch up with etcd{reason}")
 

@@ -161,7 +161,7 @@ class EtcdWatcher:
 
     async def _verify_history(self, position: int) -> None:
         """Verify that etcd has lost no data. Use a linearizable read, because a single member may lag."""
-        response = await self._connection.range(requests.key_request(self._keys.origin, with_value=True))
+        response = await self._connection.range(requests.build_key_request(self._keys.origin, with_value=True))
         revision = response.header.revision
         if revision < position:
             raise _WatchEndedError(

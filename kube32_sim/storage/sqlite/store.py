@@ -126,11 +126,11 @@ class SqliteStore(MemoryStore):
         self._reject_rolled_back(revision)
         return super().events_since(group_resource, revision)
 
-    def _states_at(
+    def _get_states_at(
         self, bucket: Bucket, revision: int, namespace: str, after: str | None
     ) -> dict[str, StoredObject | None]:
         self._reject_rolled_back(revision)
-        return super()._states_at(bucket, revision, namespace, after)
+        return super()._get_states_at(bucket, revision, namespace, after)
 
     def _reject_rolled_back(self, revision: int) -> None:
         """Raise `CompactedError` if the revision was rolled back, which forces the client to list again."""
@@ -245,7 +245,7 @@ def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Led
 
     If the file is corrupt or unwritable, close the file and raise `StoreError`.
     """
-    state = _initial_state(store) if file.fresh else _read_into_store(store, table, file, ledger)
+    state = _build_initial_state(store) if file.fresh else _read_into_store(store, table, file, ledger)
     try:
         file.probe()
         file.stage((), (), ())
@@ -275,7 +275,7 @@ def _read_into_store(store: SqliteStore, table: ResourceTable, file: StoreFile, 
         raise StoreError(format_corruption_error(file.path, str(error))) from error
 
 
-def _initial_state(store: SqliteStore) -> JsonObject:
+def _build_initial_state(store: SqliteStore) -> JsonObject:
     state: JsonObject = {"revision": store.revision, "time": store._clock.now(), "compacted": 0, "forgotten": 0}
     return {**state, "oldest": {}, "rows": 0, "total": 0, "private": 0}
 

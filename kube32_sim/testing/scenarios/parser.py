@@ -102,7 +102,7 @@ def _parse_options(cluster: Mapping[str, Any], directory: Path) -> dict[str, Any
     for field, value in cluster.items():
         if field not in option_names:
             raise ScenarioValidationError(
-                f"spec.cluster.{field}: {_unknown_field_message(str(field), list(option_names))}"
+                f"spec.cluster.{field}: {_format_unknown_field_message(str(field), list(option_names))}"
             )
         kind = str(ServeOptions.__dataclass_fields__[option_names[field]].type)
         options[option_names[field]] = _parse_option(value, kind, f"spec.cluster.{field}")
@@ -134,7 +134,7 @@ def _to_camel_case(name: str) -> str:
     return re.sub(r"_([a-z])", lambda match: match[1].upper(), name)
 
 
-def _unknown_field_message(name: str, allowed: Sequence[str]) -> str:
+def _format_unknown_field_message(name: str, allowed: Sequence[str]) -> str:
     suggestions = difflib.get_close_matches(name, allowed, 1)
     return "unknown field" + (
         f"; did you mean {suggestions[0]}?" if suggestions else f"; valid fields: {', '.join(allowed)}"
@@ -160,7 +160,9 @@ class _FieldReader:
         self.value: Mapping[str, Any] = value
         for name in value:
             if name not in allowed:
-                raise ScenarioValidationError(f"{self.path(str(name))}: {_unknown_field_message(str(name), allowed)}")
+                raise ScenarioValidationError(
+                    f"{self.path(str(name))}: {_format_unknown_field_message(str(name), allowed)}"
+                )
 
     def path(self, name: str) -> str:
         return f"{self.location}.{name}" if self.location else name

@@ -40,7 +40,7 @@ class Apply:
 
     @property
     def text(self) -> str:
-        return f"{'create' if self.create else 'apply'} {', '.join(map(_manifest_name, self.manifests))}"
+        return f"{'create' if self.create else 'apply'} {', '.join(map(_format_manifest_name, self.manifests))}"
 
     async def execute(self, operations: ClusterOperations) -> None:
         for manifest in self.manifests:
@@ -51,7 +51,7 @@ class Apply:
                 await operations.create(obj, self.namespace)
 
 
-def _manifest_name(manifest: Path | JsonObject) -> str:
+def _format_manifest_name(manifest: Path | JsonObject) -> str:
     if isinstance(manifest, Path):
         return manifest.name
     metadata = manifest.get("metadata") or {}

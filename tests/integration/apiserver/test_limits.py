@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import DEFAULT_LIMITS, Limits, flag_name, pop_dataclass
+from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name, pop_dataclass
 from kube32_sim.storage.interface import CompactedError
 from tests.support.objects import MAPS
 from tests.support.servers import CLONE
@@ -21,7 +21,7 @@ UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "s": 1, "min": 60}
 
 @pytest.mark.parametrize("name", NAMES)
 def test_zero_limit_is_rejected(name: str) -> None:
-    with pytest.raises(ValueError, match=rf'^invalid value "0" for {flag_name(name)}: must be at least '):
+    with pytest.raises(ValueError, match=rf'^invalid value "0" for {format_flag_name(name)}: must be at least '):
         Limits(**{name: 0})
 
 
@@ -55,6 +55,6 @@ async def test_watch_history_respects_count_and_age_limits() -> None:
 @pytest.mark.parametrize("name", NAMES)
 def test_documented_default_matches_limit(name: str) -> None:
     rows = (CLONE / "docs/reference/limits.md").read_text(encoding="utf-8").splitlines()
-    (row,) = (row for row in rows if row.startswith("|") and f"`{flag_name(name)}`" in row)
+    (row,) = (row for row in rows if row.startswith("|") and f"`{format_flag_name(name)}`" in row)
     number, unit = re.fullmatch(r"([\d.,]+)(?: to \d+)?(?: (\w+))?", row.split("|")[2].strip()).groups()  # type: ignore[union-attr]
     assert float(number.replace(",", "")) * UNITS.get(unit or "", 1) == getattr(DEFAULT_LIMITS, name)

@@ -18,7 +18,7 @@ from kube32_sim.client import Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.credentials import ensure_ca, last_revision
+from kube32_sim.cluster.credentials import ensure_ca, get_last_revision
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
 from tests.support.objects import MAPS
@@ -176,6 +176,6 @@ async def test_generated_ids_are_deterministic_and_unique_across_restarts(tmp_pa
 
 async def test_last_revision_is_zero_for_empty_store() -> None:
     memory_store = store()
-    assert last_revision(memory_store) == 0
+    assert get_last_revision(memory_store) == 0
     await memory_store.create(("", "namespaces"), "a", {"metadata": {"name": "a", "uid": "u"}})
-    assert last_revision(memory_store) == memory_store.revision > 0
+    assert get_last_revision(memory_store) == memory_store.revision > 0

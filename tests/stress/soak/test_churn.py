@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.cli.process import _loop_factory
+from kube32_sim.cli.process import _get_loop_factory
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.churn import ChurnRound
@@ -127,5 +127,5 @@ def test_week_of_churn_keeps_memory_stable(profile: str, store: str, tmp_path: P
 
 
 if __name__ == "__main__":
-    with asyncio.Runner(loop_factory=_loop_factory()) as runner:
+    with asyncio.Runner(loop_factory=_get_loop_factory()) as runner:
         runner.run(run_week(sys.argv[1], sys.argv[2], Path(sys.argv[3])))

@@ -6,10 +6,10 @@ import pytest
 
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cluster.controller_manager import node_timeouts
-from kube32_sim.cluster.wiring import placement_options
+from kube32_sim.cluster.wiring import get_placement_options
 from kube32_sim.features.replay.files import Recording
 from kube32_sim.features.replay.player import build_replay_options
-from kube32_sim.options import OptionError, ServeOptions, flag_name
+from kube32_sim.options import OptionError, ServeOptions, format_flag_name
 
 
 @pytest.mark.parametrize("name", ["lease_interval", "not_ready_timeout", "eviction_timeout", "reconcile_interval"])
@@ -17,9 +17,9 @@ def test_unitless_duration_is_milliseconds_and_has_a_minimum(name: str, capsys: 
     parser = build_parser()
     assert getattr(parser.parse_args(["serve"]), name) == getattr(ServeOptions(), name)
     for text, seconds in {"15000": 15, "100": 0.1, "0": 0, "50ms": 0.05, "15s": 15}.items():
-        assert getattr(parser.parse_args(["serve", flag_name(name), text]), name) == seconds
+        assert getattr(parser.parse_args(["serve", format_flag_name(name), text]), name) == seconds
     with pytest.raises(SystemExit, match="2"):
-        parser.parse_args(["serve", flag_name(name), "99"])
+        parser.parse_args(["serve", format_flag_name(name), "99"])
     assert "add a unit, as in 99s or 99ms" in capsys.readouterr().err
 
 
@@ -30,7 +30,7 @@ def test_unitless_duration_is_milliseconds_and_has_a_minimum(name: str, capsys: 
 def test_lease_interval_and_duration_default_to_each_other_and_are_recorded(interval, duration, expected) -> None:
     options = ServeOptions(lease_interval=interval, node_lease_duration_seconds=duration)
     assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == expected
-    replayed = build_replay_options(Recording(options=placement_options(options)))
+    replayed = build_replay_options(Recording(options=get_placement_options(options)))
     assert (replayed.heartbeat, node_timeouts(replayed)) == (options.heartbeat, node_timeouts(options))
 
 

@@ -11,10 +11,10 @@ import yaml
 from kube32_sim.client.kubeconfig import (
     Access,
     KubeconfigError,
-    absolute_path,
     find_access,
     find_servers,
     read_access,
+    to_absolute_path,
     write_kubeconfig,
 )
 from kube32_sim.options import OptionError
@@ -69,7 +69,7 @@ def test_path_is_normalized_without_resolving_final_symlink(tmp_path: Path) -> N
     (tmp_path / "a").mkdir()
     (tmp_path / "link").symlink_to(tmp_path / "target")
     assert write_kubeconfig(tmp_path / "a" / ".." / "new", Access("http://x")) == tmp_path / "new"
-    assert absolute_path(tmp_path / "a" / ".." / "link") == tmp_path / "link"
+    assert to_absolute_path(tmp_path / "a" / ".." / "link") == tmp_path / "link"
 
 
 def test_an_empty_file_is_overwritten(tmp_path: Path) -> None:

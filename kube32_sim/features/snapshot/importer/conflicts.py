@@ -63,7 +63,7 @@ def resolve_conflict(
     new: ValidatedObject, existing: StoredObject, policy: OnConflict, simulated_nodes: Collection[str]
 ) -> ConflictResolution:
     """Decide whether an imported object replaces the existing one, is skipped, or fails the import."""
-    if new.resource_type.group_resource == CRD_RESOURCE and _same_spec(new, existing):
+    if new.resource_type.group_resource == CRD_RESOURCE and _has_same_spec(new, existing):
         return ConflictResolution.SAME
     if existing.group_resource == BLOBS and is_sha256(existing.name):
         return ConflictResolution.SAME
@@ -89,5 +89,5 @@ def _is_replaceable(existing: StoredObject, simulated_nodes: Collection[str]) ->
     return group_resource[0] == group and existing.labels.get(label) == value
 
 
-def _same_spec(new: ValidatedObject, existing: StoredObject) -> bool:
+def _has_same_spec(new: ValidatedObject, existing: StoredObject) -> bool:
     return bool(orjson.loads(new.raw).get("spec") == existing.object().get("spec"))

@@ -183,7 +183,7 @@ class SnapshotResource:
             field_errors = await offload(session.add_part, data)
         session.staging = False
         if field_errors:
-            raise _invalid_error(field_errors)
+            raise _build_invalid_error(field_errors)
         if sum(other.size for other in self._sessions.values()) > MAX_BYTES:
             self._drop_session(name)
             raise errors.too_large(f"staged snapshots exceed {MAX_BYTES} bytes; load fewer objects at a time")
@@ -193,7 +193,7 @@ class SnapshotResource:
         if session.failed:
             raise errors.conflict(GROUP, PLURAL, name, "an earlier part was invalid; nothing was loaded")
         if spec.get("strict") and (session.skipped or session.validator.unknown_fields):
-            raise _invalid_error(
+            raise _build_invalid_error(
                 [FieldError("FieldValueNotSupported", "spec.strict", note) for note in session.notes()]
             )
         # Shield the import so that it completes even if the client disconnects.
@@ -209,7 +209,7 @@ class SnapshotResource:
                 f"the snapshot has the {profile} profile, but the server has the {self._profile} profile; "
                 f"start the server with --profile {profile}"
             )
-            raise _invalid_error([FieldError("FieldValueInvalid", "spec.profile", message)])
+            raise _build_invalid_error([FieldError("FieldValueInvalid", "spec.profile", message)])
 
     def _get_session(self, name: str, spec: JsonObject) -> _ImportSession:
         part = spec.get("part", 0)
@@ -293,7 +293,7 @@ def _with_line_path(number: int, field_error: FieldError) -> FieldError:
     return FieldError(field_error.reason, path, field_error.message)
 
 
-def _invalid_error(field_errors: list[FieldError]) -> ApiError:
+def _build_invalid_error(field_errors: list[FieldError]) -> ApiError:
     error = errors.invalid(GROUP, KIND, "", field_errors[:MAX_REPORTED])
     error.message = error.message.replace('"" ', "", 1)
     return error

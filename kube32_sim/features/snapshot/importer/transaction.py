@@ -70,7 +70,7 @@ def batch_by_dependency(objects: Sequence[ValidatedObject]) -> list[list[Validat
     by_uid = {validated.uid: validated for validated in objects if validated.uid}
     levels: dict[str, int] = {}
 
-    def dependency_level(validated: ValidatedObject) -> int:
+    def compute_dependency_level(validated: ValidatedObject) -> int:
         owners = (levels[uid] for uid in validated.owners if uid in levels)
         return max(get_import_rank(validated.resource_type), 1 + max(owners, default=-1))
 
@@ -84,11 +84,11 @@ def batch_by_dependency(objects: Sequence[ValidatedObject]) -> list[list[Validat
             if (owner_uid := next(unvisited, None)) is not None:
                 path[owner_uid] = None
             else:
-                levels[current.uid] = dependency_level(current)
+                levels[current.uid] = compute_dependency_level(current)
                 path.popitem()
     batches: dict[int, list[ValidatedObject]] = {}
     for validated in objects:
-        batches.setdefault(levels[validated.uid] if validated.uid else dependency_level(validated), []).append(
+        batches.setdefault(levels[validated.uid] if validated.uid else compute_dependency_level(validated), []).append(
             validated
         )
     return [batches[depth] for depth in sorted(batches)]
@@ -285,7 +285,7 @@ class ImportTransaction:
                 await self._store.delete(group_resource, key, lambda current: None)
         for name in namespaces:
             with suppress(KeyExistsError):
-                await self._store.create(NAMESPACES, name, _new_namespace(name, self._registry.ids.uid(), self._now))
+                await self._store.create(NAMESPACES, name, _build_namespace(name, self._registry.ids.uid(), self._now))
                 self._result.loaded += 1
         if not self._store.optimistic:
             objects.reverse()
@@ -336,14 +336,14 @@ class ImportTransaction:
         for _ in range(MAX_ATTEMPTS):
             if await self._try_write(validated, write):
                 return
-        raise _concurrent_write_error(validated)
+        raise _build_concurrent_write_error(validated)
 
     async def _try_write(self, validated: ValidatedObject, write: Callable[[], Awaitable[None]]) -> bool:
         existing = self._store.get(validated.resource_type.group_resource, validated.key)
         if existing is not None:
             resolution = resolve_conflict(validated, existing, self._options.policy, self._options.simulated_nodes)
             if resolution is ConflictResolution.FAIL:
-                raise _concurrent_write_error(validated)
+                raise _build_concurrent_write_error(validated)
             if resolution is not ConflictResolution.REPLACE:
                 self._map_uid(validated, existing.uid)
                 self._skipped[validated.resource_type.kind] += 1
@@ -464,7 +464,7 @@ class ImportTransaction:
             )
 
 
-def _concurrent_write_error(validated: ValidatedObject) -> ApiError:
+def _build_concurrent_write_error(validated: ValidatedObject) -> ApiError:
     reason = f"{validated.title} was written by another client during the import"
     return errors.conflict(validated.resource_type.group, validated.resource_type.plural, validated.key, reason)
 
@@ -487,7 +487,7 @@ def format_names(names: Sequence[str]) -> str:
     return f"{listed} and {len(names) - MAX_REPORTED} more" if len(names) > MAX_REPORTED else listed
 
 
-def _new_namespace(name: str, uid: str, now: str) -> JsonObject:
+def _build_namespace(name: str, uid: str, now: str) -> JsonObject:
     """Build an active Namespace created at the RFC 3339 time `now`."""
     metadata = {"name": name, "uid": uid, "creationTimestamp": now, "labels": {"kubernetes.io/metadata.name": name}}
     return {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}

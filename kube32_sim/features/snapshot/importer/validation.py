@@ -143,7 +143,7 @@ class ImportValidator:
         try:
             labels = self._intern_labels(metadata.get("labels"))
             encoded = encode_object(
-                obj, labels, self._selectable_values(storage_type, obj), jsontext.encode_within_limits
+                obj, labels, self._read_selectable_values(storage_type, obj), jsontext.encode_within_limits
             )
         except jsontext.JsonError as error:
             raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
@@ -156,7 +156,7 @@ class ImportValidator:
         reusable = encoded if resource_type.custom is None else None
         return ValidatedObject(storage_type, key, encoded.uid, raw, line, encoded.owners, reusable), obj
 
-    def _selectable_values(self, resource_type: ResourceType, obj: JsonObject) -> tuple[str, ...]:
+    def _read_selectable_values(self, resource_type: ResourceType, obj: JsonObject) -> tuple[str, ...]:
         read = self._field_readers.get(resource_type.group_resource)
         if read is None:
             read = self._field_readers[resource_type.group_resource] = build_field_reader(resource_type)
@@ -198,11 +198,11 @@ class ImportValidator:
                 obj, unknown = decode_custom_resource(value, kind, resource_type)
         except DecodeError as error:
             raise InvalidObjectError(
-                [FieldError("FieldValueInvalid", "", f"{_display_name(kind, value)}: {error}")]
+                [FieldError("FieldValueInvalid", "", f"{_format_display_name(kind, value)}: {error}")]
             ) from None
         except errors.ApiError as error:
             raise InvalidObjectError(
-                [FieldError("FieldValueInvalid", "", f"{_display_name(kind, value)}: {error.message}")]
+                [FieldError("FieldValueInvalid", "", f"{_format_display_name(kind, value)}: {error.message}")]
             ) from None
         for path in unknown:
             warning = (
@@ -253,7 +253,7 @@ def _parse_type_meta(value: Any) -> tuple[str, str]:
     return value["apiVersion"], value["kind"]
 
 
-def _display_name(kind: str, value: JsonObject) -> str:
+def _format_display_name(kind: str, value: JsonObject) -> str:
     """Return the kind and name of an undecodable object for an error message."""
     metadata = value.get("metadata") or {}
     names = [metadata[name] for name in ("namespace", "name") if isinstance(metadata.get(name), str)]

@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.capacity import CapacityPlanner, group_templates
 from kube32_sim.features.preview.explain import would_run
-from kube32_sim.features.preview.node_failure import analyze_failures, estimate_resilient_capacity, failure_domains
+from kube32_sim.features.preview.node_failure import analyze_failures, estimate_resilient_capacity, find_failure_domains
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.scheduler.kestrel import binding_sort_key
@@ -65,7 +65,7 @@ def brute_force_survivable_counts(
     state: ClusterState, new: list[JsonObject], domain_type: str, profile: str
 ) -> list[int]:
     """Return every number of new pods with which the cluster survives each single failure."""
-    domains = failure_domains(state, domain_type)[0].values()
+    domains = find_failure_domains(state, domain_type)[0].values()
     numbers = range(len(new) + 1)
     return [n for n in numbers if not any(find_stranded(state, new[:n], lost, profile) for lost in domains)]
 
@@ -99,7 +99,7 @@ def test_resilient_capacity_matches_brute_force(profile: str, domain_type: str) 
         planner.fill()
         result = estimate_resilient_capacity(planner, domain_type)
         new = place_until_full(state, pod.pod, profile)
-        domains = failure_domains(state, domain_type)[0]
+        domains = find_failure_domains(state, domain_type)[0]
         survived = brute_force_survivable_counts(state, new, domain_type, profile)
         assert result.rounds == (survived[-1] if survived else None), seed
         assert result.survives == bool(survived)

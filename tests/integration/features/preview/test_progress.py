@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from kube32_sim.cli.progress import progress_bar
+from kube32_sim.cli.progress import show_progress_bar
 
 NEVER = 1e9
 ERASE_LINE = "\x1b[2K"
@@ -62,7 +62,7 @@ def _terminal_environment(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_bar_shows_literal_description_and_is_erased_on_exit() -> None:
     with terminal() as written:
-        with progress_bar(40, "[/pods]\n", delay=0) as advance:
+        with show_progress_bar(40, "[/pods]\n", delay=0) as advance:
             advance(30)
             shown = written()
             advance(10)
@@ -74,14 +74,14 @@ def test_bar_shows_literal_description_and_is_erased_on_exit() -> None:
 def test_dumb_terminal_gets_no_output(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TERM", "dumb")
     with terminal() as written:
-        with progress_bar(3, "placing pods", delay=0) as advance:
+        with show_progress_bar(3, "placing pods", delay=0) as advance:
             advance(1)
         assert written() == ""
 
 
 @pytest.mark.usefixtures("_minutes")
 def test_bar_appears_after_delay_and_advances() -> None:
-    with terminal() as written, progress_bar(4, "placing pods") as advance:
+    with terminal() as written, show_progress_bar(4, "placing pods") as advance:
         assert written() == ""
         advance(1)
         assert "1/4" in written()
@@ -91,7 +91,7 @@ def test_bar_appears_after_delay_and_advances() -> None:
 
 def test_short_task_shows_no_progress_bar() -> None:
     with terminal() as written:
-        with progress_bar(3, "placing pods", delay=NEVER) as advance:
+        with show_progress_bar(3, "placing pods", delay=NEVER) as advance:
             for _ in range(3):
                 advance(1)
         assert written() == ""
@@ -100,14 +100,14 @@ def test_short_task_shows_no_progress_bar() -> None:
 @pytest.mark.usefixtures("_minutes")
 def test_the_last_step_shows_no_bar() -> None:
     with terminal() as written:
-        with progress_bar(3, "placing pods") as advance:
+        with show_progress_bar(3, "placing pods") as advance:
             advance(3)
         assert written() == ""
 
 
 def test_an_error_clears_the_bar() -> None:
     def fail() -> None:
-        with progress_bar(3, "placing pods", delay=0) as advance:
+        with show_progress_bar(3, "placing pods", delay=0) as advance:
             advance(1)
             assert "1/3" in written()
             raise ZeroDivisionError
@@ -120,7 +120,7 @@ def test_an_error_clears_the_bar() -> None:
 
 def test_progress_bar_starts_no_thread() -> None:
     before = threading.active_count()
-    with terminal(), progress_bar(3, "placing pods", delay=0) as advance:
+    with terminal(), show_progress_bar(3, "placing pods", delay=0) as advance:
         advance(1)
         assert threading.active_count() == before
 
@@ -129,19 +129,19 @@ def test_progress_bar_starts_no_thread() -> None:
 @pytest.mark.parametrize("total", [0, 1])
 def test_progress_bar_is_hidden_for_fewer_than_two_steps(total: int) -> None:
     with terminal() as written:
-        with progress_bar(total, "placing pods", delay=0) as advance:
+        with show_progress_bar(total, "placing pods", delay=0) as advance:
             advance(total)
         assert written() == ""
 
 
 @pytest.mark.usefixtures("_no_rich")
 def test_progress_bar_is_hidden_when_stderr_is_not_a_terminal() -> None:
-    with contextlib.redirect_stderr(io.StringIO()) as stream, progress_bar(40, "placing pods", delay=0) as advance:
+    with contextlib.redirect_stderr(io.StringIO()) as stream, show_progress_bar(40, "placing pods", delay=0) as advance:
         advance(30)
     assert stream.getvalue() == ""
 
 
 @pytest.mark.usefixtures("_no_rich")
 def test_missing_stderr_is_tolerated() -> None:
-    with contextlib.redirect_stderr(None), progress_bar(40, "placing pods", delay=0) as advance:
+    with contextlib.redirect_stderr(None), show_progress_bar(40, "placing pods", delay=0) as advance:
         advance(30)

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import ObjectRef
 from kube32_sim.apimachinery.util.clock import EPOCH, rfc3339
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink
-from kube32_sim.features.why.resource import links_from_events, links_from_pod, merge_chains
+from kube32_sim.features.why.resource import derive_links_from_events, derive_links_from_pod, merge_chains
 
 POD_REF = ObjectRef("Pod", "default", "p", "u")
 
@@ -39,22 +39,24 @@ def test_creation_is_attributed_to_first_manager_and_controller_owner() -> None:
         {"manager": "helm", "time": at(0)},
     ]
     owners = [{"kind": "Other", "name": "o"}, {"kind": "Job", "name": "j", "controller": True}]
-    (created,) = links_from_pod(pod(managedFields=managers, ownerReferences=owners), scheduled=False)
+    (created,) = derive_links_from_pod(pod(managedFields=managers, ownerReferences=owners), scheduled=False)
     assert created.message == "created by helm for Job j, which owns it"
     assert (created.actor, created.source, created.at) == ("helm", OBJECT, EPOCH)
 
 
 def test_binding_is_inferred_unless_scheduling_is_known() -> None:
     bound = pod([{"type": "PodScheduled", "status": "True", "lastTransitionTime": at(3)}], node="n")
-    _, inferred = links_from_pod(bound, scheduled=False)
+    _, inferred = derive_links_from_pod(bound, scheduled=False)
     assert (inferred.reason, inferred.node, inferred.at) == ("Bound", "n", EPOCH + 3)
-    assert [item.reason for item in links_from_pod(bound, scheduled=True)] == ["Created"]
+    assert [item.reason for item in derive_links_from_pod(bound, scheduled=True)] == ["Created"]
 
 
 def test_disruption_and_deletion_are_inferred() -> None:
     conditions = [{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI", "message": "why"}]
     terminating = pod(conditions, deletionTimestamp=at(50), deletionGracePeriodSeconds=30)
-    actual = [(item.reason, item.message, item.at - EPOCH) for item in links_from_pod(terminating, scheduled=False)][1:]
+    actual = [
+        (item.reason, item.message, item.at - EPOCH) for item in derive_links_from_pod(terminating, scheduled=False)
+    ][1:]
     assert actual == [("EvictionByEvictionAPI", "why", 0), ("Deleted", "deletion was requested", 20)]
 
 
@@ -62,14 +64,14 @@ def test_disruption_and_deletion_are_inferred() -> None:
 def test_invalid_timestamps_are_tolerated(time: Any) -> None:
     malformed = pod([{"type": "PodScheduled", "status": "True", "lastTransitionTime": time}], node="n")
     malformed["metadata"]["creationTimestamp"] = time
-    assert len(list(links_from_pod(malformed, scheduled=False))) == 2
+    assert len(list(derive_links_from_pod(malformed, scheduled=False))) == 2
     event = {"metadata": {}, "reason": "Scheduled", "message": "assigned default/p to n", "firstTimestamp": time}
-    (inferred,) = links_from_events([event], POD_REF)
+    (inferred,) = derive_links_from_events([event], POD_REF)
     assert (inferred.node, inferred.source, inferred.actor) == ("n", EVENT, "unknown")
 
 
 def test_unrelated_events_are_ignored() -> None:
-    assert list(links_from_events([{"metadata": {}, "reason": "Pulled", "message": ""}], POD_REF)) == []
+    assert list(derive_links_from_events([{"metadata": {}, "reason": "Pulled", "message": ""}], POD_REF)) == []
 
 
 def test_merge_puts_inferred_links_first_and_shifts_cause_indexes() -> None:

@@ -154,7 +154,7 @@ async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> N
     await other.delete(MAPS, "a/comes-again", lambda _: None)
     await other.create(MAPS, "a/comes-again", config_map("comes-again", again="yes"))
     await other.create(MAPS, "a/new", config_map("new"))
-    await other._etcd.compact(requests.compaction_request(other.revision))
+    await other._etcd.compact(requests.build_compaction_request(other.revision))
     one._watcher.start()
     await eventually(lambda: one.get(MAPS, "a/new"), "the store catches up")
     one.check()
@@ -182,7 +182,7 @@ async def test_history_is_compacted_periodically(stores: Stores) -> None:
 
     async def is_compacted() -> bool:
         try:
-            await store._etcd.range(requests.page_request(store.keys.root, store.keys.end, first, 1))
+            await store._etcd.range(requests.build_page_request(store.keys.root, store.keys.end, first, 1))
         except StoreUnavailableError as error:
             return "compacted" in error.message
         return False
@@ -217,7 +217,7 @@ async def test_concurrent_failures_of_one_endpoint_fail_over_once(own_etcd: Etcd
     connection = EtcdConnection([("127.0.0.1", 1), own_etcd.endpoint], timeout=WAIT_TIMEOUT)
     connection.open()
     try:
-        await asyncio.gather(*(connection.range(requests.key_request(b"x")) for _ in range(2)))
+        await asyncio.gather(*(connection.range(requests.build_key_request(b"x")) for _ in range(2)))
         assert connection.current == 1
     finally:
         await connection.close()
