@@ -40,10 +40,10 @@ async def _etcd() -> AsyncIterator[Any]:
 
 async def _store(etcd: Any, prefix: str) -> EtcdStore:
     from kube32_sim.apimachinery.util.clock import RealClock
-    from kube32_sim.apis.builtin import builtin_table
+    from kube32_sim.apis.builtin import build_builtin_table
     from kube32_sim.storage.etcd.store import EtcdStore
 
-    return await EtcdStore.open(builtin_table(), RealClock(), [etcd.endpoint], prefix)
+    return await EtcdStore.open(build_builtin_table(), RealClock(), [etcd.endpoint], prefix)
 
 
 def _object(name: str) -> dict[str, Any]:

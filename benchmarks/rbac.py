@@ -9,7 +9,7 @@ from benchmarks.measurement import Bench, Measurement
 from kube32_sim.apimachinery.authorization import Attributes, UnionAuthorizer
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
-from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
+from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 
 BINDINGS = 500
 DECISIONS = 100_000
@@ -18,7 +18,7 @@ DECISIONS = 100_000
 def build_authorizer() -> RbacAuthorizer:
     """Build the bootstrap policy plus many single-ConfigMap Roles, each bound to ann and one other user."""
     authorizer = RbacAuthorizer()
-    for plural, namespace, obj in bootstrap_objects():
+    for plural, namespace, obj in load_bootstrap_objects():
         name = obj["metadata"]["name"]
         if plural.endswith("bindings"):
             authorizer.put_binding(namespace, name, obj)

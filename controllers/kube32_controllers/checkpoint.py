@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM, WASM_SHA256
 from kube32_sim.apis.kube32.migration import EVICTION, FINISHED_PHASES, TRIGGER_LABEL, find_blockers, is_running
-from kube32_sim.apis.printers.helpers import condition_status
+from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.client import BLOBS, CHECKPOINTS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -133,7 +133,7 @@ def _find_source_problem(spec: JsonObject, pod: JsonObject, lister: Lister) -> s
 
 
 def _is_node_ready(name: str, lister: Lister) -> bool:
-    return condition_status(conditions_of(lister.get(NODES, "", name) or {}), "Ready") == "True"
+    return get_condition_status(conditions_of(lister.get(NODES, "", name) or {}), "Ready") == "True"
 
 
 def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float) -> ReconcileResult:
@@ -214,7 +214,7 @@ def _was_evicted(pod: JsonObject) -> bool:
 
     This check prevents users who may only create Checkpoints from using them to delete pods.
     """
-    return not is_terminating(pod) and condition_status(conditions_of(pod), "DisruptionTarget") == "True"
+    return not is_terminating(pod) and get_condition_status(conditions_of(pod), "DisruptionTarget") == "True"
 
 
 def _build_final_status_patch(

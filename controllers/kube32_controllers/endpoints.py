@@ -22,7 +22,7 @@ from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVI
 from kube32_sim.apis.discovery.endpoints import (
     PodEndpoint,
     build_endpoints,
-    ip_families,
+    get_ip_families,
     resolve_pod_endpoints,
     selects_pods,
 )
@@ -83,7 +83,9 @@ class _ServiceEndpointCache:
         """Return the endpoints with their topology hints, and Events for changes to Topology Aware Routing."""
         states = {family: _HINTS_DISABLED for family, state in self.hint_states.items() if state == _HINTS_ENABLED}
         if is_topology_aware(service):
-            by_family = {family: [item for item in entries if item.family == family] for family in ip_families(service)}
+            by_family = {
+                family: [item for item in entries if item.family == family] for family in get_ip_families(service)
+            }
             for family, members in by_family.items():
                 try:
                     by_family[family], states[family] = allocate_to_zones(members, lister.list(NODES)), _HINTS_ENABLED

@@ -11,7 +11,12 @@ from typing import Any
 from kube32_controllers.util.source import AllResourcesSource, resource_of
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.quota_usage import group_resource_for, hard_limits, scoped_usage, total_usage
+from kube32_sim.apis.core.quota_usage import (
+    compute_scoped_usage,
+    compute_total_usage,
+    find_group_resource,
+    parse_hard_limits,
+)
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Lister, ReconcileResult, SweepingController, Update
 from kube32_sim.client.runtime.lister import Store
@@ -23,8 +28,8 @@ QUOTA_RESOURCE = ("", "resourcequotas")
 def group_limits_by_resource(quota: JsonObject) -> dict[GroupResource, list[str]]:
     """Group the quota's limit names by the resource type that they count."""
     names_by_type: dict[GroupResource, list[str]] = {}
-    for name in hard_limits(quota):
-        group_resource = group_resource_for(name)
+    for name in parse_hard_limits(quota):
+        group_resource = find_group_resource(name)
         if group_resource is not None:
             names_by_type.setdefault(group_resource, []).append(name)
     return names_by_type
@@ -35,9 +40,9 @@ def reconcile_quota(quota: JsonObject, objects: Mapping[GroupResource, Sequence[
     used: dict[str, str] = {}
     for group_resource, names in group_limits_by_resource(quota).items():
         if group_resource in objects:
-            amounts = total_usage(quota["spec"], names, group_resource, objects[group_resource])
+            amounts = compute_total_usage(quota["spec"], names, group_resource, objects[group_resource])
             used |= {name: amount.text for name, amount in amounts.items()}
-    hard = {name: limit.text for name, limit in hard_limits(quota).items()}
+    hard = {name: limit.text for name, limit in parse_hard_limits(quota).items()}
     status = {key: value for key, value in (("hard", hard), ("used", used)) if value}
     if status == (quota.get("status") or {}):
         return ReconcileResult()
@@ -93,7 +98,11 @@ class ResourceQuotaController(SweepingController):
             return False
 
         def usage_of(stored: Any) -> dict[str, Any]:
-            return scoped_usage(quota["spec"], names, group_resource, stored.object()) if stored is not None else {}
+            return (
+                compute_scoped_usage(quota["spec"], names, group_resource, stored.object())
+                if stored is not None
+                else {}
+            )
 
         return usage_of(event.previous) != usage_of(None if event.type == "DELETED" else event.stored)
 

@@ -6,7 +6,7 @@ import base64
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey, legacy_claims, sign_token
+from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey, build_legacy_claims, sign_token
 from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Create, Delete, Lister, Patch, ReconcileResult
 
@@ -62,7 +62,7 @@ def reconcile_token(
     existing = secret.get("data") or {}
     data = {key: value for key, value in desired.items() if existing.get(key) != value}
     if not existing.get("token"):
-        data["token"] = _encode_base64(sign_token(legacy_claims(account["metadata"], metadata["name"]), key))
+        data["token"] = _encode_base64(sign_token(build_legacy_claims(account["metadata"], metadata["name"]), key))
     if not data and account_uid:
         return ReconcileResult()
     patch = {"metadata": {"annotations": {UID_ANNOTATION: account["metadata"]["uid"]}}, "data": data}

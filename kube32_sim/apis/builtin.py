@@ -14,8 +14,8 @@ from kube32_sim.apimachinery.resources import ALL_VERBS, ResourceTable, Resource
 from kube32_sim.apis import kube32, sim
 from kube32_sim.apis.kube32.schemas import definitions as kube32_definitions
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
-from kube32_sim.apis.printers import columns_for
-from kube32_sim.apis.strategies import strategy_for
+from kube32_sim.apis.printers import get_columns
+from kube32_sim.apis.strategies import get_strategy
 
 schema.register(kube32_definitions)
 
@@ -290,7 +290,7 @@ _DEPRECATION_WARNINGS = {
 }
 
 
-def deprecation_warning(resource_type: ResourceType) -> str | None:
+def get_deprecation_warning(resource_type: ResourceType) -> str | None:
     """Return the `Warning` header text for a deprecated resource type, or None."""
     if resource_type.custom is not None:
         return resource_type.custom.deprecation
@@ -329,13 +329,13 @@ def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
         fields=tuple(kind.fields.split()),
         indexed=kind.indexed,
         generation=kind.generation,
-        strategy=strategy_for(version.group, kind.kind),
-        columns=columns_for(version.group, kind.kind),
+        strategy=get_strategy(version.group, kind.kind),
+        columns=get_columns(version.group, kind.kind),
     )
 
 
 @cache
-def _builtin_resource_types() -> tuple[ResourceType, ...]:
+def _get_builtin_resource_types() -> tuple[ResourceType, ...]:
     types = [_build_resource_type(version, kind) for version in _GROUP_VERSIONS for kind in version.kinds]
     for plural, verbs in _KUBE32_ENDPOINTS.items():
         kind = _Kind(plural.title(), namespaced=False, verbs=verbs, stored=False)
@@ -346,24 +346,24 @@ def _builtin_resource_types() -> tuple[ResourceType, ...]:
 
 def remove_kube32_types(table: ResourceTable) -> None:
     """Stop serving the `kube32.io` group and the Blobs that hold its data."""
-    for resource_type in _builtin_resource_types():
+    for resource_type in _get_builtin_resource_types():
         if resource_type.group == kube32.GROUP or resource_type.group_resource == (sim.GROUP, "blobs"):
             table.remove(resource_type)
 
 
-def builtin_table() -> ResourceTable:
+def build_builtin_table() -> ResourceTable:
     """Return a new table of the built-in resource types, to which custom resources can be added."""
-    return ResourceTable(_builtin_resource_types())
+    return ResourceTable(_get_builtin_resource_types())
 
 
 def enable_leniency(table: ResourceTable) -> None:
     """Enable kube32's relaxed validation and write behavior for the types that its kubelet and client write."""
-    for resource_type in _lenient_resource_types():
+    for resource_type in _get_lenient_resource_types():
         table.replace(resource_type)
 
 
 @cache
-def _lenient_resource_types() -> tuple[ResourceType, ...]:
+def _get_lenient_resource_types() -> tuple[ResourceType, ...]:
     return tuple(
         replace(
             entry,
@@ -371,6 +371,6 @@ def _lenient_resource_types() -> tuple[ResourceType, ...]:
             upload_subresource="log" if entry.kind == "Pod" else None,
             strategy=KUBE32_STRATEGIES.get(entry.group_resource, entry.strategy),
         )
-        for entry in _builtin_resource_types()
+        for entry in _get_builtin_resource_types()
         if entry.kind in _LENIENT_KINDS.get(entry.group, ())
     )

@@ -133,10 +133,10 @@ def validate_signing_request_update(new: JsonObject, old: JsonObject, subresourc
     path, errors = "status.conditions", []
     status, old_status = new.get("status") or {}, old.get("status") or {}
     for kind in _FINAL_CONDITIONS:
-        if len(_conditions_of_type(status, kind)) < len(_conditions_of_type(old_status, kind)):
+        if len(_select_conditions_of_type(status, kind)) < len(_select_conditions_of_type(old_status, kind)):
             errors.append(forbidden_field(path, f"updates may not remove a condition of type {go_value(kind)}"))
     for kind in _DECISIONS if subresource != "approval" else ():
-        current, previous = _conditions_of_type(status, kind), _conditions_of_type(old_status, kind)
+        current, previous = _select_conditions_of_type(status, kind), _select_conditions_of_type(old_status, kind)
         if len(current) > len(previous):
             errors.append(forbidden_field(path, f"updates may not add a condition of type {go_value(kind)}"))
     if status.get("certificate") != old_status.get("certificate"):
@@ -147,7 +147,7 @@ def validate_signing_request_update(new: JsonObject, old: JsonObject, subresourc
     return errors
 
 
-def _conditions_of_type(status: JsonObject, kind: str) -> list[JsonObject]:
+def _select_conditions_of_type(status: JsonObject, kind: str) -> list[JsonObject]:
     return [condition for condition in status.get("conditions") or () if condition.get("type") == kind]
 
 

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType, WebhookConverter
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import run_step
-from kube32_sim.apis.autoscaling.conversion import hpa_v1_to_v2, hpa_v2_to_v1
+from kube32_sim.apis.autoscaling.conversion import convert_hpa_v1_to_v2, convert_hpa_v2_to_v1
 
 Conversion = Callable[[JsonObject], JsonObject]
 
@@ -41,7 +41,7 @@ def _rename_keys(obj: JsonObject, names: Mapping[str, str]) -> JsonObject:
     return {names.get(key, key): value for key, value in obj.items()}
 
 
-def _event_from_core(event: JsonObject) -> JsonObject:
+def _convert_event_from_core(event: JsonObject) -> JsonObject:
     new = _rename_keys(event, _EVENT_FIELDS_FROM_CORE)
     for field in ("reportingController", "reportingInstance"):
         if not new.get(field):
@@ -50,14 +50,14 @@ def _event_from_core(event: JsonObject) -> JsonObject:
     return new
 
 
-def _event_to_core(event: JsonObject) -> JsonObject:
+def _convert_event_to_core(event: JsonObject) -> JsonObject:
     old = _rename_keys(event, _EVENT_FIELDS_TO_CORE)
     return {"involvedObject": {}, "source": {}, "reportingComponent": "", "reportingInstance": "", **old}
 
 
 _CONVERSIONS: dict[tuple[str, str, str], tuple[Conversion, Conversion]] = {
-    ("events.k8s.io", "v1", "Event"): (_event_from_core, _event_to_core),
-    ("autoscaling", "v1", "HorizontalPodAutoscaler"): (hpa_v2_to_v1, hpa_v1_to_v2),
+    ("events.k8s.io", "v1", "Event"): (_convert_event_from_core, _convert_event_to_core),
+    ("autoscaling", "v1", "HorizontalPodAutoscaler"): (convert_hpa_v2_to_v1, convert_hpa_v1_to_v2),
 }
 
 

@@ -115,11 +115,11 @@ def _validate_url_rule(rule: JsonObject, path: str) -> list[FieldError]:
         return [*errors, required(subpath, "nonResourceURLs must contain at least one value")]
     if "*" in urls:
         return errors + validate_lone_wildcard(urls, subpath, "non-resource URLs")
-    reasons = [(index, url, _url_error(url)) for index, url in enumerate(urls)]
+    reasons = [(index, url, _find_url_error(url)) for index, url in enumerate(urls)]
     return errors + [invalid_value(f"{subpath}[{index}]", url, reason) for index, url, reason in reasons if reason]
 
 
-def _url_error(url: str) -> str:
+def _find_url_error(url: str) -> str:
     if not url:
         return "must not be empty"
     if url == "/":

@@ -126,7 +126,7 @@ def validate_canonical_cidr(text: str, path: str) -> list[FieldError]:
     return [invalid_value(path, text, f'must be in canonical form ("{parse_cidr_sloppy(text)}")')]
 
 
-def ip_warnings(text: str, path: str) -> list[str]:
+def get_ip_warnings(text: str, path: str) -> list[str]:
     """Return a warning if an IP address is not in its standard or canonical form."""
     address = parse_ip_sloppy(text)
     if address is None:
@@ -140,7 +140,7 @@ def ip_warnings(text: str, path: str) -> list[str]:
     return []
 
 
-def cidr_warnings(text: str, path: str) -> list[str]:
+def get_cidr_warnings(text: str, path: str) -> list[str]:
     network = parse_cidr_sloppy(text)
     if network is None or validate_cidr(text, path) or network.version == 4 or str(network) == text:
         return []

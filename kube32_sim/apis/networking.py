@@ -93,7 +93,7 @@ def validate_ingress_status(ingress: JsonObject) -> list[FieldError]:
     return errors
 
 
-def ingress_warnings(ingress: JsonObject) -> list[str]:
+def get_ingress_warnings(ingress: JsonObject) -> list[str]:
     annotations = ingress["metadata"].get("annotations") or {}
     if INGRESS_CLASS_ANNOTATION in annotations and "ingressClassName" not in ingress["spec"]:
         return [f"annotation \"{INGRESS_CLASS_ANNOTATION}\" is deprecated, please use 'spec.ingressClassName' instead"]
@@ -388,8 +388,8 @@ class IngressStrategy(SpecStrategy):
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
-            return warnings.load_balancer_warnings(obj)
-        return ingress_warnings(obj) if old is None else []
+            return warnings.get_load_balancer_warnings(obj)
+        return get_ingress_warnings(obj) if old is None else []
 
 
 class IngressClassStrategy(SpecStrategy):
@@ -426,7 +426,7 @@ class NetworkPolicyStrategy(SpecStrategy):
         return validate_network_policy(obj["spec"], collect_cidrs(old))
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return warnings.network_policy_warnings(obj)
+        return warnings.get_network_policy_warnings(obj)
 
 
 class IPAddressStrategy(SpecStrategy):

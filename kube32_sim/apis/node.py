@@ -51,7 +51,7 @@ class RuntimeClassStrategy(Strategy):
         )
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return node_labels.scheduling_warnings(obj)
+        return node_labels.get_scheduling_warnings(obj)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {("node.k8s.io", "RuntimeClass"): RuntimeClassStrategy()}

@@ -32,7 +32,7 @@ _MAX_BYTES = 256 * 1024
 _MAX_ERROR_LENGTH = 1024
 
 
-def _total_bytes(mapping: JsonObject) -> int:
+def _count_total_bytes(mapping: JsonObject) -> int:
     return sum(names.byte_length(text) for item in mapping.items() for text in item)
 
 
@@ -46,7 +46,7 @@ def _validate_parameters(parameters: JsonObject, path: str = "parameters") -> li
     if len(parameters) > _MAX_PARAMETERS:
         return [too_long(path, _MAX_PARAMETERS)]
     errors = [invalid_value(path, key, "field can not be empty.") for key in parameters if not key]
-    return [*errors, too_long(path, _MAX_BYTES)] if _total_bytes(parameters) > _MAX_BYTES else errors
+    return [*errors, too_long(path, _MAX_BYTES)] if _count_total_bytes(parameters) > _MAX_BYTES else errors
 
 
 def _validate_topologies(terms: Sequence[JsonObject]) -> list[FieldError]:
@@ -113,7 +113,7 @@ def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldErro
 
 def validate_attachment_status(status: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
-    if _total_bytes(status.get("attachmentMetadata") or {}) > _MAX_BYTES:
+    if _count_total_bytes(status.get("attachmentMetadata") or {}) > _MAX_BYTES:
         errors.append(too_long("status.attachmentMetadata", _MAX_BYTES))
     for field in ("attachError", "detachError"):
         error, path = status.get(field) or {}, f"status.{field}"
@@ -186,19 +186,21 @@ def validate_csi_node_update(new: JsonObject, old: JsonObject) -> list[FieldErro
     errors: list[FieldError] = []
     for driver in new.get("drivers") or ():
         previous = old_drivers.get(driver.get("name"))
-        if previous is not None and _immutable_driver_fields(driver) != _immutable_driver_fields(previous):
+        if previous is not None and _get_immutable_driver_fields(driver) != _get_immutable_driver_fields(previous):
             errors.append(
-                invalid_value("spec.drivers", {**_immutable_driver_fields(driver), "Allocatable": None}, IMMUTABLE_MSG)
+                invalid_value(
+                    "spec.drivers", {**_get_immutable_driver_fields(driver), "Allocatable": None}, IMMUTABLE_MSG
+                )
             )
     return errors
 
 
-def _immutable_driver_fields(driver: JsonObject) -> JsonObject:
+def _get_immutable_driver_fields(driver: JsonObject) -> JsonObject:
     fields = (("Name", "name"), ("NodeID", "nodeID"))
     return {go_name: driver.get(field, "") for go_name, field in fields} | {"TopologyKeys": driver.get("topologyKeys")}
 
 
-def _missing_class_errors() -> list[FieldError]:
+def _validate_empty_class_name() -> list[FieldError]:
     return [invalid_value("storageClassName", "", reason) for reason in names.validate_dns1123_subdomain("")]
 
 
@@ -233,7 +235,7 @@ class StorageClassStrategy(Strategy):
         return self.validate(obj, context) + validate_storage_class_update(obj, old)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return node_labels.topology_warnings(obj.get("allowedTopologies") or ())
+        return node_labels.get_topology_warnings(obj.get("allowedTopologies") or ())
 
 
 class VolumeAttributesClassStrategy(Strategy):
@@ -369,14 +371,14 @@ class CsiStorageCapacityStrategy(Strategy):
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         name, capacity = obj.get("storageClassName", ""), obj.get("capacity")
         errors = validate_label_selector(obj.get("nodeTopology"), "nodeTopology")
-        errors += validate_class_name(name, "storageClassName") if name else _missing_class_errors()
+        errors += validate_class_name(name, "storageClassName") if name else _validate_empty_class_name()
         return errors + (validate_non_negative_quantity(capacity, "capacity") if capacity is not None else [])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_csi_storage_capacity_update(obj, old)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return node_labels.selector_warnings(obj.get("nodeTopology"), "nodeTopology")
+        return node_labels.get_selector_warnings(obj.get("nodeTopology"), "nodeTopology")
 
 
 _STORAGE = "storage.k8s.io"

@@ -48,6 +48,6 @@ def _load_strategies() -> dict[tuple[str, str], Strategy]:
 _GENERIC = Strategy()
 
 
-def strategy_for(group: str, kind: str) -> Strategy:
+def get_strategy(group: str, kind: str) -> Strategy:
     """Return the write strategy of a kind, which all of its versions share."""
     return _load_strategies().get((group, kind), _GENERIC)

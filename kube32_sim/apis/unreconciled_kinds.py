@@ -46,7 +46,9 @@ _CONTROLLERS = {
 OWNER_MANAGED_KINDS = frozenset({("apps", "replicasets")})  # no warning if a controller owns the object
 
 
-def creation_warnings(group_resource: tuple[str, str], obj: JsonObject, controllers: Collection[str]) -> Sequence[str]:
+def get_creation_warnings(
+    group_resource: tuple[str, str], obj: JsonObject, controllers: Collection[str]
+) -> Sequence[str]:
     """Return a warning if a new object is of a kind in `UNRECONCILED_KINDS`.
 
     The result is empty if the kind's controller is among the running `controllers`, or if the object is a ReplicaSet

@@ -100,7 +100,7 @@ def validate_int_or_percent(value: Any, path: str) -> list[FieldError]:
     return [invalid_value(path, value, NON_NEGATIVE_MSG)] if isinstance(value, int) and value < 0 else []
 
 
-def int_or_percent_value(value: Any) -> int:
+def get_int_or_percent_value(value: Any) -> int:
     """Return the number in an integer or percentage value, or 0 if it is neither."""
     if isinstance(value, str):
         digits = value.removesuffix("%")
@@ -110,7 +110,7 @@ def int_or_percent_value(value: Any) -> int:
 
 def validate_max_100_percent(value: Any, path: str) -> list[FieldError]:
     is_percent = isinstance(value, str) and not names.validate_percent(value)
-    if is_percent and int_or_percent_value(value) > 100:
+    if is_percent and get_int_or_percent_value(value) > 100:
         return [invalid_value(path, value, "must not be greater than 100%")]
     return []
 

@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.default_classes import DEFAULT_STORAGE_CLASS_KEYS, LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
 from kube32_sim.apis.rbac.authorizer import GROUP as RBAC_GROUP
-from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
+from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.computed_endpoints import ENDPOINTS, KUBERNETES_SERVICE_KEY, SLICES
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -344,7 +344,7 @@ async def ensure_default_roles(registry: Registry) -> None:
     """
     store, pipeline, now = registry.store, registry.pipeline, registry.clock.timestamp()
     use_cache = _MANAGED_FIELDS_CACHE.mark_started()
-    for item in bootstrap_objects():
+    for item in load_bootstrap_objects():
         resource_type = registry.table.by_group_resource((RBAC_GROUP, item.plural))
         request = WriteRequest(resource_type, item.namespace, item.obj["metadata"]["name"], manager=API_SERVER_MANAGER)
         if store.get(resource_type.group_resource, request.key) is not None:

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock
 from kube32_sim.apimachinery.util.hosts import certificate_hosts
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
 from kube32_sim.apiserver.authentication.client_certificates import configure_tls
 from kube32_sim.apiserver.server import tls
@@ -74,7 +74,7 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
     """
     virtual = options.clock == "virtual"
     clock: Clock = VirtualClock() if virtual else RealClock()
-    table = builtin_table()
+    table = build_builtin_table()
     store = await open_store(
         options.store_config, table, clock, options.limits, partial(resolve_stored_profile, options)
     )

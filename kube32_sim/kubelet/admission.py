@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import Amounts, container_requests_or_limits, effective_pod_requests
+from kube32_sim.apis.core.pod.requests import Amounts, compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.kubelet.firewall import FirewallError, HardwareClaims, Unit, UnitAllocator, parse_amount, read_claims
 from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, NodeType
 
@@ -82,7 +82,7 @@ class ResourceLedger:
 
     def restore(self, pod: JsonObject) -> Grant:
         """Return the grant of a pod that is already running, without checking or adding it."""
-        return Grant(effective_pod_requests(pod["spec"], _container_requests, {}))
+        return Grant(compute_effective_pod_requests(pod["spec"], _container_requests, {}))
 
     def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
         """Return the resources to grant to a new pod, or a rejection if it does not fit. Nothing is reserved.
@@ -224,7 +224,7 @@ def _memory_requests(spec: JsonObject) -> tuple[int, int]:
 
 
 def _container_requests(container: JsonObject) -> Amounts:
-    return {name: parse_amount(text) for name, text in container_requests_or_limits(container).items()}
+    return {name: parse_amount(text) for name, text in get_container_requests_or_limits(container).items()}
 
 
 def _advertised_amount(node: JsonObject, name: str) -> int:

@@ -13,7 +13,7 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources, simulated_node_type
+from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.apis.sim.annotations import RUNS_AS
@@ -51,7 +51,7 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ())
         pods: The pods bound to the node. A real board subtracts the usage of running pods from its allocatable
             resources, so that usage is added back. Ignored for other nodes.
     """
-    if simulated_node_type(node) and (node_type := node_type_of(node)):
+    if get_simulated_node_type(node) and (node_type := node_type_of(node)):
         return node_type.name
     status = node.get("status") or {}
     capacity = status.get("capacity") or {}

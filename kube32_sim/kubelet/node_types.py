@@ -19,7 +19,7 @@ import orjson
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
-from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, node_type_name
+from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, get_node_type_name
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.options import LINUX, OptionError, format_choices, read_board_file
 
@@ -179,7 +179,7 @@ def load_node_types(board_file: Path | None) -> dict[str, NodeType]:
 
 def node_type_of(node: JsonObject) -> NodeType | None:
     """Return the type and role of a simulated node or a real board, or None if the type is unknown."""
-    name = node_type_name(node)
+    name = get_node_type_name(node)
     definition = (node["metadata"].get("annotations") or {}).get(BOARD_DEFINITION, "")
     node_type = _find_node_type(name, definition) if name else None
     return node_type.with_role_of(node) if node_type else None

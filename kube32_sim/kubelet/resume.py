@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
-from kube32_sim.apis.core.node_state import node_type_name, simulated_node_type
+from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
@@ -30,9 +30,9 @@ def local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str]]:
         if stored is None or not name.startswith(NODE_PREFIX) or store.get(NODES, name) is not None:
             continue
         node = stored.object()
-        if simulated_node_type(node) and RUNS_AS not in (node["metadata"].get("annotations") or {}):
-            chosen = options.board or (index and options.worker_board) or node_type_name(node) not in BOARDS
-            nodes[index] = stored.name, kind if chosen else node_type_name(node)
+        if get_simulated_node_type(node) and RUNS_AS not in (node["metadata"].get("annotations") or {}):
+            chosen = options.board or (index and options.worker_board) or get_node_type_name(node) not in BOARDS
+            nodes[index] = stored.name, kind if chosen else get_node_type_name(node)
     return nodes
 
 
@@ -53,7 +53,7 @@ def running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:
 def _resolve_node_type(store: Store, node: JsonObject) -> NodeType | None:
     annotations = node["metadata"].get("annotations") or {}
     pods = (stored.object() for stored in store.by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
-    own_type = node_type_of(node) if simulated_node_type(node) else None
+    own_type = node_type_of(node) if get_simulated_node_type(node) else None
     return own_type or parse_runs_as_annotation(annotations.get(RUNS_AS) or format_runs_as_annotation(node, pods), node)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.node_state import simulated_node_type
+from kube32_sim.apis.core.node_state import get_simulated_node_type
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, RUNS_AS, is_non_negative_quantity
 from kube32_sim.storage.interface import Store
 
@@ -32,7 +32,7 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
 
 def _is_reporting(node: JsonObject) -> bool:
     ready = any(item["type"] == "Ready" and item["status"] == "True" for item in conditions_of(node))
-    return ready and bool(simulated_node_type(node) or RUNS_AS in annotations_of(node))
+    return ready and bool(get_simulated_node_type(node) or RUNS_AS in annotations_of(node))
 
 
 def _simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import effective_pod_requests
+from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
 from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, build_request
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel, SchedulerCache
@@ -248,7 +248,7 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
     result = translate_pod(pod)
     return Requirements(
         result.spec,
-        usage=(0, effective_pod_requests(pod["spec"], container_memory).get("memory", 0)),
+        usage=(0, compute_effective_pod_requests(pod["spec"], container_memory).get("memory", 0)),
         unsupported="; ".join(map(str, validate_new_pod(pod, result))),
         uncountable=result.accounting_problems[0].field if result.accounting_problems else "",
         unsupported_terms=result.unsupported_terms,

@@ -10,7 +10,7 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import container_requests_or_limits, effective_pod_requests
+from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceCheck
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.cache import PodInfo, Requirements, ResourceModel
@@ -82,14 +82,14 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
         return _intern_requirements(request)
     # An ordinary kubelet also reserves memory for init containers and pod-level resources.
     effective = request._replace(
-        amounts=(effective_pod_requests(spec, container_memory)["memory"], *request.amounts[1:])
+        amounts=(compute_effective_pod_requests(spec, container_memory)["memory"], *request.amounts[1:])
     )
     return replace(_intern_requirements(request), ordinary_spec=PodSpec(effective))
 
 
 def container_memory(container: JsonObject) -> dict[str, int]:
-    """Return a container's memory request or limit, if it has one, for `effective_pod_requests`."""
-    memory = container_requests_or_limits(container).get("memory")
+    """Return a container's memory request or limit, if it has one, for `compute_effective_pod_requests`."""
+    memory = get_container_requests_or_limits(container).get("memory")
     return {} if memory is None else {"memory": parse_amount(memory)}
 
 

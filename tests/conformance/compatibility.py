@@ -8,7 +8,7 @@ import tomllib
 from collections.abc import Iterable, Mapping, Sequence
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
@@ -65,7 +65,9 @@ def key_of(resource_type: ResourceType) -> Key:
 
 def served_table() -> str:
     columns = ["API version", "Resource", "Verbs", "Subresources"]
-    return markdown_table(columns, map(_resource_row, (*builtin_table().resource_types(), NODE_METRICS, POD_METRICS)))
+    return markdown_table(
+        columns, map(_resource_row, (*build_builtin_table().resource_types(), NODE_METRICS, POD_METRICS))
+    )
 
 
 def _resource_row(resource_type: ResourceType) -> list[str]:

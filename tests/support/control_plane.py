@@ -7,7 +7,7 @@ from kube32_controllers.scheduler import Scheduler, build_creation_events
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.builtin import builtin_table, enable_leniency
+from kube32_sim.apis.builtin import build_builtin_table, enable_leniency
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
 from kube32_sim.apiserver.loopback import LocalClient
@@ -38,7 +38,7 @@ class ControlPlane:
 
     def __init__(self, binds=True):
         self.clock = VirtualClock()
-        table = builtin_table()
+        table = build_builtin_table()
         enable_leniency(table)
         self.store = MemoryStore(table, self.clock)
         self.view = StoreLister(self.store)

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.managedfields import fieldset
 from kube32_sim.apimachinery.serializer import jsontext, negotiation, yamltext
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apis.cel.messages import CompileError
 from kube32_sim.apis.cel.types import DYN
@@ -26,7 +26,7 @@ from kube32_sim.apiserver.filters.inflight import parse_timeout
 from kube32_sim.apiserver.registry.lists import decode_continue_token
 from tests.support.fuzzing import protobuf_bodies
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 POD = next(entry for entry in TABLE if entry.kind == "Pod" and entry.plural == "pods")
 CURRENT: dict[str, Any] = {
     "metadata": {"name": "p", "namespace": "d", "labels": {"a/b": "c"}, "finalizers": ["x.io/y"]},

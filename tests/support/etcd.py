@@ -128,10 +128,10 @@ class Stores:
     async def open(self, **options: float) -> EtcdStore:
         """Open another store with its own resource table and clock."""
         from kube32_sim.apimachinery.util.clock import RealClock
-        from kube32_sim.apis.builtin import builtin_table
+        from kube32_sim.apis.builtin import build_builtin_table
         from kube32_sim.storage.etcd.store import EtcdStore
 
-        store = await EtcdStore.open(builtin_table(), RealClock(), [self.etcd.endpoint], self.prefix, **options)
+        store = await EtcdStore.open(build_builtin_table(), RealClock(), [self.etcd.endpoint], self.prefix, **options)
         store._etcd.timeout = WAIT_TIMEOUT
         self._open.append(store)
         return store

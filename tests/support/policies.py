@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
 from kube32_sim.apiserver.admission.policy import mutating, validating
 from kube32_sim.apiserver.admission.policy.compiled import PolicyWithBindings, compile_binding
@@ -19,7 +19,7 @@ from tests.support import objects
 
 GroupResource = tuple[str, str]
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 
 
 class Cluster:

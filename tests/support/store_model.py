@@ -9,7 +9,7 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.meta import build_field_reader
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import Change, HeartbeatWriter, KeyExistsError, KeyNotFoundError, Remove
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Heartbeat, encode_object
@@ -17,7 +17,7 @@ from kube32_sim.storage.objects import Heartbeat, encode_object
 PODS, MAPS = ("", "pods"), ("", "configmaps")
 NAMESPACES = ("a", "a-b", "b")
 NODES = ("", "n1", "n2")
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 
 
 def new_object(rng: random.Random, group_resource, namespace: str, name: str) -> dict:

@@ -11,9 +11,9 @@ from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 NOW = "2026-01-01T00:00:00Z"
 UID = "11111111-2222-4333-8444-555555555555"
 

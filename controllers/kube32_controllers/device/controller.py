@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339_micr
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_pending_or_waiting, is_terminating
 from kube32_sim.apis.kube32 import API_VERSION
 from kube32_sim.apis.kube32.strategy import validate_device_spec
-from kube32_sim.apis.printers.helpers import condition_status
+from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.client import DEVICES, NODES, PODS, SERVICES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -162,7 +162,7 @@ def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
     current = lister.get(NODES, "", device["status"].get("nodeName", ""))
     if current is not None and matches(current):
         return current
-    ready = (node for node in lister.list(NODES) if condition_status(conditions_of(node), "Ready") == "True")
+    ready = (node for node in lister.list(NODES) if get_condition_status(conditions_of(node), "Ready") == "True")
     return min(
         filter(matches, ready),
         key=lambda node: "kube32.io/simulator" in node["metadata"].get("labels", ()),

@@ -33,20 +33,22 @@ from kube32_sim.apis.cel.types import (
     TIMESTAMP,
     UINT,
     CelType,
+    build_object_type,
     list_of,
     map_of,
-    object_type,
 )
 
 if TYPE_CHECKING:  # the CEL library is expensive to import, and most clusters have no policies
     from kube32_sim.apis.cel.environment import Environment, Program
 
-_KIND = object_type("kubernetes.GroupVersionKind", {"group": STRING, "version": STRING, "kind": STRING})
-_RESOURCE = object_type("kubernetes.GroupVersionResource", {"group": STRING, "version": STRING, "resource": STRING})
-_USER = object_type(
+_KIND = build_object_type("kubernetes.GroupVersionKind", {"group": STRING, "version": STRING, "kind": STRING})
+_RESOURCE = build_object_type(
+    "kubernetes.GroupVersionResource", {"group": STRING, "version": STRING, "resource": STRING}
+)
+_USER = build_object_type(
     "kubernetes.UserInfo", {"username": STRING, "uid": STRING, "groups": LIST_STRING, "extra": map_of(LIST_STRING)}
 )
-REQUEST = object_type(
+REQUEST = build_object_type(
     "kubernetes.AdmissionRequest",
     {
         "kind": _KIND,
@@ -63,11 +65,11 @@ REQUEST = object_type(
         "options": DYN,
     },
 )
-_CONDITION = object_type(
+_CONDITION = build_object_type(
     "kubernetes.NamespaceCondition",
     {"status": STRING, "type": STRING, "lastTransitionTime": TIMESTAMP, "message": STRING, "reason": STRING},
 )
-_NAMESPACE_METADATA = object_type(
+_NAMESPACE_METADATA = build_object_type(
     "kubernetes.NamespaceMetadata",
     {
         "name": STRING,
@@ -84,12 +86,12 @@ _NAMESPACE_METADATA = object_type(
         "finalizers": LIST_STRING,
     },
 )
-NAMESPACE = object_type(
+NAMESPACE = build_object_type(
     "kubernetes.Namespace",
     {
         "metadata": _NAMESPACE_METADATA,
-        "spec": object_type("kubernetes.NamespaceSpec", {"finalizers": LIST_STRING}),
-        "status": object_type("kubernetes.NamespaceStatus", {"conditions": list_of(_CONDITION), "phase": STRING}),
+        "spec": build_object_type("kubernetes.NamespaceSpec", {"finalizers": LIST_STRING}),
+        "status": build_object_type("kubernetes.NamespaceStatus", {"conditions": list_of(_CONDITION), "phase": STRING}),
     },
 )
 
@@ -140,7 +142,7 @@ class Expression(NamedTuple):
 
 
 @cache
-def runtime_environment() -> Environment:
+def get_runtime_environment() -> Environment:
     """Return the environment for evaluating mutations, in which all variables are `dyn`."""
     from kube32_sim.apis.cel.environment import Environment
 
@@ -176,7 +178,7 @@ class ExpressionCompiler:
         """Compile a policy variable and make it available to later expressions."""
         expression = self.compile(source)
         if self._variables is not None:
-            self._variables[name] = DYN if expression.compile_error else _variable_type(expression.type)
+            self._variables[name] = DYN if expression.compile_error else _get_variable_type(expression.type)
             self._environments.clear()
         return expression
 
@@ -195,11 +197,11 @@ class ExpressionCompiler:
             message = f"compilation failed: {restore_type_names(str(error), literals)}"
             return Expression(source, DYN, None, message)
         if returns and kind not in returns:
-            message = restore_type_names(_wrong_type_message(returns, kind), literals)
+            message = restore_type_names(_format_wrong_type_message(returns, kind), literals)
             return Expression(source, kind, None, message)
         from kube32_sim.apis.cel.environment import Program
 
-        program = Program(runtime_environment() if patch else environment, literals.evaluated, kind)
+        program = Program(get_runtime_environment() if patch else environment, literals.evaluated, kind)
         return Expression(source, kind, program, "")
 
     def _get_checker(self, literals: Mapping[str, CelType], authorizer: bool) -> Environment:
@@ -208,14 +210,14 @@ class ExpressionCompiler:
             environment = _build_checker_environment(self._params, authorizer)
             extra = dict(self._types)
             if self._variables is not None:
-                extra[VARIABLES] = object_type("kubernetes.variables", dict(self._variables))
+                extra[VARIABLES] = build_object_type("kubernetes.variables", dict(self._variables))
             environment = self._environments[authorizer] = environment.extend(extra) if extra else environment
         if not literals:
             return environment
         return environment.extend({f"_literal_{name}": kind for name, kind in literals.items()})
 
 
-def _wrong_type_message(returns: Sequence[CelType], kind: CelType) -> str:
+def _format_wrong_type_message(returns: Sequence[CelType], kind: CelType) -> str:
     type_names = list(map(_format_type, returns))
     expected = type_names[0] if len(type_names) == 1 else f"one of [{' '.join(type_names)}]"
     return f"must evaluate to {expected} but got {_format_type(kind)}"
@@ -225,9 +227,9 @@ def _format_type(kind: CelType) -> str:
     return "null_type" if kind == NULL else kind.display_name()
 
 
-def _variable_type(kind: CelType) -> CelType:
+def _get_variable_type(kind: CelType) -> CelType:
     if kind in _PRESERVED_TYPES:
         return kind
     if kind.name in ("list", "map"):
-        return CelType(kind.name, tuple(map(_variable_type, kind.parameters)))
+        return CelType(kind.name, tuple(map(_get_variable_type, kind.parameters)))
     return DYN

@@ -9,11 +9,11 @@ from __future__ import annotations
 import re
 from typing import Any, NamedTuple
 
-from kube32_sim.apis.cel.types import DYN, STRING, CelType, object_type
+from kube32_sim.apis.cel.types import DYN, STRING, CelType, build_object_type
 
 TYPE_KEY = "\x00type"  # map key that holds a literal's type name
 OBJECT, JSON_PATCH = "Object", "JSONPatch"
-JSON_PATCH_TYPE = object_type(JSON_PATCH, {"op": STRING, "path": STRING, "from": STRING, "value": DYN})
+JSON_PATCH_TYPE = build_object_type(JSON_PATCH, {"op": STRING, "path": STRING, "from": STRING, "value": DYN})
 
 _TOKEN = re.compile(
     r"""
@@ -131,7 +131,7 @@ def rewrite_literals(source: str) -> RewrittenSource:
     """Rewrite an expression's literals for type checking and evaluation. Invalid CEL remains invalid."""
     scanner = _LiteralScanner()
     scanner.read(source)
-    types = {name: object_type(name, fields) for name, fields in scanner.fields.items() if name != JSON_PATCH}
+    types = {name: build_object_type(name, fields) for name, fields in scanner.fields.items() if name != JSON_PATCH}
     if JSON_PATCH in scanner.fields:
         types[JSON_PATCH] = JSON_PATCH_TYPE
     return RewrittenSource("".join(scanner.checked), "".join(scanner.evaluated), types, scanner.names)

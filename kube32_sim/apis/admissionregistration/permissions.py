@@ -62,16 +62,16 @@ def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: Write
 def _resolve_param_kind(kind: JsonObject, cluster: ObjectReader) -> Attributes:
     """Return the authorization attributes for a paramKind. The resource is `*` if the kind is unknown."""
     group, version = split_api_version(kind["apiVersion"])
-    resource_type = _builtin_resources().by_kind(group, version, kind["kind"])
+    resource_type = _get_builtin_resources().by_kind(group, version, kind["kind"])
     plural = resource_type.plural if resource_type is not None else _find_custom_plural(group, kind["kind"], cluster)
     return Attributes("", group, version, plural)
 
 
 @cache
-def _builtin_resources() -> ResourceTable:
-    from kube32_sim.apis.builtin import builtin_table  # avoids an import cycle through the strategies
+def _get_builtin_resources() -> ResourceTable:
+    from kube32_sim.apis.builtin import build_builtin_table  # avoids an import cycle through the strategies
 
-    return builtin_table()
+    return build_builtin_table()
 
 
 def _find_custom_plural(group: str, kind: str, cluster: ObjectReader) -> str:

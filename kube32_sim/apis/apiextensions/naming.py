@@ -33,24 +33,24 @@ class UsedNames:
         return bool(self.resources or self.kinds)
 
     def add(self, names: JsonObject) -> None:
-        self.resources.update(_resource_names(names))
-        self.kinds.update(_kind_names(names))
+        self.resources.update(_list_resource_names(names))
+        self.kinds.update(_list_kind_names(names))
 
     def remove(self, names: JsonObject) -> None:
         """Release the accepted names of one CRD."""
-        for counter, released in ((self.resources, _resource_names(names)), (self.kinds, _kind_names(names))):
+        for counter, released in ((self.resources, _list_resource_names(names)), (self.kinds, _list_kind_names(names))):
             for name in released:
                 counter[name] -= 1
                 if not counter[name]:
                     del counter[name]
 
 
-def _resource_names(names: JsonObject) -> list[str]:
+def _list_resource_names(names: JsonObject) -> list[str]:
     result = [names[field] for field, _ in _RESOURCE_NAMES if names.get(field)]
     return result + (names.get("shortNames") or [])
 
 
-def _kind_names(names: JsonObject) -> list[str]:
+def _list_kind_names(names: JsonObject) -> list[str]:
     return [names[field] for field, _ in _KIND_NAMES if names.get(field)]
 
 
@@ -58,7 +58,7 @@ def is_condition_true(crd: JsonObject, kind: str) -> bool:
     return any(condition["type"] == kind and condition["status"] == "True" for condition in conditions_of(crd))
 
 
-def effective_names(crd: JsonObject) -> JsonObject:
+def get_effective_names(crd: JsonObject) -> JsonObject:
     """Return a CRD's accepted names, or its requested names if the plural or kind is not yet accepted."""
     accepted = (crd.get("status") or {}).get("acceptedNames") or {}
     names: JsonObject = accepted if accepted.get("plural") and accepted.get("kind") else crd["spec"]["names"]
@@ -94,7 +94,7 @@ def _accept_names(
     for field, reason in (*_RESOURCE_NAMES, ("shortNames", "ShortNamesConflict"), *_KIND_NAMES):
         used = taken.kinds if (field, reason) in _KIND_NAMES else taken.resources
         clashes = [
-            f'"{name}" is already in use' for name in _unaccepted_names(field, requested, accepted) if name in used
+            f'"{name}" is already in use' for name in _list_unaccepted_names(field, requested, accepted) if name in used
         ]
         if clashes:
             conflict = reason, format_aggregate(clashes)
@@ -103,7 +103,7 @@ def _accept_names(
     return {field: value for field, value in names.items() if value or field in ("plural", "kind")}, conflict
 
 
-def _unaccepted_names(field: str, requested: JsonObject, accepted: JsonObject) -> list[str]:
+def _list_unaccepted_names(field: str, requested: JsonObject, accepted: JsonObject) -> list[str]:
     """Return the names in `field` that are requested but not yet accepted."""
     desired, current = requested.get(field) or "", accepted.get(field) or ""
     if isinstance(desired, str):
@@ -136,7 +136,7 @@ def with_condition(
     return [updated if condition is old else condition for condition in conditions]
 
 
-def terminating_status(crd: JsonObject, status: str, reason: str, message: str, now: str) -> JsonObject:
+def build_terminating_status(crd: JsonObject, status: str, reason: str, message: str, now: str) -> JsonObject:
     """Return the CRD's status with the Terminating condition set."""
     conditions = with_condition(conditions_of(crd), "Terminating", status, reason, message, now)
     return {**(crd.get("status") or {}), "conditions": conditions}

@@ -19,8 +19,8 @@ from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import finalizer_warnings
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
-from kube32_sim.apis.apiextensions.naming import effective_names
-from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion, selectable_paths
+from kube32_sim.apis.apiextensions.naming import get_effective_names
+from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion, list_selectable_paths
 from kube32_sim.apis.printers.helpers import NAME
 
 _RFC3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)")
@@ -91,22 +91,22 @@ def _format_float(value: float) -> str:
     return f"{mantissa}e{int(power):+03}"
 
 
-def _integer_cell(value: Any) -> Cell:
+def _to_integer_cell(value: Any) -> Cell:
     if isinstance(value, bool):
         return None
     return int(value) if isinstance(value, int | float) else None
 
 
-def _number_cell(value: Any) -> Cell:
+def _to_number_cell(value: Any) -> Cell:
     is_number = isinstance(value, int | float) and not isinstance(value, bool)
     return float(value) if is_number else None
 
 
-def _boolean_cell(value: Any) -> Cell:
+def _to_boolean_cell(value: Any) -> Cell:
     return value if isinstance(value, bool) else None
 
 
-def _date_cell(value: Any) -> Cell:
+def _to_date_cell(value: Any) -> Cell:
     if not isinstance(value, str):
         return None
     if value in ("", "null"):
@@ -115,10 +115,10 @@ def _date_cell(value: Any) -> Cell:
 
 
 _CONVERTERS: dict[str, Callable[[Any], Cell]] = {
-    "integer": _integer_cell,
-    "number": _number_cell,
-    "boolean": _boolean_cell,
-    "date": _date_cell,
+    "integer": _to_integer_cell,
+    "number": _to_number_cell,
+    "boolean": _to_boolean_cell,
+    "date": _to_date_cell,
 }
 
 
@@ -205,7 +205,7 @@ def build_resource_types(crd: JsonObject, custom_type: CustomType) -> list[Resou
     custom_type.versions = {version.api_version: version for version in versions}
     stored_versions = (crd.get("status") or {}).get("storedVersions") or [entries[0]["name"]]
     custom_type.first_stored = f"{spec['group']}/{stored_versions[0]}"
-    fields = selectable_paths(versions)
+    fields = list_selectable_paths(versions)
     return [
         _build_resource_type(crd, entry, version, fields if version is stored else version.fields)
         for entry, version in zip(entries, versions, strict=True)
@@ -216,7 +216,7 @@ def build_resource_types(crd: JsonObject, custom_type: CustomType) -> list[Resou
 def _build_resource_type(
     crd: JsonObject, entry: JsonObject, version: CustomVersion, fields: tuple[str, ...]
 ) -> ResourceType:
-    spec, names = crd["spec"], effective_names(crd)
+    spec, names = crd["spec"], get_effective_names(crd)
     group, plural, kind = spec["group"], names["plural"], names["kind"]
     subresources = []
     if version.has_status:

@@ -26,13 +26,13 @@ class FieldTypeError(ValueError):
     """A nested field has the wrong type. The message matches upstream."""
 
 
-def nested_int(obj: JsonObject, path: Sequence[str]) -> int | None:
+def get_nested_int(obj: JsonObject, path: Sequence[str]) -> int | None:
     """Return the integer at `path`, or None if it is missing. Raise `FieldTypeError` for another type."""
     value: int | None = _get_nested_field(obj, path, "int64")
     return value
 
 
-def nested_string(obj: JsonObject, path: Sequence[str]) -> str | None:
+def get_nested_string(obj: JsonObject, path: Sequence[str]) -> str | None:
     """Return the string at `path`, or None if it is missing. Raise `FieldTypeError` for another type."""
     value: str | None = _get_nested_field(obj, path, "string")
     return value
@@ -44,24 +44,24 @@ def _get_nested_field(obj: JsonObject, path: Sequence[str], kind: str) -> Any:
         if value is None:
             return None
         if not isinstance(value, dict):
-            raise _type_error("map[string]interface {}", value, path[: depth + 1])
+            raise _build_type_error("map[string]interface {}", value, path[: depth + 1])
         if name not in value:
             return None
         value = value[name]
-    if _go_type_name(value) != kind:
-        raise _type_error(kind, value, path)
+    if _get_go_type_name(value) != kind:
+        raise _build_type_error(kind, value, path)
     return value
 
 
-def _type_error(kind: str, value: Any, path: Sequence[str]) -> FieldTypeError:
+def _build_type_error(kind: str, value: Any, path: Sequence[str]) -> FieldTypeError:
     dotted = ".".join(("", *path))
     expected = kind.replace(" ", "")
     return FieldTypeError(
-        f"{dotted} accessor error: {format_value(value)} is of the type {_go_type_name(value)}, expected {expected}"
+        f"{dotted} accessor error: {format_value(value)} is of the type {_get_go_type_name(value)}, expected {expected}"
     )
 
 
-def _go_type_name(value: Any) -> str:
+def _get_go_type_name(value: Any) -> str:
     return "<nil>" if value is None else type_name(value)
 
 
@@ -69,14 +69,14 @@ def validate_scale(paths: ScalePaths, obj: JsonObject, *, only_status: bool = Fa
     """Validate the replica counts and the label selector. `only_status` skips the desired count."""
     errors = [] if only_status else _validate_replicas(paths.replicas, obj)
     errors += _validate_replicas(paths.status, obj)
-    return errors + _validate_field_type(nested_string, obj, paths.selector, "") if paths.selector else errors
+    return errors + _validate_field_type(get_nested_string, obj, paths.selector, "") if paths.selector else errors
 
 
 def _validate_replicas(path: Sequence[str], obj: JsonObject) -> list[FieldError]:
-    errors = _validate_field_type(nested_int, obj, path, 0)
+    errors = _validate_field_type(get_nested_int, obj, path, 0)
     if errors:
         return errors
-    number = nested_int(obj, path) or 0
+    number = get_nested_int(obj, path) or 0
     if 0 <= number <= MAX_INT32:
         return []
     reason = "should be a non-negative integer" if number < 0 else f"should be less than or equal to {MAX_INT32}"

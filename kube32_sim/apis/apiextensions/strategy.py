@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.meta import conditions_of
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.naming import FINALIZER, terminating_status
+from kube32_sim.apis.apiextensions.naming import FINALIZER, build_terminating_status
 from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 
 
@@ -24,7 +24,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
     def default(self, obj: JsonObject) -> None:
         super().default(obj)
         status = obj.setdefault("status", {})
-        if not status.get("storedVersions") and (storage := _storage_version(obj)):
+        if not status.get("storedVersions") and (storage := _get_storage_version(obj)):
             status["storedVersions"] = [storage]
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -42,7 +42,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
             service.setdefault("port", 443)
 
     def reset_status(self, obj: JsonObject) -> None:
-        storage = _storage_version(obj)
+        storage = _get_storage_version(obj)
         accepted = {"plural": "", "kind": ""}
         obj["status"] = {
             "conditions": None,
@@ -53,7 +53,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Prepare the update and add a new storage version to `status.storedVersions`."""
         super().prepare_update(obj, old, context)
-        status, storage = obj.get("status") or {}, _storage_version(obj)
+        status, storage = obj.get("status") or {}, _get_storage_version(obj)
         stored = status.get("storedVersions") or []
         if storage is not None and storage not in stored:
             obj["status"] = status | {"storedVersions": [*stored, storage]}
@@ -77,18 +77,18 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         if all(condition.get("type") != "Terminating" for condition in conditions_of(obj)):
             message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
             now = obj["metadata"]["deletionTimestamp"]
-            obj["status"] = terminating_status(obj, "True", "InstanceDeletionPending", message, now)
+            obj["status"] = build_terminating_status(obj, "True", "InstanceDeletionPending", message, now)
 
     def deletion_finalizers(self, obj: JsonObject) -> tuple[str, ...]:
         return (FINALIZER,)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        from kube32_sim.apis.apiextensions.validation.schemas import unknown_format_warnings
+        from kube32_sim.apis.apiextensions.validation.schemas import get_unknown_format_warnings
 
-        return unknown_format_warnings(obj["spec"], old["spec"] if old else None)
+        return get_unknown_format_warnings(obj["spec"], old["spec"] if old else None)
 
 
-def _storage_version(obj: JsonObject) -> str | None:
+def _get_storage_version(obj: JsonObject) -> str | None:
     """Return the name of the first version with `storage: true`, if any."""
     versions = obj["spec"].get("versions") or ()
     return next((version.get("name", "") for version in versions if version.get("storage")), None)

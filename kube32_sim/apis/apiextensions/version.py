@@ -197,6 +197,6 @@ def _build_deprecation_warning(version: JsonObject, spec: JsonObject) -> str | N
     return f"{group}/{name} {kind} is deprecated" + (f"; use {group}/{best} {kind}" if best != name else "")
 
 
-def selectable_paths(versions: Sequence[CustomVersion]) -> tuple[str, ...]:
+def list_selectable_paths(versions: Sequence[CustomVersion]) -> tuple[str, ...]:
     """Return the union of the selectable fields of all versions."""
     return tuple(dict.fromkeys(path for version in versions for path in version.fields))

@@ -13,17 +13,17 @@ from kube32_sim.apis.apps import validation
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core.pod.defaults import default_pod_template
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
-from kube32_sim.apis.core.pod.validation.warnings import name_warning, pod_template_warnings
-from kube32_sim.apis.core.volume.validation import claim_warnings
+from kube32_sim.apis.core.pod.validation.warnings import get_name_warning, get_pod_template_warnings
+from kube32_sim.apis.core.volume.validation import get_claim_warnings
 from kube32_sim.apis.validation import format_selector, validate_immutable
 
 _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
 _NUMBER = re.compile(r"-?[0-9]{1,18}").fullmatch
 
 
-def template_warnings(template: JsonObject, old: JsonObject | None, path: str) -> list[str]:
+def get_template_warnings(template: JsonObject, old: JsonObject | None, path: str) -> list[str]:
     """Return the warnings for a pod template, unless it is unchanged."""
-    return [] if template == old else pod_template_warnings(template, path)
+    return [] if template == old else get_pod_template_warnings(template, path)
 
 
 def is_same_generation(obj: JsonObject, old: JsonObject | None) -> bool:
@@ -31,9 +31,9 @@ def is_same_generation(obj: JsonObject, old: JsonObject | None) -> bool:
     return old is not None and obj["metadata"].get("generation") == old["metadata"].get("generation")
 
 
-def name_warnings(obj: JsonObject, old: JsonObject | None) -> list[str]:
+def get_name_warnings(obj: JsonObject, old: JsonObject | None) -> list[str]:
     """Warn on create if a workload's name is not a DNS label, because pod hostnames derive from it."""
-    return name_warning(obj["metadata"].get("name", ""), "Pod names and hostnames") if old is None else []
+    return get_name_warning(obj["metadata"].get("name", ""), "Pod names and hostnames") if old is None else []
 
 
 def _validate_selector_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -61,8 +61,8 @@ class WorkloadStrategy(SpecStrategy):
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if is_same_generation(obj, old):
             return []
-        warnings = name_warnings(obj, old) if self.warn_non_dns_name else []
-        return warnings + pod_template_warnings(obj["spec"].get("template") or {}, "spec.template")
+        warnings = get_name_warnings(obj, old) if self.warn_non_dns_name else []
+        return warnings + get_pod_template_warnings(obj["spec"].get("template") or {}, "spec.template")
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_status_counters(
@@ -121,7 +121,7 @@ class ReplicationControllerStrategy(WorkloadStrategy):
         template = spec.get("template")
         if template is not None:
             default_pod_template(template)
-            self._default_from_labels(obj, spec, validation.template_labels(template))
+            self._default_from_labels(obj, spec, validation.get_template_labels(template))
         spec.setdefault("replicas", 1)
 
     @staticmethod
@@ -155,20 +155,20 @@ class DaemonSetStrategy(WorkloadStrategy):
             rolling.setdefault("maxUnavailable", 1)
         if "rollingUpdate" in strategy:
             strategy["rollingUpdate"] = {"maxUnavailable": 0, "maxSurge": 0} | strategy["rollingUpdate"]
-        _set_template_generation(obj, _template_generation(obj))  # The writer owns the annotation, as upstream.
+        _set_template_generation(obj, _get_template_generation(obj))  # The writer owns the annotation, as upstream.
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
-        _set_template_generation(obj, max(_template_generation(obj), 1))
+        _set_template_generation(obj, max(_get_template_generation(obj), 1))
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
         changed = obj["spec"]["template"] != old["spec"]["template"]
-        _set_template_generation(obj, _template_generation(old) + changed)
+        _set_template_generation(obj, _get_template_generation(old) + changed)
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
-        _set_template_generation(obj, _template_generation(old))
+        _set_template_generation(obj, _get_template_generation(old))
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_daemon_set(obj["spec"])
@@ -177,10 +177,10 @@ class DaemonSetStrategy(WorkloadStrategy):
         return _validate_selector_update(obj, old) + self.validate(obj, context)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return template_warnings(obj["spec"]["template"], old and old["spec"].get("template"), "spec.template")
+        return get_template_warnings(obj["spec"]["template"], old and old["spec"].get("template"), "spec.template")
 
 
-def _template_generation(obj: JsonObject) -> int:
+def _get_template_generation(obj: JsonObject) -> int:
     value = (obj["metadata"].get("annotations") or {}).get(_TEMPLATE_GENERATION, "")
     return int(value) if _NUMBER(value) else 0
 
@@ -236,7 +236,7 @@ class StatefulSetStrategy(WorkloadStrategy):
         warnings = super().warnings(obj, old, context)
         for index, claim in enumerate(obj["spec"].get("volumeClaimTemplates") or ()):
             path = f"spec.volumeClaimTemplates[{index}]"
-            warnings += claim_warnings(claim.get("spec") or {}, path if old is None else f"{path}.Spec")
+            warnings += get_claim_warnings(claim.get("spec") or {}, path if old is None else f"{path}.Spec")
         if obj["spec"].get("revisionHistoryLimit", 0) < 0:
             warnings.append(_NEGATIVE_LIMIT_WARNING)
         return warnings
@@ -273,7 +273,7 @@ class PodTemplateStrategy(Strategy):
         return validate_pod_template(obj["template"], "template")
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return template_warnings(obj["template"], old and old.get("template"), "template")
+        return get_template_warnings(obj["template"], old and old.get("template"), "template")
 
 
 class ControllerRevisionStrategy(Strategy):

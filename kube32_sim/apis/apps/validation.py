@@ -15,7 +15,7 @@ from kube32_sim.apis.core.volume.validation import validate_claim
 from kube32_sim.apis.validation import (
     format_map,
     format_selector,
-    int_or_percent_value,
+    get_int_or_percent_value,
     is_empty_selector,
     selector_matches,
     validate_format,
@@ -28,12 +28,12 @@ from kube32_sim.apis.validation import (
 SELECTOR_MISMATCH_MSG = "`selector` does not match template `labels`"
 
 
-def template_labels(template: JsonObject) -> Mapping[str, str]:
+def get_template_labels(template: JsonObject) -> Mapping[str, str]:
     return (template.get("metadata") or {}).get("labels") or {}
 
 
-def selector_mismatch_error(template: JsonObject, path: str) -> FieldError:
-    return invalid_value(f"{path}.metadata.labels", format_map(template_labels(template)), SELECTOR_MISMATCH_MSG)
+def build_selector_mismatch_error(template: JsonObject, path: str) -> FieldError:
+    return invalid_value(f"{path}.metadata.labels", format_map(get_template_labels(template)), SELECTOR_MISMATCH_MSG)
 
 
 def validate_restart_always(template: JsonObject, path: str, kind: str) -> list[FieldError]:
@@ -69,9 +69,9 @@ def _validate_matching_template(spec: JsonObject, kind: str) -> list[FieldError]
     template, path, selector = spec["template"], "spec.template", spec.get("selector")
     errors = []
     if (selector is None or not is_empty_selector(selector)) and not selector_matches(
-        selector, template_labels(template)
+        selector, get_template_labels(template)
     ):
-        errors.append(selector_mismatch_error(template, path))
+        errors.append(build_selector_mismatch_error(template, path))
     return [*errors, *validate_pod_template(template, path), *validate_restart_always(template, path, kind)]
 
 
@@ -112,7 +112,7 @@ def _validate_rolling_update(rolling: JsonObject, path: str) -> list[FieldError]
     unavailable, surge = rolling.get("maxUnavailable", 0), rolling.get("maxSurge", 0)
     errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
     errors += validate_int_or_percent(surge, f"{path}.maxSurge")
-    if int_or_percent_value(unavailable) == 0 and int_or_percent_value(surge) == 0:
+    if get_int_or_percent_value(unavailable) == 0 and get_int_or_percent_value(surge) == 0:
         errors.append(invalid_value(f"{path}.maxUnavailable", unavailable, "may not be 0 when `maxSurge` is 0"))
     return errors + validate_max_100_percent(unavailable, f"{path}.maxUnavailable")
 
@@ -134,8 +134,8 @@ def validate_replication_controller(spec: JsonObject) -> list[FieldError]:
     template, path = spec.get("template"), "spec.template"
     if template is None:
         return [*errors, required(path)]
-    if selector and not selector_matches({"matchLabels": selector}, template_labels(template)):
-        errors.append(selector_mismatch_error(template, path))
+    if selector and not selector_matches({"matchLabels": selector}, get_template_labels(template)):
+        errors.append(build_selector_mismatch_error(template, path))
     errors += validate_pod_template(template, path)
     return errors + validate_restart_always(template, path, "ReplicationController")
 
@@ -143,8 +143,8 @@ def validate_replication_controller(spec: JsonObject) -> list[FieldError]:
 def validate_daemon_set(spec: JsonObject) -> list[FieldError]:
     selector, template, path = spec.get("selector"), spec["template"], "spec.template"
     errors = validate_label_selector(selector, "spec.selector")
-    if not errors and not selector_matches(selector, template_labels(template)):
-        errors.append(selector_mismatch_error(template, path))
+    if not errors and not selector_matches(selector, get_template_labels(template)):
+        errors.append(build_selector_mismatch_error(template, path))
     if selector is not None and is_empty_selector(selector):
         reason = "empty selector is invalid for daemonset"
         errors.append(invalid_value("spec.selector", format_selector(selector), reason))
@@ -170,9 +170,9 @@ def _validate_daemon_set_strategy(strategy: JsonObject) -> list[FieldError]:
     errors += validate_int_or_percent(surge, f"{path}.maxSurge")
     errors += validate_max_100_percent(unavailable, f"{path}.maxUnavailable")
     errors += validate_max_100_percent(surge, f"{path}.maxSurge")
-    if int_or_percent_value(unavailable) and int_or_percent_value(surge):
+    if get_int_or_percent_value(unavailable) and get_int_or_percent_value(surge):
         errors.append(invalid_value(f"{path}.maxSurge", surge, "may not be set when maxUnavailable is non-zero"))
-    elif not int_or_percent_value(unavailable) and not int_or_percent_value(surge):
+    elif not get_int_or_percent_value(unavailable) and not get_int_or_percent_value(surge):
         errors.append(required(f"{path}.maxUnavailable", "cannot be 0 when maxSurge is 0"))
     return errors
 
@@ -192,9 +192,9 @@ def validate_stateful_set(spec: JsonObject, *, is_create: bool) -> list[FieldErr
     template, path = spec["template"], "spec.template"
     if usable:
         if (spec.get("selector") is None or not is_empty_selector(spec["selector"])) and not selector_matches(
-            spec.get("selector"), template_labels(template)
+            spec.get("selector"), get_template_labels(template)
         ):
-            errors.append(selector_mismatch_error(template, path))
+            errors.append(build_selector_mismatch_error(template, path))
         errors += validate_pod_template(_with_claim_volumes(spec), path)
         metadata = template.get("metadata") or {}  # Upstream validates it twice, which duplicates its errors.
         errors += validate_template_metadata(metadata, path)

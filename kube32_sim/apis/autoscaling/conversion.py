@@ -58,7 +58,7 @@ _V1_FIELD_MAPPINGS: dict[str, tuple[dict[str, str], dict[str, str], dict[str, st
 }
 
 
-def _cpu_utilization(metric: JsonObject, section: str) -> int | None:
+def _get_cpu_utilization(metric: JsonObject, section: str) -> int | None:
     """Return the average CPU utilization in the `target` or `current` section of a metric, if any."""
     source = metric.get("resource") or {}
     if metric.get("type") != "Resource" or source.get("name") != "cpu":
@@ -96,7 +96,7 @@ _V1_REQUIRED_QUANTITIES = {
 """Quantities that are not optional in v1, and are therefore serialized as "0" when unset."""
 
 
-def _metric_to_v1(metric: JsonObject, section: str) -> JsonObject:
+def _convert_metric_to_v1(metric: JsonObject, section: str) -> JsonObject:
     kind = metric.get("type", "")
     key = SOURCE_FIELDS.get(kind, "")
     if not key:
@@ -114,7 +114,7 @@ def _metric_to_v1(metric: JsonObject, section: str) -> JsonObject:
     return {"type": kind, key: {field: v1_source[field] for field in _V1_FIELD_ORDER if field in v1_source}}
 
 
-def _metric_to_v2(metric: Any, section: str) -> JsonObject | None:
+def _convert_metric_to_v2(metric: Any, section: str) -> JsonObject | None:
     """Convert a v1 metric from an annotation to v2. Return None if the metric is malformed."""
     kind = metric.get("type") if isinstance(metric, dict) else None
     if not isinstance(kind, str) or kind not in _V1_FIELD_MAPPINGS:
@@ -197,25 +197,25 @@ def _try_parse_json(text: Any) -> Any:
         return None
 
 
-def hpa_v2_to_v1(hpa: JsonObject) -> JsonObject:
+def convert_hpa_v2_to_v1(hpa: JsonObject) -> JsonObject:
     annotations: dict[str, str] = {}
     result = {**hpa, "metadata": dict(hpa["metadata"])}
     if "spec" in hpa:
-        result["spec"] = _spec_to_v1(hpa["spec"], annotations)
+        result["spec"] = _convert_spec_to_v1(hpa["spec"], annotations)
     if "status" in hpa:
-        result["status"] = _status_to_v1(hpa["status"], annotations)
+        result["status"] = _convert_status_to_v1(hpa["status"], annotations)
     if annotations:
         result["metadata"]["annotations"] = {**(result["metadata"].get("annotations") or {}), **annotations}
     return result
 
 
-def _spec_to_v1(spec: JsonObject, annotations: dict[str, str]) -> JsonObject:
+def _convert_spec_to_v1(spec: JsonObject, annotations: dict[str, str]) -> JsonObject:
     others = []
     result = {key: value for key, value in spec.items() if key not in ("metrics", "behavior")}
     for metric in spec.get("metrics") or ():
-        utilization = _cpu_utilization(metric, "target")
+        utilization = _get_cpu_utilization(metric, "target")
         if utilization is None:
-            others.append(_metric_to_v1(metric, "target"))
+            others.append(_convert_metric_to_v1(metric, "target"))
         else:
             result["targetCPUUtilizationPercentage"] = utilization
     if others:
@@ -225,16 +225,16 @@ def _spec_to_v1(spec: JsonObject, annotations: dict[str, str]) -> JsonObject:
     return result
 
 
-def _status_to_v1(status: JsonObject, annotations: dict[str, str]) -> JsonObject:
+def _convert_status_to_v1(status: JsonObject, annotations: dict[str, str]) -> JsonObject:
     result = {key: value for key, value in status.items() if key not in ("currentMetrics", "conditions")}
     result.setdefault("currentReplicas", 0)
     metrics = status.get("currentMetrics") or ()
     for metric in metrics:
-        utilization = _cpu_utilization(metric, "current")
+        utilization = _get_cpu_utilization(metric, "current")
         if utilization is not None:
             result["currentCPUUtilizationPercentage"] = utilization
     if metrics:
-        annotations[CURRENT_METRICS] = _to_json([_metric_to_v1(metric, "current") for metric in metrics])
+        annotations[CURRENT_METRICS] = _to_json([_convert_metric_to_v1(metric, "current") for metric in metrics])
     if status.get("conditions"):
         order = ("type", "status", "lastTransitionTime", "reason", "message")
         ordered = [
@@ -244,7 +244,7 @@ def _status_to_v1(status: JsonObject, annotations: dict[str, str]) -> JsonObject
     return result
 
 
-def hpa_v1_to_v2(hpa: JsonObject) -> JsonObject:
+def convert_hpa_v1_to_v2(hpa: JsonObject) -> JsonObject:
     metadata = dict(hpa.get("metadata") or {})
     annotations: JsonObject = metadata.get("annotations") or {}
     remaining = {key: value for key, value in annotations.items() if key not in _ANNOTATIONS}
@@ -254,28 +254,28 @@ def hpa_v1_to_v2(hpa: JsonObject) -> JsonObject:
             del metadata["annotations"]
     result = {**hpa, "metadata": metadata}
     if "spec" in hpa:
-        result["spec"] = _spec_to_v2(hpa["spec"], annotations)
+        result["spec"] = _convert_spec_to_v2(hpa["spec"], annotations)
     if "status" in hpa:
-        result["status"] = _status_to_v2(hpa["status"], annotations)
+        result["status"] = _convert_status_to_v2(hpa["status"], annotations)
     return result
 
 
-def _metrics_to_v2(text: Any, section: str) -> list[JsonObject]:
+def _convert_metrics_to_v2(text: Any, section: str) -> list[JsonObject]:
     parsed = _try_parse_json(text)
-    converted = [_metric_to_v2(metric, section) for metric in parsed] if isinstance(parsed, list) else []
+    converted = [_convert_metric_to_v2(metric, section) for metric in parsed] if isinstance(parsed, list) else []
     return [metric for metric in converted if metric is not None]
 
 
-def _cpu_metric(section: str, values: JsonObject) -> JsonObject:
+def _build_cpu_metric(section: str, values: JsonObject) -> JsonObject:
     return {"type": "Resource", "resource": {"name": "cpu", section: values}}
 
 
-def _spec_to_v2(spec: JsonObject, annotations: JsonObject) -> JsonObject:
+def _convert_spec_to_v2(spec: JsonObject, annotations: JsonObject) -> JsonObject:
     result = {key: value for key, value in spec.items() if key != "targetCPUUtilizationPercentage"}
-    metrics = _metrics_to_v2(annotations.get(METRICS), "target")
+    metrics = _convert_metrics_to_v2(annotations.get(METRICS), "target")
     utilization = spec.get("targetCPUUtilizationPercentage")
     if utilization is not None:
-        metrics.append(_cpu_metric("target", {"type": "Utilization", "averageUtilization": utilization}))
+        metrics.append(_build_cpu_metric("target", {"type": "Utilization", "averageUtilization": utilization}))
     if metrics:
         result["metrics"] = metrics
     behavior = _try_decode(
@@ -286,12 +286,12 @@ def _spec_to_v2(spec: JsonObject, annotations: JsonObject) -> JsonObject:
     return result
 
 
-def _status_to_v2(status: JsonObject, annotations: JsonObject) -> JsonObject:
+def _convert_status_to_v2(status: JsonObject, annotations: JsonObject) -> JsonObject:
     result = {key: value for key, value in status.items() if key != "currentCPUUtilizationPercentage"}
-    metrics = _metrics_to_v2(annotations.get(CURRENT_METRICS), "current")
+    metrics = _convert_metrics_to_v2(annotations.get(CURRENT_METRICS), "current")
     utilization = status.get("currentCPUUtilizationPercentage")
     if utilization is not None and not metrics:
-        metrics.append(_cpu_metric("current", {"averageUtilization": utilization}))
+        metrics.append(_build_cpu_metric("current", {"averageUtilization": utilization}))
     result["currentMetrics"] = metrics or None
     if result.get("currentReplicas") == 0:  # Only v2 omits a zero.
         del result["currentReplicas"]

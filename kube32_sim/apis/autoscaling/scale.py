@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.selectors import label_selector, selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_finalizer_names, validate_object_metadata
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
-from kube32_sim.apis.apiextensions.scale import FieldTypeError, ScalePaths, nested_int, nested_string
+from kube32_sim.apis.apiextensions.scale import FieldTypeError, ScalePaths, get_nested_int, get_nested_string
 
 API_VERSION, KIND = "autoscaling/v1", "Scale"
 UNSET_REPLICAS = -(1 << 31)
@@ -52,27 +52,27 @@ def _build_scale(metadata: JsonObject, replicas: int, status: JsonObject) -> Jso
     }
 
 
-def _scale_paths(resource_type: ResourceType) -> ScalePaths | None:
+def _get_scale_paths(resource_type: ResourceType) -> ScalePaths | None:
     if resource_type.custom is not None and resource_type.custom.scale is not None:
         return ScalePaths(*resource_type.custom.scale)
     return None
 
 
-def replicas_path(resource_type: ResourceType) -> tuple[str, ...]:
+def get_replicas_path(resource_type: ResourceType) -> tuple[str, ...]:
     """Return the field path of the desired replica count."""
-    paths = _scale_paths(resource_type)
+    paths = _get_scale_paths(resource_type)
     return paths.replicas if paths is not None else ("spec", "replicas")
 
 
 def _build_custom_scale(resource_type: ResourceType, obj: JsonObject, default_replicas: int | None) -> JsonObject:
     """Build the Scale of a custom resource from the paths in its CRD."""
-    paths = _scale_paths(resource_type)
+    paths = _get_scale_paths(resource_type)
     if paths is None:
         raise path_not_found()
     try:
-        replicas = nested_int(obj, paths.replicas)
-        status: JsonObject = {"replicas": nested_int(obj, paths.status) or 0}
-        selector = nested_string(obj, paths.selector) if paths.selector else None
+        replicas = get_nested_int(obj, paths.replicas)
+        status: JsonObject = {"replicas": get_nested_int(obj, paths.status) or 0}
+        selector = get_nested_string(obj, paths.selector) if paths.selector else None
     except FieldTypeError as error:
         raise bad_request(str(error)) from None
     if selector:
@@ -103,7 +103,7 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
     _check_identity(metadata, scale_metadata, name)
     replicas = (scale.get("spec") or {}).get("replicas", 0)
     if resource_type.custom is not None and replicas == UNSET_REPLICAS:
-        raise bad_request(f'the spec replicas field ".{".".join(replicas_path(resource_type))}" cannot be empty')
+        raise bad_request(f'the spec replicas field ".{".".join(get_replicas_path(resource_type))}" cannot be empty')
     if resource_type.custom is None:
         with_namespace = {"namespace": metadata.get("namespace"), **scale_metadata}
         field_errors = validate_object_metadata(with_namespace, True, validate_dns1123_subdomain, "metadata")
@@ -120,7 +120,7 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
         raise conflict(resource_type.group, f"{resource_type.plural}/scale", name, reason)
     if parse_revision(version) not in (0, parse_revision(metadata.get("resourceVersion", ""))):
         raise conflict(resource_type.group, resource_type.plural, name, OPTIMISTIC_LOCK_MSG)
-    *parents, last = replicas_path(resource_type)
+    *parents, last = get_replicas_path(resource_type)
     parent = obj
     for field in parents:
         parent[field] = parent.get(field) or {}

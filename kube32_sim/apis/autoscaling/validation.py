@@ -36,7 +36,7 @@ def validate_autoscaler(obj: JsonObject, old: JsonObject | None) -> list[FieldEr
         )
     target = spec.get("scaleTargetRef") or {}
     errors += _validate_reference(target, f"{path}.scaleTargetRef")
-    if old is None or _version_and_kind(target) != _version_and_kind(old_spec.get("scaleTargetRef") or {}):
+    if old is None or _get_version_and_kind(target) != _get_version_and_kind(old_spec.get("scaleTargetRef") or {}):
         allow_core_group = target.get("kind") == "ReplicationController"
         errors += _validate_api_version(target, f"{path}.scaleTargetRef", allow_core_group=allow_core_group)
     errors += _validate_metrics(spec, min_replicas, f"{path}.metrics")
@@ -47,7 +47,7 @@ def validate_autoscaler(obj: JsonObject, old: JsonObject | None) -> list[FieldEr
     return errors
 
 
-def _version_and_kind(reference: JsonObject) -> tuple[str, str]:
+def _get_version_and_kind(reference: JsonObject) -> tuple[str, str]:
     return reference.get("apiVersion", ""), reference.get("kind", "")
 
 

@@ -68,7 +68,7 @@ def expand_fields(schedule: str) -> list[CronField]:
 
 def validate_schedule(schedule: str, zone: str | None, *, allow_inline_zone: bool) -> list[str]:
     """Return the error messages for a schedule. `allow_inline_zone` permits the legacy `TZ=` prefix."""
-    syntax_error = _schedule_error(schedule)
+    syntax_error = _find_schedule_error(schedule)
     errors = [syntax_error] if syntax_error else []
     if "TZ" in schedule:
         if not allow_inline_zone:
@@ -78,14 +78,14 @@ def validate_schedule(schedule: str, zone: str | None, *, allow_inline_zone: boo
     return errors
 
 
-def _schedule_error(schedule: str) -> str:
+def _find_schedule_error(schedule: str) -> str:
     if schedule.startswith(("TZ=", "CRON_TZ=")):
         zone, _, schedule = schedule.partition("=")[2].partition(" ")
         if not _is_known_time_zone(zone):
             return f"provided bad location {zone}: unknown time zone {zone}"
         schedule = schedule.strip()
     if schedule.startswith("@"):
-        return _descriptor_error(schedule)
+        return _find_descriptor_error(schedule)
     fields = schedule.split()
     if len(fields) != 5:
         return f"expected exactly 5 fields, found {len(fields)}: [{' '.join(fields)}]"
@@ -96,17 +96,17 @@ def _schedule_error(schedule: str) -> str:
     return ""
 
 
-def _descriptor_error(schedule: str) -> str:
+def _find_descriptor_error(schedule: str) -> str:
     if schedule in _DESCRIPTORS:
         return ""
     every = "@every "
     if not schedule.startswith(every):
         return f"unrecognized descriptor: {schedule}"
-    reason = _duration_error(schedule.removeprefix(every))
+    reason = _find_duration_error(schedule.removeprefix(every))
     return f"failed to parse duration {schedule}: time: {reason}" if reason else ""
 
 
-def _duration_error(text: str) -> str:
+def _find_duration_error(text: str) -> str:
     """Return the error message of Go's `time.ParseDuration`, or "" if the duration is valid."""
     rest = text[1:] if text[:1] in ("-", "+") else text
     quoted = json.dumps(text, ensure_ascii=False)
@@ -149,12 +149,12 @@ def _list_item_error(part: str, low: int, high: int, names: dict[str, int]) -> s
         if reason:
             return reason
         end = high if len(ends) == 1 else end
-    return _range_error(start, end, low, high, part) or (
+    return _find_range_error(start, end, low, high, part) or (
         "" if step else f"step of range should be a positive number: {part}"
     )
 
 
-def _range_error(start: int, end: int, low: int, high: int, part: str) -> str:
+def _find_range_error(start: int, end: int, low: int, high: int, part: str) -> str:
     if start < low:
         return f"beginning of range ({start}) below minimum ({low}): {part}"
     if end > high:
@@ -178,7 +178,7 @@ def _parse_number(text: str, names: dict[str, int]) -> tuple[int, str]:
 
 
 @cache
-def _time_zone_names() -> frozenset[str]:
+def _load_time_zone_names() -> frozenset[str]:
     """Return the IANA time zone names. Unlike `zoneinfo`, this ignores the host's time zone database."""
     from importlib.resources import files
 
@@ -187,7 +187,7 @@ def _time_zone_names() -> frozenset[str]:
 
 def _is_known_time_zone(zone: str) -> bool:
     """Return whether Go's `time.LoadLocation` accepts the time zone."""
-    return zone in ("", "Local") or zone in _time_zone_names()
+    return zone in ("", "Local") or zone in _load_time_zone_names()
 
 
 def validate_time_zone(zone: str) -> list[str]:

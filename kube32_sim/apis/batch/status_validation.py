@@ -46,7 +46,7 @@ def _is_finished(status: JsonObject) -> bool:
     return _is_condition_true(status, "Complete") or _is_condition_true(status, "Failed")
 
 
-def _conditions_error(reason: str) -> FieldError:
+def _build_conditions_error(reason: str) -> FieldError:
     """Build an error for `status.conditions` that omits the invalid value."""
     return FieldError("FieldValueInvalid", _CONDITIONS_PATH, f"Invalid value: {reason}")
 
@@ -87,9 +87,9 @@ def _validate_terminal_conditions(update: _StatusUpdate) -> Iterator[FieldError]
     if not _is_condition_true(update.after, "Complete"):
         return
     if update.condition_changed("Complete", "Failed") and _is_condition_true(update.after, "Failed"):
-        yield _conditions_error("cannot set Complete=True and Failed=true conditions")
+        yield _build_conditions_error("cannot set Complete=True and Failed=true conditions")
     if update.condition_changed("Complete", "FailureTarget") and _is_condition_true(update.after, "FailureTarget"):
-        yield _conditions_error("cannot set Complete=True and FailureTarget=true conditions")
+        yield _build_conditions_error("cannot set Complete=True and FailureTarget=true conditions")
 
 
 def _validate_completion_time(update: _StatusUpdate) -> Iterator[FieldError]:
@@ -113,10 +113,12 @@ def _validate_finished_job(update: _StatusUpdate) -> Iterator[FieldError]:
     status = update.after
     transitioned = update.condition_changed("Failed") or update.changed("failedIndexes")
     if transitioned and _is_condition_true(status, "Failed") and not _is_condition_true(status, "FailureTarget"):
-        yield _conditions_error("cannot set Failed=True condition without the FailureTarget=true condition")
+        yield _build_conditions_error("cannot set Failed=True condition without the FailureTarget=true condition")
     transitioned = update.condition_changed("Complete", "SuccessCriteriaMet")
     if transitioned and _is_condition_true(status, "Complete") and not _is_condition_true(status, "SuccessCriteriaMet"):
-        yield _conditions_error("cannot set Complete=True condition without the SuccessCriteriaMet=true condition")
+        yield _build_conditions_error(
+            "cannot set Complete=True condition without the SuccessCriteriaMet=true condition"
+        )
     if not _is_finished(status):
         return
     transitioned = update.finished_changed
@@ -184,11 +186,13 @@ def _validate_success_criteria_met(update: _StatusUpdate) -> Iterator[FieldError
     """Validate that the SuccessCriteriaMet condition is consistent with the other conditions."""
     met = _is_condition_true(update.after, "SuccessCriteriaMet")
     if met and _is_condition_true(update.after, "Failed"):
-        yield _conditions_error("cannot set SuccessCriteriaMet=True and Failed=true conditions")
+        yield _build_conditions_error("cannot set SuccessCriteriaMet=True and Failed=true conditions")
     if met and _is_condition_true(update.after, "FailureTarget"):
-        yield _conditions_error("cannot set SuccessCriteriaMet=True and FailureTarget=true conditions")
+        yield _build_conditions_error("cannot set SuccessCriteriaMet=True and FailureTarget=true conditions")
     if not met and update.spec.get("successPolicy") is not None and _is_condition_true(update.after, "Complete"):
-        yield _conditions_error("cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True")
+        yield _build_conditions_error(
+            "cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True"
+        )
 
 
 def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
@@ -196,7 +200,7 @@ def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
     before, after = update.before, update.after
     for kind in ("Failed", "Complete", "FailureTarget"):
         if _is_condition_true(before, kind) and not _is_condition_true(after, kind):
-            yield _conditions_error(f"cannot disable the terminal {kind}=True condition")
+            yield _build_conditions_error(f"cannot disable the terminal {kind}=True condition")
     yield from _validate_no_counter_decrease(update)
     if before.get("completionTime") and after.get("completionTime") and update.changed("completionTime"):
         yield invalid_value("status.completionTime", after["completionTime"], "field is immutable")
@@ -207,9 +211,9 @@ def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
         )
     met = _is_condition_true(after, "SuccessCriteriaMet")
     if _is_condition_true(before, "SuccessCriteriaMet") and not met:
-        yield _conditions_error("cannot disable the SuccessCriteriaMet=True condition")
+        yield _build_conditions_error("cannot disable the SuccessCriteriaMet=True condition")
     if met and _is_condition_true(before, "Complete") and not _is_condition_true(before, "SuccessCriteriaMet"):
-        yield _conditions_error("cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions")
+        yield _build_conditions_error("cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions")
 
 
 def _validate_no_counter_decrease(update: _StatusUpdate) -> Iterator[FieldError]:

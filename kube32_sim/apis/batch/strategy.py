@@ -6,12 +6,12 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apps import validation as apps
-from kube32_sim.apis.apps.strategy import WorkloadStrategy, is_same_generation, name_warnings
+from kube32_sim.apis.apps.strategy import WorkloadStrategy, get_name_warnings, is_same_generation
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.batch import validation as batch
 from kube32_sim.apis.batch.status_validation import validate_job_status
 from kube32_sim.apis.core.pod.defaults import default_pod_template
-from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings
+from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings
 
 
 class JobStrategy(WorkloadStrategy):
@@ -64,11 +64,11 @@ class JobStrategy(WorkloadStrategy):
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if is_same_generation(obj, old):
             return []
-        return name_warnings(obj, old) + _job_warnings(obj["spec"], "spec")
+        return get_name_warnings(obj, old) + _get_job_warnings(obj["spec"], "spec")
 
 
-def _job_warnings(spec: JsonObject, path: str) -> list[str]:
-    return batch.job_warnings(spec, path) + pod_template_warnings(spec["template"], f"{path}.template")
+def _get_job_warnings(spec: JsonObject, path: str) -> list[str]:
+    return batch.get_job_warnings(spec, path) + get_pod_template_warnings(spec["template"], f"{path}.template")
 
 
 def _default_failure_policy(spec: JsonObject) -> None:
@@ -83,7 +83,7 @@ def _default_labels(obj: JsonObject) -> None:
 
     The map is shared rather than copied, which tells `prepare_create` to add the generated labels to the Job too.
     """
-    labels = apps.template_labels(obj["spec"]["template"])
+    labels = apps.get_template_labels(obj["spec"]["template"])
     if labels and not obj["metadata"].get("labels"):
         obj["metadata"]["labels"] = labels
 
@@ -127,9 +127,9 @@ class CronJobStrategy(SpecStrategy):
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
             return []
-        warnings = name_warnings(obj, old)
+        warnings = get_name_warnings(obj, old)
         if not is_same_generation(obj, old):
-            warnings += _job_warnings(obj["spec"]["jobTemplate"]["spec"], "spec.jobTemplate.spec")
+            warnings += _get_job_warnings(obj["spec"]["jobTemplate"]["spec"], "spec.jobTemplate.spec")
         if old is not None and "TZ" in obj["spec"].get("schedule", ""):
             warnings.append(_ZONE_IN_SCHEDULE_MSG)
         return warnings

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.apps.validation import selector_mismatch_error, template_labels
+from kube32_sim.apis.apps.validation import build_selector_mismatch_error, get_template_labels
 from kube32_sim.apis.batch.cron import validate_schedule, validate_time_zone
 from kube32_sim.apis.core.pod.validation.formatting import format_struct
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
@@ -240,8 +240,8 @@ def _validate_spec_and_selector(spec: JsonObject, path: str) -> list[FieldError]
         errors.append(required(f"{path}.selector"))
     selector_errors = validate_label_selector(selector, f"{path}.selector")
     errors += selector_errors
-    if not selector_errors and not selector_matches(selector, template_labels(spec["template"])):
-        errors.append(selector_mismatch_error(spec["template"], f"{path}.template"))
+    if not selector_errors and not selector_matches(selector, get_template_labels(spec["template"])):
+        errors.append(build_selector_mismatch_error(spec["template"], f"{path}.template"))
     return errors
 
 
@@ -262,7 +262,7 @@ def _validate_generated_selector(job: JsonObject) -> list[FieldError]:
     if spec.get("manualSelector") or spec.get("selector") is None:
         return []
     uid, name = metadata.get("uid", ""), metadata.get("name", "")
-    labels = template_labels(spec["template"])
+    labels = get_template_labels(spec["template"])
     expected = {LEGACY_UID_LABEL: uid, LEGACY_NAME_LABEL: name, UID_LABEL: uid, NAME_LABEL: name}
     errors: list[FieldError] = []
     for key, value in expected.items():
@@ -475,7 +475,7 @@ def _validate_job_template(template: JsonObject, path: str) -> list[FieldError]:
 _PARALLELISM_SOFT_LIMIT = 10_000
 
 
-def job_warnings(spec: JsonObject, path: str) -> list[str]:
+def get_job_warnings(spec: JsonObject, path: str) -> list[str]:
     """Return the warnings for a Job spec, excluding its pod template."""
     completions, parallelism = spec.get("completions") or 0, spec.get("parallelism") or 0
     is_large = completions > _COMPLETIONS_SOFT_LIMIT and parallelism > _PARALLELISM_SOFT_LIMIT

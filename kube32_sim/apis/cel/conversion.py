@@ -160,12 +160,12 @@ def align_lists(schema: JsonObject, new: Any, old: Any) -> Any:
 
 
 def _align_map_list(items: JsonObject, keys: Any, new: list[Any], old: list[Any]) -> list[Any]:
-    by_key = {_item_key(item, keys): item for item in old}
-    new_keys = [_item_key(item, keys) for item in new]
+    by_key = {_build_item_key(item, keys): item for item in old}
+    new_keys = [_build_item_key(item, keys) for item in new]
     if len(by_key) != len(old) or set(new_keys) != by_key.keys():
         return old
     return [align_lists(items, item, by_key[key]) for item, key in zip(new, new_keys, strict=True)]
 
 
-def _item_key(item: Any, keys: Any) -> str:
+def _build_item_key(item: Any, keys: Any) -> str:
     return repr([item.get(key) for key in keys]) if isinstance(item, dict) else repr(item)

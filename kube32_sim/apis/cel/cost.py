@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from functools import reduce
 from typing import NamedTuple
 
-from kube32_sim.apis.cel.cost_calls import Operand, call_cost
+from kube32_sim.apis.cel.cost_calls import Operand, estimate_call_cost
 from kube32_sim.apis.cel.cost_sizes import EMPTY_RANGE, ONE, UNKNOWN, ZERO, Range, SizedType, fixed_range
 from kube32_sim.apis.cel.tree import (
     DYN,
@@ -89,21 +89,21 @@ class CostContext:
     def key_variable(self, container: Expr) -> Variable:
         """Return the index or key variable of a two-variable comprehension."""
         entries = self.entries(container)
-        step = "@indices" if self._container_kind(container) == "list" else "@keys"
+        step = "@indices" if self._get_container_kind(container) == "list" else "@keys"
         return Variable((*self.path(container), step), entries and entries.key)
 
     def value_variable(self, container: Expr) -> Variable:
         """Return the value variable of a two-variable comprehension."""
         entries = self.entries(container)
-        step = "@items" if self._container_kind(container) == "list" else "@values"
+        step = "@items" if self._get_container_kind(container) == "list" else "@values"
         return Variable((*self.path(container), step), entries and entries.value)
 
     def loop_variable(self, container: Expr) -> Variable:
         """Return the variable of a one-variable comprehension: a list item or a map key."""
-        is_list = self._container_kind(container) == "list"
+        is_list = self._get_container_kind(container) == "list"
         return self.value_variable(container) if is_list else self.key_variable(container)
 
-    def _container_kind(self, container: Expr) -> str:
+    def _get_container_kind(self, container: Expr) -> str:
         entries = self.entries(container)
         return entries.kind if entries else self.type(container).kind
 
@@ -119,7 +119,7 @@ class CostContext:
         variable = self._find_variable(expr)
         return variable.path if variable else (expr.name,)
 
-    def _declared_type(self, expr: Expr) -> SizedType | None:
+    def _get_declared_type(self, expr: Expr) -> SizedType | None:
         return self._root.resolve_path(self.path(expr)) if self._root else None
 
     def type(self, expr: Expr) -> Type:
@@ -132,14 +132,14 @@ class CostContext:
         path = self.path(expr)
         if not path or path[0] not in _ROOT_VARIABLES:
             return checked
-        declared = self._declared_type(expr)
+        declared = self._get_declared_type(expr)
         return declared.type if declared else checked
 
     def size(self, expr: Expr) -> Range | None:
-        size = self._sizes.get(expr.id) or _literal_size(expr)
+        size = self._sizes.get(expr.id) or _get_literal_size(expr)
         if size:
             return size
-        declared = self._declared_type(expr)
+        declared = self._get_declared_type(expr)
         if declared:
             self._sizes[expr.id] = declared.size
             return declared.size
@@ -187,7 +187,7 @@ def _is_scalar(kind: Type) -> bool:
     return kind.kind in _SCALARS
 
 
-def _literal_size(expr: Expr) -> Range | None:
+def _get_literal_size(expr: Expr) -> Range | None:
     match expr:
         case Constant(value=str() | bytes() as value):
             return fixed_range(len(value))
@@ -231,19 +231,19 @@ class _CostEstimator:
                 self._context.set_path(expr, self._context.ident_path(expr))
                 return self._target_costs[-1] if expr.name == _OPT_MAP_TARGET else ONE
             case Select():
-                return self._select_cost(expr)
+                return self._estimate_select_cost(expr)
             case Call():
-                return self._call_cost(expr)
+                return self._estimate_call_cost(expr)
             case ListExpr():
                 return self._list_cost(expr)
             case StructExpr():
-                return self._struct_cost(expr)
+                return self._estimate_struct_cost(expr)
             case Comprehension() if expr.accu_var == _OPT_MAP_TARGET:
-                return self._opt_map_cost(expr)
+                return self._estimate_opt_map_cost(expr)
             case Comprehension():
-                return self._bind_cost(expr) if _is_bind(expr) else self._comprehension_cost(expr)
+                return self._estimate_bind_cost(expr) if _is_bind(expr) else self._estimate_comprehension_cost(expr)
 
-    def _select_cost(self, expr: Select) -> Range:
+    def _estimate_select_cost(self, expr: Select) -> Range:
         cost = self.cost(expr.operand)
         if expr.test_only:
             return cost
@@ -251,7 +251,7 @@ class _CostEstimator:
         self._context.set_path(expr, (*self._context.path(expr.operand), expr.field))
         return cost.plus(ONE) if is_selectable else cost
 
-    def _call_cost(self, expr: Call) -> Range:
+    def _estimate_call_cost(self, expr: Call) -> Range:
         context = self._context
         if expr.function == "dyn":
             cost = self.cost(expr.args[0]).plus(ONE)
@@ -269,8 +269,8 @@ class _CostEstimator:
             total = self.cost(expr.target)
             target = context.operand(expr.target)
         call, size = EMPTY_RANGE, None
-        for overload in _matching_overloads(overloads, args):
-            overload_cost, result_size = self._overload_cost(expr, overload, target, args, costs)
+        for overload in _find_matching_overloads(overloads, args):
+            overload_cost, result_size = self._estimate_overload_cost(expr, overload, target, args, costs)
             call = call.union(overload_cost)
             size = result_size if size is None else size.union(result_size or size)
             size = self._resolve_index(expr, overload, size)
@@ -291,7 +291,7 @@ class _CostEstimator:
         context.set_path(expr, (*context.path(container), step))
         return entries.value if entries else None
 
-    def _overload_cost(
+    def _estimate_overload_cost(
         self, expr: Call, overload: str, target: Operand | None, args: list[Operand], costs: list[Range]
     ) -> tuple[Range, Range | None]:
         """Return the cost of a call including its arguments, and the result size if it is known."""
@@ -299,14 +299,16 @@ class _CostEstimator:
             case "logical_or" | "logical_and":
                 return Range(costs[0].min, costs[0].plus(costs[1]).max), None
             case "conditional":
-                return self._conditional_cost(expr, args, costs)
+                return self._estimate_conditional_cost(expr, args, costs)
             case "add_string" | "add_bytes" | "add_list":
                 left, right = (self._context.entries(arg.expr) for arg in args)
                 self._context.set_entries(expr, left and left.union(right))
-        result = call_cost(expr.function, overload, target, args)
+        result = estimate_call_cost(expr.function, overload, target, args)
         return reduce(Range.plus, costs, result.cost), result.size
 
-    def _conditional_cost(self, expr: Call, args: list[Operand], costs: list[Range]) -> tuple[Range, Range | None]:
+    def _estimate_conditional_cost(
+        self, expr: Call, args: list[Operand], costs: list[Range]
+    ) -> tuple[Range, Range | None]:
         if_true, if_false = args[1], args[2]
         entries = self._context.entries(if_true.expr)
         self._context.set_entries(expr, entries and entries.union(self._context.entries(if_false.expr)))
@@ -320,7 +322,7 @@ class _CostEstimator:
         self._context.set_entries(expr, EntrySizes("list", ONE, size))
         return cost
 
-    def _struct_cost(self, expr: StructExpr) -> Range:
+    def _estimate_struct_cost(self, expr: StructExpr) -> Range:
         cost = _MESSAGE_CREATE_COST if expr.message else _MAP_CREATE_COST
         keys = values = EMPTY_RANGE if expr.entries else ZERO
         for entry in expr.entries:
@@ -333,7 +335,7 @@ class _CostEstimator:
             self._context.set_entries(expr, EntrySizes("map", keys, values))
         return cost
 
-    def _opt_map_cost(self, expr: Comprehension) -> Range:
+    def _estimate_opt_map_cost(self, expr: Comprehension) -> Range:
         """Estimate the cost of `optMap` or `optFlatMap`, matching how Kubernetes expands these macros.
 
         The CEL library evaluates the receiver once and binds it to a variable, whereas Kubernetes repeats the receiver.
@@ -347,7 +349,7 @@ class _CostEstimator:
         context.copy_sizes(expr, expr.result)
         return cost
 
-    def _bind_cost(self, expr: Comprehension) -> Range:
+    def _estimate_bind_cost(self, expr: Comprehension) -> Range:
         context = self._context
         cost = self.cost(expr.iter_range).plus(self.cost(expr.accu_init))
         with context.bind(expr.accu_var, context.variable_for(expr.accu_init)):
@@ -355,11 +357,11 @@ class _CostEstimator:
         context.copy_sizes(expr, expr.result)
         return cost
 
-    def _comprehension_cost(self, expr: Comprehension) -> Range:
+    def _estimate_comprehension_cost(self, expr: Comprehension) -> Range:
         context = self._context
         cost = self.cost(expr.iter_range).plus(self.cost(expr.accu_init))
         with context.bind(expr.accu_var, context.variable_for(expr.accu_init)):
-            loop = self._iteration_cost(expr)
+            loop = self._estimate_iteration_cost(expr)
             cost = cost.plus(self.cost(expr.result))
         iterations = context.size_or_unknown(expr.iter_range)
         if isinstance(expr.accu_init, Constant):
@@ -369,7 +371,7 @@ class _CostEstimator:
             context.set_entries(expr, context.entries(expr.loop_step))
         return cost.plus(iterations.times(loop))
 
-    def _iteration_cost(self, expr: Comprehension) -> Range:
+    def _estimate_iteration_cost(self, expr: Comprehension) -> Range:
         context, container = self._context, expr.iter_range
         if not expr.iter_var2:
             with context.bind(expr.iter_var, context.loop_variable(container)):
@@ -395,7 +397,7 @@ def _is_bind(expr: Comprehension) -> bool:
 _SEQUENCE_KINDS = ("string", "bytes", "list")
 
 
-def _matching_overloads(overloads: tuple[str, ...], args: list[Operand]) -> tuple[str, ...]:
+def _find_matching_overloads(overloads: tuple[str, ...], args: list[Operand]) -> tuple[str, ...]:
     """Narrow ambiguous overloads by the argument types from the schema.
 
     Only strings, bytes, lists and maps are distinguished, because all other overloads cost the same.

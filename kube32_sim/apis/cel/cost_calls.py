@@ -59,7 +59,7 @@ class CallCost:
 CostFunction = Callable[[str, Operand | None, list[Operand]], CallCost | None]
 
 
-def call_cost(function: str, overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def estimate_call_cost(function: str, overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     """Estimate the cost of a call, looking it up by function name and then by overload ID."""
     for estimator in (_COST_BY_FUNCTION.get(function), _COST_BY_OVERLOAD.get(overload)):
         result = estimator(overload, target, args) if estimator else None
@@ -84,17 +84,17 @@ def _build_set_cost_function(factor: float) -> CostFunction:
     return cost
 
 
-def _authz_check_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_authz_check_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     return CallCost(fixed_range(AUTHZ_CHECK_COST))
 
 
-def _selector_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_selector_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     size = args[0].size_or_unknown
     requirements = size.scaled(0.5).scaled(_LIST_CREATE + _STRUCT_CREATE)
     return CallCost(fixed_range(_LIST_CREATE).plus(size.scaled(TRAVERSAL_FACTOR)).plus(requirements))
 
 
-def _scan_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _estimate_scan_cost(target: Operand, args: list[Operand]) -> CallCost:
     """Estimate the cost of scanning a list or string, as `isSorted`, `sum` and `indexOf` do."""
     if target.element_type is None:
         return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR))
@@ -104,25 +104,25 @@ def _scan_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(target.size_or_unknown.times(element_cost))
 
 
-def _parsing_cost_with_size(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_parsing_cost_with_size(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR), args[0].size_or_unknown)
 
 
-def _parsing_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
+def _estimate_parsing_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
     """Estimate the cost of parsing a string argument. Return None for a call without arguments."""
     return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR)) if args else None
 
 
-def _canonical_ip_check_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_canonical_ip_check_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     """Estimate the cost of `ip.isCanonical`, which parses an address and compares it with its canonical form."""
     return CallCost(args[0].size_or_unknown.scaled(2 * TRAVERSAL_FACTOR))
 
 
-def _traversal_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _estimate_traversal_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR), target.size_or_unknown)
 
 
-def _replace_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _estimate_replace_cost(target: Operand, args: list[Operand]) -> CallCost:
     size, old, new = target.size_or_unknown, args[0].size_or_unknown, args[1].size_or_unknown
     max_replaced, max_retained = _count_replacements(size.max, old.min, replace_all=new.max > old.min)
     min_replaced, min_retained = _count_replacements(size.min, old.max, replace_all=old.max > new.min)
@@ -144,7 +144,7 @@ def _ceil_div(dividend: int, divisor: int) -> int:
     return min(-(-dividend // divisor), MAX_UINT64)
 
 
-def _split_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _estimate_split_cost(target: Operand, args: list[Operand]) -> CallCost:
     maximum = target.size_or_unknown.max
     if len(args) > 1:
         limit = args[1].expr
@@ -153,7 +153,7 @@ def _split_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(target.size_or_unknown.scaled(2 * TRAVERSAL_FACTOR), Range(0, maximum))
 
 
-def _join_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _estimate_join_cost(target: Operand, args: list[Operand]) -> CallCost:
     items, size = target.size_or_unknown, ZERO
     if target.element_type is not None:
         size = items.times(target.element_size or UNKNOWN)
@@ -163,32 +163,32 @@ def _join_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(size.scaled(TRAVERSAL_FACTOR), size)
 
 
-def _regex_cost(text: Operand, pattern: Range) -> Range:
+def _estimate_regex_cost(text: Operand, pattern: Range) -> Range:
     """Estimate the cost of a regex match. The text size is increased by 1 so that an empty string is not free."""
     return text.size_or_unknown.plus(ONE).scaled(TRAVERSAL_FACTOR).times(pattern.scaled(REGEX_FACTOR))
 
 
-def _regex_find_cost(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(_regex_cost(target, args[0].size_or_unknown), Range(0, target.size_or_unknown.max))
+def _estimate_regex_find_cost(target: Operand, args: list[Operand]) -> CallCost:
+    return CallCost(_estimate_regex_cost(target, args[0].size_or_unknown), Range(0, target.size_or_unknown.max))
 
 
 def _format_validation_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR).scaled(_MAX_NAME_FORMAT_REGEX * REGEX_FACTOR))
 
 
-def _contains_address_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _estimate_contains_address_cost(target: Operand, args: list[Operand]) -> CallCost:
     cost = _IP_SIZE.plus(_IP_SIZE).scaled(TRAVERSAL_FACTOR)
     if args[0].type.kind == "string":
         cost = cost.plus(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR))
     return CallCost(cost)
 
 
-def _contains_cidr_cost(target: Operand, args: list[Operand]) -> CallCost:
-    compared = _contains_address_cost(target, args)
+def _estimate_contains_cidr_cost(target: Operand, args: list[Operand]) -> CallCost:
+    compared = _estimate_contains_address_cost(target, args)
     return CallCost(compared.cost.plus(_IP_SIZE.scaled(TRAVERSAL_FACTOR)).plus(ONE))
 
 
-def _equal_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
+def _estimate_equal_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
     """Estimate the cost of `==` for the types of the Kubernetes CEL library. Return None for other types."""
     left, right = args
     if left.type != right.type or left.type == DYN:
@@ -203,12 +203,12 @@ def _equal_cost(overload: str, target: Operand | None, args: list[Operand]) -> C
     return None
 
 
-def _ordering_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
+def _estimate_ordering_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
     """Estimate the cost of `<`, `<=`, `>` or `>=` on strings or bytes. Return None for other types."""
-    return _comparison_cost(overload, target, args) if "string" in overload or "bytes" in overload else None
+    return _estimate_comparison_cost(overload, target, args) if "string" in overload or "bytes" in overload else None
 
 
-def _comparison_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_comparison_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     """Estimate the cost of a comparison, which stops at the end of the shorter operand."""
     maximum = min(args[0].size_or_unknown.max, args[1].size_or_unknown.max)
     return CallCost(Range(min(maximum, 1), maximum).scaled(TRAVERSAL_FACTOR))
@@ -218,81 +218,85 @@ _COST_BY_FUNCTION: dict[str, CostFunction] = {
     "sets.contains": _build_set_cost_function(1),
     "sets.intersects": _build_set_cost_function(1),
     "sets.equivalent": _build_set_cost_function(2),
-    "check": _authz_check_cost,
-    "fieldSelector": _selector_cost,
-    "labelSelector": _selector_cost,
-    **dict.fromkeys(("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _restrict_to_methods(_scan_cost)),
-    **dict.fromkeys(("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity", "semver", "isSemver"), _parsing_cost),
-    "ip.isCanonical": _canonical_ip_check_cost,
-    "url": _parsing_cost_with_size,
-    "jsonpatch.escapeKey": _parsing_cost_with_size,
-    **dict.fromkeys(("lowerAscii", "upperAscii", "substring", "trim"), _restrict_to_methods(_traversal_cost)),
-    "replace": _restrict_to_methods(_replace_cost),
-    "split": _restrict_to_methods(_split_cost),
-    "join": _restrict_to_methods(_join_cost),
-    "find": _restrict_to_methods(_regex_find_cost),
-    "findAll": _restrict_to_methods(_regex_find_cost),
+    "check": _estimate_authz_check_cost,
+    "fieldSelector": _estimate_selector_cost,
+    "labelSelector": _estimate_selector_cost,
+    **dict.fromkeys(
+        ("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _restrict_to_methods(_estimate_scan_cost)
+    ),
+    **dict.fromkeys(
+        ("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity", "semver", "isSemver"), _estimate_parsing_cost
+    ),
+    "ip.isCanonical": _estimate_canonical_ip_check_cost,
+    "url": _estimate_parsing_cost_with_size,
+    "jsonpatch.escapeKey": _estimate_parsing_cost_with_size,
+    **dict.fromkeys(("lowerAscii", "upperAscii", "substring", "trim"), _restrict_to_methods(_estimate_traversal_cost)),
+    "replace": _restrict_to_methods(_estimate_replace_cost),
+    "split": _restrict_to_methods(_estimate_split_cost),
+    "join": _restrict_to_methods(_estimate_join_cost),
+    "find": _restrict_to_methods(_estimate_regex_find_cost),
+    "findAll": _restrict_to_methods(_estimate_regex_find_cost),
     "validate": _restrict_to_methods(_format_validation_cost),
-    "containsIP": _restrict_to_methods(_contains_address_cost),
-    "containsCIDR": _restrict_to_methods(_contains_cidr_cost),
-    "_==_": _equal_cost,
-    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _ordering_cost),
+    "containsIP": _restrict_to_methods(_estimate_contains_address_cost),
+    "containsCIDR": _restrict_to_methods(_estimate_contains_cidr_cost),
+    "_==_": _estimate_equal_cost,
+    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _estimate_ordering_cost),
 }
 
 
-def _string_format_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _estimate_string_format_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR))
 
 
-def _to_bytes_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_to_bytes_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     size = args[0].size_or_unknown
     return CallCost(size.scaled(TRAVERSAL_FACTOR), Range(size.min, size.max * 4 & MAX_UINT64))
 
 
-def _to_string_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_to_string_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     size = args[0].size_or_unknown
     return CallCost(size.scaled(TRAVERSAL_FACTOR), Range(size.min // 4, size.max))
 
 
-def _quote_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_quote_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     size = args[0].size_or_unknown
     return CallCost(size.scaled(TRAVERSAL_FACTOR), Range(size.min + 2 & MAX_UINT64, size.max * 2 + 2 & MAX_UINT64))
 
 
-def _affix_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_affix_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR))
 
 
-def _in_list_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_in_list_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     return CallCost(args[1].size_or_unknown)
 
 
-def _matches_cost(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(_regex_cost(target, args[0].size_or_unknown))
+def _estimate_matches_cost(target: Operand, args: list[Operand]) -> CallCost:
+    return CallCost(_estimate_regex_cost(target, args[0].size_or_unknown))
 
 
-def _contains_cost(target: Operand, args: list[Operand]) -> CallCost:
+def _estimate_contains_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(
         target.size_or_unknown.scaled(TRAVERSAL_FACTOR).times(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR))
     )
 
 
-def _concat_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _estimate_concat_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     size = args[0].size_or_unknown.plus(args[1].size_or_unknown)
     return CallCost(ONE if overload == "add_list" else size.scaled(TRAVERSAL_FACTOR), size)
 
 
 _COST_BY_OVERLOAD: dict[str, CostFunction] = {
-    "string_format": _restrict_to_methods(_string_format_cost),
-    "string_to_bytes": _to_bytes_cost,
-    "bytes_to_string": _to_string_cost,
-    "strings_quote": _quote_cost,
-    "starts_with_string": _affix_cost,
-    "ends_with_string": _affix_cost,
-    "in_list": _in_list_cost,
-    "matches_string": _restrict_to_methods(_matches_cost),
-    "contains_string": _restrict_to_methods(_contains_cost),
-    **dict.fromkeys(("add_string", "add_bytes", "add_list"), _concat_cost),
-    "equals": _comparison_cost,
-    "not_equals": _comparison_cost,
+    "string_format": _restrict_to_methods(_estimate_string_format_cost),
+    "string_to_bytes": _estimate_to_bytes_cost,
+    "bytes_to_string": _estimate_to_string_cost,
+    "strings_quote": _estimate_quote_cost,
+    "starts_with_string": _estimate_affix_cost,
+    "ends_with_string": _estimate_affix_cost,
+    "in_list": _estimate_in_list_cost,
+    "matches_string": _restrict_to_methods(_estimate_matches_cost),
+    "contains_string": _restrict_to_methods(_estimate_contains_cost),
+    **dict.fromkeys(("add_string", "add_bytes", "add_list"), _estimate_concat_cost),
+    "equals": _estimate_comparison_cost,
+    "not_equals": _estimate_comparison_cost,
 }

@@ -131,51 +131,55 @@ _SCALAR_TYPES = {
 }
 
 
-def sized_type(schema: JsonObject, *, resource_root: bool = False) -> SizedType | None:
+def build_sized_type(schema: JsonObject, *, resource_root: bool = False) -> SizedType | None:
     """Return the sized type of a structural schema, or None if it has no CEL type.
 
     If `resource_root` is true, apiVersion, kind, metadata.name and metadata.generateName are implied.
     """
     if schema.get("x-kubernetes-int-or-string"):
-        return SizedType("dyn", _max_length(schema, 4))
+        return SizedType("dyn", _compute_max_length(schema, 4))
     match schema.get("type"):
         case "array":
             return _list_type(schema)
         case "object":
             values = schema.get("additionalProperties")
-            return _map_type(schema, values) if isinstance(values, Mapping) else _object_type(schema, resource_root)
+            return (
+                _build_map_type(schema, values)
+                if isinstance(values, Mapping)
+                else _build_object_type(schema, resource_root)
+            )
         case "string":
-            return _string_type(schema)
+            return _build_string_type(schema)
     return _SCALAR_TYPES.get(schema.get("type", ""))
 
 
 def _list_type(schema: JsonObject) -> SizedType | None:
     items = schema.get("items")
-    element = _nested_type(items) if isinstance(items, Mapping) else None
+    element = _build_nested_type(items) if isinstance(items, Mapping) else None
     if element is None:
         return None
-    maximum = _limit_or_estimate(schema.get("maxItems"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 1))
+    maximum = _get_limit_or_estimate(schema.get("maxItems"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 1))
     return SizedType("list", maximum, 2, element=element)
 
 
-def _map_type(schema: JsonObject, values: JsonObject) -> SizedType | None:
-    element = _nested_type(values)
+def _build_map_type(schema: JsonObject, values: JsonObject) -> SizedType | None:
+    element = _build_nested_type(values)
     if element is None:
         return None
-    maximum = _limit_or_estimate(schema.get("maxProperties"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 6))
+    maximum = _get_limit_or_estimate(schema.get("maxProperties"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 6))
     return SizedType("map", maximum, 2, key=_MAP_KEY_TYPE, element=element)
 
 
 _MAP_KEY_TYPE = SizedType("string", 0, _MIN_STRING)  # Upstream also gives map keys a size of 0.
 
 
-def _object_type(schema: JsonObject, resource_root: bool) -> SizedType:
+def _build_object_type(schema: JsonObject, resource_root: bool) -> SizedType:
     fields: dict[str, SizedType] = {}
     required = set(schema.get("required") or ())
     minimum = 2  # {}
     properties: Mapping[str, JsonObject] = schema.get("properties") or {}
     for name, inner in (_with_object_meta(properties) if resource_root else properties).items():
-        kind = _nested_type(inner)
+        kind = _build_nested_type(inner)
         if kind is None:
             continue
         identifier = escape_property_name(name)
@@ -201,30 +205,30 @@ def _with_object_meta(properties: Mapping[str, JsonObject]) -> Mapping[str, Json
     return {**properties, "kind": _STRING_SCHEMA, "apiVersion": _STRING_SCHEMA, "metadata": metadata_schema}
 
 
-def _string_type(schema: JsonObject) -> SizedType:
+def _build_string_type(schema: JsonObject) -> SizedType:
     string_format = schema.get("format")
     if string_format == "byte":
-        return SizedType("bytes", _max_length(schema, 1), _MIN_STRING)
+        return SizedType("bytes", _compute_max_length(schema, 1), _MIN_STRING)
     if string_format in _FORMAT_TYPES:
         return _FORMAT_TYPES[string_format]
     values = schema.get("enum")
     if values and schema.get("maxLength") is None:
         longest = max((len(value.encode()) for value in values if isinstance(value, str)), default=0)
         return SizedType("string", longest, _MIN_STRING)
-    return SizedType("string", _max_length(schema, 4), _MIN_STRING)
+    return SizedType("string", _compute_max_length(schema, 4), _MIN_STRING)
 
 
-def _nested_type(schema: JsonObject) -> SizedType | None:
-    return sized_type(schema, resource_root=bool(schema.get("x-kubernetes-embedded-resource")))
+def _build_nested_type(schema: JsonObject) -> SizedType | None:
+    return build_sized_type(schema, resource_root=bool(schema.get("x-kubernetes-embedded-resource")))
 
 
-def _max_length(schema: JsonObject, bytes_per_char: int) -> int:
+def _compute_max_length(schema: JsonObject, bytes_per_char: int) -> int:
     """Return the maximum length of a string in bytes, given that `maxLength` counts code points."""
     length = schema.get("maxLength")
     return _MAX_STRING if length is None else max(length, 0) * bytes_per_char
 
 
-def _limit_or_estimate(declared: int | None, estimate: int) -> int:
+def _get_limit_or_estimate(declared: int | None, estimate: int) -> int:
     return estimate if declared is None else max(declared, 0)
 
 
@@ -265,13 +269,13 @@ class Cardinality(NamedTuple):
 
     def child(self, schema: Mapping[str, Any]) -> Cardinality:
         """Return the cardinality of the properties, items or additional properties of `schema`."""
-        max_elements = _max_elements(schema)
+        max_elements = _get_max_elements(schema)
         return Cardinality(
             None if self.maximum is None or max_elements is None else saturating_multiply(self.maximum, max_elements)
         )
 
 
-def _max_elements(schema: Mapping[str, Any]) -> int | None:
+def _get_max_elements(schema: Mapping[str, Any]) -> int | None:
     match schema.get("type"):
         case "object":
             bounded = schema.get("additionalProperties") is None
@@ -315,7 +319,7 @@ class CostBudget:
             self._most_expensive = sorted(candidates, key=lambda rule: -rule.cost)[:_MAX_REPORTED_RULES]
         if not self._per_expression or cost <= STATIC_ESTIMATED_COST_LIMIT:
             return []
-        return [forbidden_field(field, _over_budget_message(subject, cost, STATIC_ESTIMATED_COST_LIMIT))]
+        return [forbidden_field(field, _format_over_budget_message(subject, cost, STATIC_ESTIMATED_COST_LIMIT))]
 
     def validate_total(self, field: str) -> list[FieldError]:
         """Validate the total cost after all rules have been added. `field` is the path of the schema."""
@@ -323,12 +327,12 @@ class CostBudget:
             return []
         contributors = [forbidden_field(rule.field, _CONTRIBUTED_MSG) for rule in self._most_expensive]
         total_error = forbidden_field(
-            field, _over_budget_message(_TOTAL_MSG, self.total, STATIC_ESTIMATED_CRD_COST_LIMIT)
+            field, _format_over_budget_message(_TOTAL_MSG, self.total, STATIC_ESTIMATED_CRD_COST_LIMIT)
         )
         return [*contributors, total_error]
 
 
-def _over_budget_message(subject: str, cost: int, limit: int) -> str:
+def _format_over_budget_message(subject: str, cost: int, limit: int) -> str:
     return (
         f"{subject} exceeds budget by factor of {_format_factor(cost / limit)} "
         "(try simplifying the rule, or adding maxItems, "

@@ -104,21 +104,21 @@ def _add_fields(message: DescriptorProto, fields: Mapping[str, CelType]) -> None
     for number, (name, kind) in enumerate(named, 1):
         if kind.name == "list":
             _set_type(message.field.add(name=name, json_name=name, number=number, label=3), kind.parameters[0])
-        elif kind.name == "map" and _entry_name(name) not in taken:
-            taken.add(_entry_name(name))
+        elif kind.name == "map" and _format_entry_name(name) not in taken:
+            taken.add(_format_entry_name(name))
             _add_map(message, name, number, kind)
         else:
             _set_type(message.field.add(name=name, json_name=name, number=number, label=1), kind)
 
 
-def _entry_name(field: str) -> str:
+def _format_entry_name(field: str) -> str:
     """Return protobuf's name for the entry message of a map field. `a_b` and `aB` get the same name."""
     return "".join(part[:1].upper() + part[1:] for part in field.split("_")) + "Entry"
 
 
 def _add_map(message: DescriptorProto, name: str, number: int, kind: CelType) -> None:
     """Add a map field and the nested entry message that protobuf requires."""
-    entry = message.nested_type.add(name=_entry_name(name))
+    entry = message.nested_type.add(name=_format_entry_name(name))
     entry.options.map_entry = True
     _set_type(entry.field.add(name="key", number=1, label=1), kind.parameters[0])
     _set_type(entry.field.add(name="value", number=2, label=1), kind.parameters[1])

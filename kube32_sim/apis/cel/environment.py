@@ -63,14 +63,14 @@ class Environment:
         """
         kind = self.check(expression)
         if returns and kind.name != "dyn" and kind not in returns:
-            raise CompileError(_wrong_type_message(returns))
+            raise CompileError(_format_wrong_type_message(returns))
         return Program(self, expression, kind)
 
     def check(self, expression: str) -> CelType:
         """Return the result type of an expression, or raise `CompileError`."""
-        return self._type_of(self.compile_checked(expression))
+        return self._get_result_type(self.compile_checked(expression))
 
-    def _type_of(self, checked: library.Expression) -> CelType:
+    def _get_result_type(self, checked: library.Expression) -> CelType:
         return parse_type(str(checked.return_type()), self._object_types)
 
     def compile_checked(self, expression: str) -> library.Expression:
@@ -86,7 +86,7 @@ class Environment:
         tree = decode(compiled.serialize())
         if needs_literal_check(expression):
             check_literals(tree, expression)
-        return self._type_of(compiled), tree
+        return self._get_result_type(compiled), tree
 
     def _compile(self, expression: str) -> library.Expression:
         if len(expression) > _MAX_CODE_POINTS:
@@ -126,7 +126,7 @@ class Program:
         return interpreter.evaluate(self._root, variables, budget or Budget())
 
 
-def _wrong_type_message(returns: Sequence[CelType]) -> str:
+def _format_wrong_type_message(returns: Sequence[CelType]) -> str:
     names = [kind.display_name() for kind in returns]
     if len(names) == 1:
         return f"must evaluate to {names[0]}"

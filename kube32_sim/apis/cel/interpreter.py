@@ -73,7 +73,7 @@ def evaluate(root: Evaluator, variables: Mapping[str, Any], budget: Budget) -> A
     """Run a compiled expression and deduct its cost from `budget`. Raise `EvaluationError` if it fails."""
     frame, token = _Frame(variables), CURRENT_BUDGET.set(budget)
     try:
-        result = _value_or_error(root, frame)
+        result = _try_evaluate(root, frame)
         frame.check_cost()
     except (LimitExceededError, RecursionError):
         raise EvaluationError(LIMIT_EXCEEDED) from None
@@ -137,7 +137,7 @@ class Compiler:
             frame.cost += LIST_COST
             values = []
             for index, element in enumerate(elements):
-                values += _optional_to_list(element(frame)) if index in optional else [element(frame)]
+                values += _convert_optional_to_list(element(frame)) if index in optional else [element(frame)]
             return values
 
         return _fold_constant(expr, build)
@@ -159,7 +159,7 @@ class Compiler:
                 key, value = key_node(frame), value_node(frame)
                 if type(key) not in _KEY_TYPES:
                     raise ValueError(NO_OVERLOAD)
-                for item in _optional_to_list(value) if optional else (value,):
+                for item in _convert_optional_to_list(value) if optional else (value,):
                     values[key] = item
             return values
 
@@ -188,7 +188,7 @@ class Compiler:
                     if condition(frame) is False:
                         break
                     charge_work(visits=step_work)
-                    scope[accumulator] = _value_or_error(step, frame)  # A later element can still decide `all`.
+                    scope[accumulator] = _try_evaluate(step, frame)  # A later element can still decide `all`.
                     if frame.cost - frame.reported > _COST_CHECK_INTERVAL:
                         frame.check_cost()
                 return result(frame)
@@ -247,7 +247,7 @@ def _fold_constant(expr: Expr, node: Evaluator) -> Evaluator:
     return lambda frame: value
 
 
-def _value_or_error(node: Evaluator, frame: _Frame) -> Any:
+def _try_evaluate(node: Evaluator, frame: _Frame) -> Any:
     try:
         return node(frame)
     except ValueError as error:
@@ -275,7 +275,7 @@ def _compile_logical(operands: list[Evaluator], *, decisive: bool) -> Evaluator:
     def combine(frame: _Frame) -> Any:
         error = None
         for operand in operands:
-            value = _value_or_error(operand, frame)
+            value = _try_evaluate(operand, frame)
             if value is decisive:
                 return decisive
             if type(value) is not bool and error is None:
@@ -303,7 +303,7 @@ def _compile_conditional(condition: Evaluator, *branches: Evaluator, discounted:
 def _compile_loop_condition(operand: Evaluator) -> Evaluator:
     def should_continue(frame: _Frame) -> bool:
         frame.cost += 1
-        return _value_or_error(operand, frame) is not False
+        return _try_evaluate(operand, frame) is not False
 
     return should_continue
 
@@ -320,7 +320,7 @@ def _compile_optional_or(first: Evaluator, second: Evaluator, *, unwrap: bool) -
     return choose
 
 
-def _optional_to_list(optional: Any) -> list[Any]:
+def _convert_optional_to_list(optional: Any) -> list[Any]:
     """Return the value of an optional as a list of at most one element."""
     if type(optional) is not OptionalValue:
         raise ValueError(NO_OVERLOAD)

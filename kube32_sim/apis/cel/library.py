@@ -50,13 +50,13 @@ def build_checker_environment(variables: Mapping[str, CelType]) -> LibraryEnviro
     # Kubernetes parses with ANTLR. The library's default Pratt parser reports different syntax errors.
     options = cel.Options(enable_pratt_parser=False)
     environment: LibraryEnvironment = cel.NewEnv(
-        descriptor_pool=pool, config=_checker_config(optional), variables=rest, options=options
+        descriptor_pool=pool, config=_get_checker_config(optional), variables=rest, options=options
     )
     return environment
 
 
 @lru_cache(maxsize=8)
-def _checker_config(variables: tuple[tuple[str, str], ...]) -> object:
+def _get_checker_config(variables: tuple[tuple[str, str], ...]) -> object:
     from cel_expr_python import cel
 
     functions: dict[str, list[dict[str, str]]] = {}

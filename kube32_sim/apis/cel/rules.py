@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
 from kube32_sim.apis.cel.budget import OUT_OF_BUDGET, Budget
 from kube32_sim.apis.cel.conversion import Converter, align_lists, build_converter, has_unordered_list
-from kube32_sim.apis.cel.cost_sizes import sized_type
+from kube32_sim.apis.cel.cost_sizes import build_sized_type
 from kube32_sim.apis.cel.environment import (
     CompileError,
     Environment,
@@ -139,7 +139,7 @@ def _build_property_nodes(validations: JsonObject, schema: JsonObject) -> dict[s
     declared, nodes = schema.get("properties") or {}, {}
     for name, inner in (validations.get("properties") or {}).items():
         node = _build_child(inner, declared.get(name))
-        if node is not None and sized_type(declared[name]) is not None:
+        if node is not None and build_sized_type(declared[name]) is not None:
             nodes[name] = node
     return nodes
 
@@ -204,7 +204,7 @@ class SchemaRules:
         if root is None:
             return []
         type_meta = {"apiVersion": api_version, "kind": kind}
-        new, old_root = _root_value(obj, type_meta), None if old is None else _root_value(old, type_meta)
+        new, old_root = _build_root_value(obj, type_meta), None if old is None else _build_root_value(old, type_meta)
         evaluator = _RuleEvaluator()
         correlation = _Correlation(None if old_root is None else CorrelatedObject(self._schema, new, old_root), None)
         with suppress(_CostBudgetExceededError):
@@ -223,7 +223,7 @@ def validate_value(schema: JsonObject, value: Any, path: str) -> list[FieldError
     return evaluator.errors
 
 
-def _root_value(obj: JsonObject, type_meta: JsonObject) -> JsonObject:
+def _build_root_value(obj: JsonObject, type_meta: JsonObject) -> JsonObject:
     """Return the root value of `self`, whose metadata has only `name` and `generateName`."""
     metadata = obj.get("metadata") or {}
     names = {name: metadata[name] for name in ("name", "generateName") if name in metadata}
@@ -280,7 +280,7 @@ class _RuleEvaluator:
         if isinstance(new, list) and node.items is not None:
             old_items = _index_old_items(node.schema, old)
             for index, item in enumerate(new):
-                old_item = old_items.get(_item_key(node.schema, item)) if old_items else None
+                old_item = old_items.get(_build_item_key(node.schema, item)) if old_items else None
                 self.validate(node.items, f"{path}[{index}]", item, old_item, correlation.item(index))
         elif isinstance(new, dict):
             self._validate_object(node, path, new, old if isinstance(old, dict) else {}, correlation)
@@ -347,7 +347,9 @@ class _RuleEvaluator:
             reason = "no further validation rules will be run due to call cost exceeds limit for messageExpression"
             self._abort(path, node.type, f'{reason}: "{rule.rule["messageExpression"]}"')
         target = self.ratcheted if correlation.should_ratchet and not rule.uses_old else self.errors
-        target.append(_field_error(path, node.type, _failure_message(rule, message), rule.rule.get("reason")))
+        target.append(
+            _build_field_error(path, node.type, _format_failure_message(rule, message), rule.rule.get("reason"))
+        )
 
 
 def _build_variables(node: RuleNode, new: Any, old: Any) -> JsonObject:
@@ -362,15 +364,15 @@ def _index_old_items(schema: JsonObject, old: Any) -> dict[str, Any]:
     """Index the old items of an `x-kubernetes-list-type: map` list by key. Return {} for other lists."""
     if not isinstance(old, list) or schema.get("x-kubernetes-list-type") != "map":
         return {}
-    return {_item_key(schema, item): item for item in reversed(old)}
+    return {_build_item_key(schema, item): item for item in reversed(old)}
 
 
-def _item_key(schema: JsonObject, item: Any) -> str:
+def _build_item_key(schema: JsonObject, item: Any) -> str:
     keys = schema.get("x-kubernetes-list-map-keys") or ()
     return repr([item.get(key) for key in keys]) if isinstance(item, dict) else ""
 
 
-def _failure_message(rule: CompiledRule, result: Any) -> str:
+def _format_failure_message(rule: CompiledRule, result: Any) -> str:
     """Return the error message for a failed rule.
 
     The `result` of `messageExpression` is preferred, then the rule's `message`, then `failed rule: <source>`.
@@ -382,7 +384,7 @@ def _failure_message(rule: CompiledRule, result: Any) -> str:
     return str(message).strip() if message else f"failed rule: {rule.display_name}"
 
 
-def _field_error(path: str, kind: str, detail: str, reason: str | None) -> FieldError:
+def _build_field_error(path: str, kind: str, detail: str, reason: str | None) -> FieldError:
     match reason:
         case "FieldValueForbidden":
             return forbidden_field(path, detail)

@@ -22,31 +22,31 @@ def _size(value: Any) -> int:
     return _size(value.value) if type(value) is OptionalValue else 1
 
 
-def _scan_cost(value: Any, *_: Any) -> int:
+def _compute_scan_cost(value: Any, *_: Any) -> int:
     return ceil(_size(value) * TRAVERSAL_FACTOR)
 
 
-def _double_scan_cost(value: Any, *_: Any) -> int:
+def _compute_double_scan_cost(value: Any, *_: Any) -> int:
     return ceil(_size(value) * 2 * TRAVERSAL_FACTOR)
 
 
-def _deep_scan_cost(value: Any, *_: Any) -> int:
+def _compute_deep_scan_cost(value: Any, *_: Any) -> int:
     return sum(int(len(item) * TRAVERSAL_FACTOR) if type(item) in SIZED else 1 for item in iter_scalars(value))
 
 
-def _comparison_cost(left: Any, right: Any) -> int:
+def _compute_comparison_cost(left: Any, right: Any) -> int:
     return ceil(min(_size(left), _size(right)) * TRAVERSAL_FACTOR)
 
 
-def _concatenation_cost(left: Any, right: Any) -> int:
+def _compute_concatenation_cost(left: Any, right: Any) -> int:
     return ceil((len(left) + len(right)) * TRAVERSAL_FACTOR) if type(left) in (str, bytes) else 1
 
 
-def _regex_cost(text: str, pattern: str, *_: Any) -> int:
+def _compute_regex_cost(text: str, pattern: str, *_: Any) -> int:
     return ceil((1 + len(text)) * TRAVERSAL_FACTOR) * ceil(len(pattern) * REGEX_FACTOR)
 
 
-def _join_cost(values: list[Any], separator: str = "") -> int:
+def _compute_join_cost(values: list[Any], separator: str = "") -> int:
     length = sum(map(_size, iter_scalars(values))) + len(separator) * max(0, len(values) - 1)
     return ceil(length * 2 * TRAVERSAL_FACTOR)
 
@@ -55,40 +55,42 @@ def _list_creation_cost(length: float) -> int:
     return max(0, int(length)) + 1 + LIST_COST
 
 
-def _sort_cost(values: list[Any]) -> int:
+def _compute_sort_cost(values: list[Any]) -> int:
     factor = 2 + TRAVERSAL_FACTOR if values and type(values[0]) in (str, bytes) else 2
     return _list_creation_cost(len(values) ** 2 * factor)
 
 
 CALL_COSTS: dict[str, Callable[..., int]] = {
-    **dict.fromkeys(("_==_", "_!=_"), _comparison_cost),
-    **dict.fromkeys(("startsWith", "endsWith", "strings.quote", "format", "jsonpatch.escapeKey"), _scan_cost),
-    **dict.fromkeys(("lowerAscii", "upperAscii", "substring", "trim", "url", "semver", "isSemver"), _scan_cost),
-    **dict.fromkeys(("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity"), _scan_cost),
-    **dict.fromkeys(("replace", "split", "ip.isCanonical"), _double_scan_cost),
-    **dict.fromkeys(("isSorted", "sum", "min", "max", "indexOf", "lastIndexOf"), _deep_scan_cost),
-    **dict.fromkeys(("matches", "find", "findAll"), _regex_cost),
+    **dict.fromkeys(("_==_", "_!=_"), _compute_comparison_cost),
+    **dict.fromkeys(("startsWith", "endsWith", "strings.quote", "format", "jsonpatch.escapeKey"), _compute_scan_cost),
+    **dict.fromkeys(("lowerAscii", "upperAscii", "substring", "trim", "url", "semver", "isSemver"), _compute_scan_cost),
+    **dict.fromkeys(("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity"), _compute_scan_cost),
+    **dict.fromkeys(("replace", "split", "ip.isCanonical"), _compute_double_scan_cost),
+    **dict.fromkeys(("isSorted", "sum", "min", "max", "indexOf", "lastIndexOf"), _compute_deep_scan_cost),
+    **dict.fromkeys(("matches", "find", "findAll"), _compute_regex_cost),
     **dict.fromkeys(("sets.contains", "sets.intersects"), lambda left, right: 1 + len(left) * len(right)),
     "sets.equivalent": lambda left, right: 1 + 2 * len(left) * len(right),
-    "contains": lambda text, part: _scan_cost(text) * _scan_cost(part),
-    "join": _join_cost,
+    "contains": lambda text, part: _compute_scan_cost(text) * _compute_scan_cost(part),
+    "join": _compute_join_cost,
     "check": lambda *_: AUTHZ_CHECK_COST,
-    "validate": lambda _, text: _scan_cost(text),  # Upstream also multiplies by a factor that depends on the format.
+    "validate": lambda _, text: _compute_scan_cost(
+        text
+    ),  # Upstream also multiplies by a factor that depends on the format.
     "lists.range": _list_creation_cost,
     "reverse": lambda values: _list_creation_cost(len(values)),
     "slice": lambda values, start, end: _list_creation_cost(min(len(values), end - start)),
     "flatten": lambda values, depth=1: _list_creation_cost(len(values) * depth),
-    "distinct": _sort_cost,
+    "distinct": _compute_sort_cost,
 }
 
 RESOLVED_CALL_COSTS: dict[str, Callable[..., int]] = {
     **CALL_COSTS,
-    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _comparison_cost),
-    "_+_": _concatenation_cost,
+    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _compute_comparison_cost),
+    "_+_": _compute_concatenation_cost,
     "@in": lambda _, values: len(values) if type(values) is list else 1,
-    "bytes": lambda value: _scan_cost(value) if type(value) is str else 1,
-    "string": lambda value: _scan_cost(value) if type(value) is bytes else 1,
-    "sort": _sort_cost,
-    "@sortByAssociatedKeys": lambda _, keys: _sort_cost(keys),
+    "bytes": lambda value: _compute_scan_cost(value) if type(value) is str else 1,
+    "string": lambda value: _compute_scan_cost(value) if type(value) is bytes else 1,
+    "sort": _compute_sort_cost,
+    "@sortByAssociatedKeys": lambda _, keys: _compute_sort_cost(keys),
 }
 """The costs that apply if the type checker narrowed a call to one overload."""

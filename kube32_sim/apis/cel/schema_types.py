@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apis.cel.cost_sizes import SizedType
-from kube32_sim.apis.cel.types import DURATION, DYN, TIMESTAMP, CelType, list_of, map_of, object_type
+from kube32_sim.apis.cel.types import DURATION, DYN, TIMESTAMP, CelType, build_object_type, list_of, map_of
 
 _TIME_TYPES = {"timestamp": TIMESTAMP, "duration": DURATION}  # Other scalar kinds are already CEL type names.
 
@@ -17,7 +17,9 @@ def to_cel_type(kind: SizedType, name: str = "selfType") -> CelType:
     if kind.kind == "object":
         if len(kind.fields) > _MAX_FIELDS:
             return DYN
-        return object_type(name, {field: to_cel_type(inner, f"{name}_{field}") for field, inner in kind.fields.items()})
+        return build_object_type(
+            name, {field: to_cel_type(inner, f"{name}_{field}") for field, inner in kind.fields.items()}
+        )
     if kind.element is None:
         return _TIME_TYPES.get(kind.kind) or CelType(kind.kind)
     element = to_cel_type(kind.element, f"{name}_{'items' if kind.kind == 'list' else 'values'}")

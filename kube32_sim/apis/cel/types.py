@@ -58,7 +58,7 @@ def optional_of(value: CelType) -> CelType:
     return CelType("optional_type", (value,))
 
 
-def object_type(name: str, fields: Mapping[str, CelType]) -> CelType:
+def build_object_type(name: str, fields: Mapping[str, CelType]) -> CelType:
     """Create an object type. Its dotted name must be unique within an environment."""
     return CelType(name, (), fields)
 

@@ -49,7 +49,7 @@ class SecretStrategy(Strategy):
         )
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return config_validation.secret_warnings(obj)
+        return config_validation.get_secret_warnings(obj)
 
 
 class LimitRangeStrategy(CreateOnUpdateStrategy):
@@ -92,7 +92,7 @@ class ResourceQuotaStrategy(SpecStrategy):
         return quota_validation.validate_quota_status(obj.get("status") or {})
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return quota_validation.quota_warnings(obj["spec"]) if old is None else []
+        return quota_validation.get_quota_warnings(obj["spec"]) if old is None else []
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

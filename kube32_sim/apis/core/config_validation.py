@@ -19,7 +19,7 @@ SERVICE_ACCOUNT_NAME_KEY = "kubernetes.io/service-account.name"
 IMMUTABLE_DATA_MSG = "field is immutable when `immutable` is set"
 
 
-def decoded_size(value: str) -> int:
+def compute_decoded_size(value: str) -> int:
     """Return the decoded size in bytes of a valid base64 string."""
     return len(value) * 3 // 4 - value.count("=", -2)
 
@@ -35,7 +35,7 @@ def validate_config_map(obj: JsonObject) -> list[FieldError]:
         size += byte_length(data[key])
     for key in sorted(binary):
         errors += validate_format(key, validate_config_map_key, f"binaryData[{key}]")
-        size += decoded_size(binary[key])
+        size += compute_decoded_size(binary[key])
     return [*errors, too_long("[]", MAX_DATA_BYTES)] if size > MAX_DATA_BYTES else errors
 
 
@@ -52,7 +52,7 @@ def validate_secret(obj: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     for key in sorted(data):
         errors += validate_format(key, validate_config_map_key, f"data[{key}]")
-    if sum(decoded_size(value) for value in data.values()) > MAX_DATA_BYTES:
+    if sum(compute_decoded_size(value) for value in data.values()) > MAX_DATA_BYTES:
         errors.append(too_long("data", MAX_DATA_BYTES))
     return errors + _validate_secret_type(obj, obj.get("type", ""), data)
 
@@ -92,16 +92,16 @@ def _validate_docker_config(data: JsonObject, key: str) -> list[FieldError]:
 _PEM_MARK = re.compile(r"-----(BEGIN(?= [^-\n]++-----\r?\n)|END) ([^-\n]++)-----")
 
 
-def secret_warnings(secret: JsonObject) -> list[str]:
+def get_secret_warnings(secret: JsonObject) -> list[str]:
     """Return a warning if a TLS Secret lacks a PEM certificate or private key."""
     if secret.get("type") != "kubernetes.io/tls":
         return []
     data = secret.get("data") or {}
     certificate, key = (_list_pem_types(data.get(name, "")) for name in ("tls.crt", "tls.key"))
     if "CERTIFICATE" not in certificate:
-        return [f"tls: {_no_certificate_message(certificate)}"]
+        return [f"tls: {_format_no_certificate_message(certificate)}"]
     if not any(kind.endswith("PRIVATE KEY") for kind in key):
-        return [f"tls: {_no_key_message(key)}"]
+        return [f"tls: {_format_no_key_message(key)}"]
     return []
 
 
@@ -118,7 +118,7 @@ def _list_pem_types(encoded: str) -> list[str]:
     return block_types
 
 
-def _no_certificate_message(block_types: list[str]) -> str:
+def _format_no_certificate_message(block_types: list[str]) -> str:
     if not block_types:
         return "failed to find any PEM data in certificate input"
     if len(block_types) == 1 and block_types[0].endswith("PRIVATE KEY"):
@@ -129,7 +129,7 @@ def _no_certificate_message(block_types: list[str]) -> str:
     return f'failed to find "CERTIFICATE" PEM block in certificate input {after}'
 
 
-def _no_key_message(block_types: list[str]) -> str:
+def _format_no_key_message(block_types: list[str]) -> str:
     if not block_types:
         return "failed to find any PEM data in key input"
     if block_types == ["CERTIFICATE"]:

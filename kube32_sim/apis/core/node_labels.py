@@ -19,12 +19,12 @@ DEPRECATED_NODE_LABELS = {
 }
 
 
-def selector_term_warnings(term: JsonObject, path: str, *, check_values: bool = False) -> list[str]:
+def get_selector_term_warnings(term: JsonObject, path: str, *, check_values: bool = False) -> list[str]:
     """Return warnings for deprecated keys in a node selector term, and optionally for invalid values."""
     warnings: list[str] = []
     for index, expr in enumerate(term.get("matchExpressions") or ()):
         item_path = f"{path}.matchExpressions[{index}]"
-        warnings += _key_warnings(expr, item_path)
+        warnings += _get_key_warnings(expr, item_path)
         if check_values:
             warnings += [
                 f"{item_path}.values[{position}]: {value} is invalid, {reason}"
@@ -34,31 +34,31 @@ def selector_term_warnings(term: JsonObject, path: str, *, check_values: bool = 
     return warnings
 
 
-def _key_warnings(expression: JsonObject, path: str) -> list[str]:
+def _get_key_warnings(expression: JsonObject, path: str) -> list[str]:
     key = expression.get("key")
     return [f"{path}.key: {key} is {DEPRECATED_NODE_LABELS[key]}"] if key in DEPRECATED_NODE_LABELS else []
 
 
-def node_affinity_warnings(affinity: JsonObject | None, path: str) -> list[str]:
+def get_node_affinity_warnings(affinity: JsonObject | None, path: str) -> list[str]:
     """Return warnings for deprecated labels in a volume's node affinity."""
     terms = ((affinity or {}).get("required") or {}).get("nodeSelectorTerms") or ()
     return [
         text
         for index, term in enumerate(terms)
-        for text in selector_term_warnings(term, f"{path}.required.nodeSelectorTerms[{index}]")
+        for text in get_selector_term_warnings(term, f"{path}.required.nodeSelectorTerms[{index}]")
     ]
 
 
-def selector_warnings(selector: JsonObject | None, path: str) -> list[str]:
+def get_selector_warnings(selector: JsonObject | None, path: str) -> list[str]:
     """Return warnings for deprecated node labels in a label selector."""
-    warnings = selector_term_warnings(selector or {}, path)
+    warnings = get_selector_term_warnings(selector or {}, path)
     labels = (selector or {}).get("matchLabels") or ()
     return warnings + [
         f"{path}.matchLabels.{key}: {text}" for key, text in DEPRECATED_NODE_LABELS.items() if key in labels
     ]
 
 
-def topology_warnings(terms: Sequence[JsonObject]) -> list[str]:
+def get_topology_warnings(terms: Sequence[JsonObject]) -> list[str]:
     """Return warnings for deprecated labels in the `allowedTopologies` of a StorageClass."""
     return [
         f"allowedTopologies[{index}].matchLabelExpressions[{position}].key: {DEPRECATED_NODE_LABELS[expr['key']]}"
@@ -68,7 +68,7 @@ def topology_warnings(terms: Sequence[JsonObject]) -> list[str]:
     ]
 
 
-def scheduling_warnings(runtime_class: JsonObject) -> list[str]:
+def get_scheduling_warnings(runtime_class: JsonObject) -> list[str]:
     """Return warnings for deprecated labels in the node selector of a RuntimeClass."""
     selector = (runtime_class.get("scheduling") or {}).get("nodeSelector") or ()
     return [f"scheduling.nodeSelector: {text}" for key, text in DEPRECATED_NODE_LABELS.items() if key in selector]

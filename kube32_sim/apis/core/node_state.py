@@ -15,13 +15,13 @@ _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
 """Bytes. The largest ESP32 modules have 32Mi of PSRAM and less than 1Mi of internal memory."""
 
 
-def simulated_node_type(node: JsonObject) -> str:
+def get_simulated_node_type(node: JsonObject) -> str:
     """Return the node type from a simulated node's `providerID`, or "" if the node is not simulated."""
     provider = str((node.get("spec") or {}).get("providerID") or "")
     return provider.removeprefix(PROVIDER).partition("/")[0] if provider.startswith(PROVIDER) else ""
 
 
-def node_type_name(node: JsonObject) -> str:
+def get_node_type_name(node: JsonObject) -> str:
     """Return the node type name of a board or a simulated node, or "" if it is unknown.
 
     Labels take precedence over `providerID`, which is immutable and names the type that first registered the Node.
@@ -29,7 +29,7 @@ def node_type_name(node: JsonObject) -> str:
     labels = node["metadata"].get("labels") or {}
     if board := labels.get(BOARD_LABEL) or labels.get(_BOARD_LABELS[1]):
         return str(board)
-    original = simulated_node_type(node)
+    original = get_simulated_node_type(node)
     return "linux" if original and labels.get("kubernetes.io/os") == "linux" else original
 
 

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.validation.names import validate_label_value, valid
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.resources import validate_quantity
 from kube32_sim.apis.core.pod.validation.scheduling import TAINT_EFFECTS
-from kube32_sim.apis.ip_validation import cidr_warnings, parse_cidr_sloppy, validate_cidr
+from kube32_sim.apis.ip_validation import get_cidr_warnings, parse_cidr_sloppy, validate_cidr
 from kube32_sim.apis.validation import validate_format, validate_one_of
 
 _MAX_FEATURE_LENGTH = 253
@@ -95,12 +95,12 @@ def _validate_features(status: JsonObject) -> list[FieldError]:
             errors.append(duplicate(item_path, feature))
         elif index and features[index - 1] > feature:
             errors.append(invalid_value(item_path, feature, "list must be sorted alphabetically"))
-        if reason := _feature_name_error(feature):
+        if reason := _find_feature_name_error(feature):
             errors.append(invalid_value(item_path, feature, f"invalid feature name {go_value(feature)}: {reason}"))
     return errors
 
 
-def _feature_name_error(name: str) -> str:
+def _find_feature_name_error(name: str) -> str:
     if len(name.encode()) > _MAX_FEATURE_LENGTH:
         return f"must be no more than {_MAX_FEATURE_LENGTH} characters"
     return "" if _FEATURE(name) else _FEATURE_MSG
@@ -124,7 +124,7 @@ def _validate_taints(taints: Sequence[JsonObject], path: str) -> list[FieldError
     return errors
 
 
-def node_warnings(node: JsonObject) -> list[str]:
+def get_node_warnings(node: JsonObject) -> list[str]:
     """Return warnings for deprecated fields and non-canonical pod CIDRs."""
     spec = node["spec"]
     warnings: list[str] = []
@@ -133,5 +133,5 @@ def node_warnings(node: JsonObject) -> list[str]:
     if spec.get("externalID"):
         warnings.append("spec.externalID: this field is deprecated, and is unused by Kubernetes")
     for index, text in enumerate(spec.get("podCIDRs") or ()):
-        warnings += cidr_warnings(text, f"spec.podCIDRs[{index}]")
+        warnings += get_cidr_warnings(text, f"spec.podCIDRs[{index}]")
     return warnings

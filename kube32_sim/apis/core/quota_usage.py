@@ -8,7 +8,7 @@ from typing import Any
 from kube32_sim.apimachinery.errors import qualified_resource
 from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_resource_list
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.pod.resources import ResourceList, pod_requests_and_limits
+from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_requests_and_limits
 from kube32_sim.apis.default_classes import get_storage_class
 
 PODS = ("", "pods")
@@ -23,7 +23,7 @@ _COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
 _STORAGE_CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
 
 
-def group_resource_for(name: str) -> GroupResource | None:
+def find_group_resource(name: str) -> GroupResource | None:
     """Return the group-resource that a quota resource name applies to, or None if the name is unknown."""
     if name.startswith("count/"):
         plural, _, group = name.removeprefix("count/").partition(".")
@@ -37,54 +37,54 @@ def group_resource_for(name: str) -> GroupResource | None:
     return PODS if name in _COMPUTE_RESOURCES or name.startswith(("requests.", "limits.", "hugepages-")) else None
 
 
-def hard_limits(quota: JsonObject) -> ResourceList:
+def parse_hard_limits(quota: JsonObject) -> ResourceList:
     return parse_resource_list((quota.get("spec") or {}).get("hard"))
 
 
-def total_usage(
+def compute_total_usage(
     spec: JsonObject, names: Iterable[str], group_resource: GroupResource, objects: Iterable[JsonObject]
 ) -> ResourceList:
     """Sum the usage of the resources `names` over the objects that match the scopes of a quota spec."""
     used = dict.fromkeys(names, ZERO)
     for obj in objects:
-        for name, amount in scoped_usage(spec, used, group_resource, obj).items():
+        for name, amount in compute_scoped_usage(spec, used, group_resource, obj).items():
             used[name] = add(used[name], amount)
     return used
 
 
-def scoped_usage(
+def compute_scoped_usage(
     spec: JsonObject, names: Iterable[str], group_resource: GroupResource, obj: JsonObject
 ) -> ResourceList:
     """Return an object's usage of the named quota resources, or {} if it is outside the quota's scopes."""
     if not matches_scopes(spec, group_resource, obj):
         return {}
-    amounts = object_usage(group_resource, obj)
+    amounts = compute_object_usage(group_resource, obj)
     return {name: amounts[name] for name in names if name in amounts}
 
 
-def object_usage(group_resource: GroupResource, obj: JsonObject) -> ResourceList:
+def compute_object_usage(group_resource: GroupResource, obj: JsonObject) -> ResourceList:
     """Return the usage of one object, by quota resource name."""
     group, plural = group_resource
     usage: ResourceList = {f"count/{qualified_resource(group, plural)}": ONE}
     if group == "" and plural in _OBJECT_COUNT_RESOURCES:
         usage[plural] = ONE
     if group_resource == PODS:
-        return _pod_usage(obj, usage)
+        return _compute_pod_usage(obj, usage)
     if group_resource == SERVICES:
-        usage.update(_service_usage(obj))
+        usage.update(_iter_service_usage(obj))
     if group_resource == CLAIMS:
-        usage.update(_claim_usage(obj))
+        usage.update(_iter_claim_usage(obj))
     return usage
 
 
-def _pod_usage(pod: JsonObject, usage: ResourceList) -> ResourceList:
+def _compute_pod_usage(pod: JsonObject, usage: ResourceList) -> ResourceList:
     if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
         return {name: amount for name, amount in usage.items() if name.startswith("count/")}
-    requests, limits = pod_requests_and_limits(pod["spec"])
-    return usage | _request_and_limit_usage(requests, limits)
+    requests, limits = compute_pod_requests_and_limits(pod["spec"])
+    return usage | _compute_request_and_limit_usage(requests, limits)
 
 
-def _request_and_limit_usage(requests: Mapping[str, Any], limits: Mapping[str, Any]) -> dict[str, Any]:
+def _compute_request_and_limit_usage(requests: Mapping[str, Any], limits: Mapping[str, Any]) -> dict[str, Any]:
     """Map requests and limits to quota resource names. Extended resources are counted only by requests."""
     usage: dict[str, Any] = {}
     for name, amount in requests.items():
@@ -110,13 +110,13 @@ def find_missing_resources(names: Iterable[str], spec: JsonObject) -> dict[str, 
     missing: dict[str, set[str]] = {}
     for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
         declared = container.get("resources") or {}
-        present = _request_and_limit_usage(declared.get("requests") or {}, declared.get("limits") or {})
+        present = _compute_request_and_limit_usage(declared.get("requests") or {}, declared.get("limits") or {})
         for name in required - present.keys():
             missing.setdefault(name, set()).add(container.get("name", ""))
     return {name: sorted(missing[name]) for name in sorted(missing)}
 
 
-def _service_usage(service: JsonObject) -> Iterator[tuple[str, Quantity]]:
+def _iter_service_usage(service: JsonObject) -> Iterator[tuple[str, Quantity]]:
     spec = service.get("spec") or {}
     kind, ports = spec.get("type", "ClusterIP"), spec.get("ports") or []
     if kind == "LoadBalancer":
@@ -127,7 +127,7 @@ def _service_usage(service: JsonObject) -> Iterator[tuple[str, Quantity]]:
         yield "services.nodeports", parse(str(len(ports)))
 
 
-def _claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
+def _iter_claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
     """Yield a claim's usage. Its size is the larger of the requested and allocated storage, in whole bytes."""
     spec, name = claim["spec"], get_storage_class(claim)
     class_prefix = f"{name}{_STORAGE_CLASS_SUFFIX}" if name else ""
@@ -154,7 +154,7 @@ def matches_scopes(spec: Mapping[str, Any], group_resource: GroupResource, obj: 
 def _matches_scope(expression: JsonObject, group_resource: GroupResource, obj: JsonObject) -> bool:
     scope = expression.get("scopeName", "")
     if group_resource == CLAIMS:
-        return scope == "VolumeAttributesClass" and _matches_operator(expression, _attribute_classes(obj))
+        return scope == "VolumeAttributesClass" and _matches_operator(expression, _collect_attribute_classes(obj))
     if group_resource != PODS:
         return False
     if scope == "PriorityClass":
@@ -172,7 +172,7 @@ def _matches_operator(expression: JsonObject, names: set[str]) -> bool:
     return bool(names) is (operator == "Exists")
 
 
-def _attribute_classes(claim: JsonObject) -> set[str]:
+def _collect_attribute_classes(claim: JsonObject) -> set[str]:
     """Return the desired, current and in-progress VolumeAttributesClass names of a claim."""
     status = claim.get("status") or {}
     target = (status.get("modifyVolumeStatus") or {}).get("targetVolumeAttributesClassName")

@@ -276,7 +276,7 @@ def validate_quota_scopes_update(new: JsonObject, old: JsonObject) -> list[Field
     return [invalid_value("spec.scopes", scopes, "field is immutable")]
 
 
-def quota_warnings(spec: JsonObject) -> list[str]:
+def get_quota_warnings(spec: JsonObject) -> list[str]:
     """Warn about each resource whose quota for requests exceeds its quota for limits."""
     hard, warnings = spec.get("hard") or {}, []
     for name in _COMPUTE_RESOURCES:

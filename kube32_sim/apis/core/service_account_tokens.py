@@ -93,7 +93,7 @@ def sign_token(claims: JsonObject, key: SigningKey = PROCESS_SIGNING_KEY) -> str
     return api_jws.encode(orjson.dumps(claims), key.private, _ALGORITHM, headers={"kid": key.id, "typ": None})
 
 
-def unverified_issuer(token: str) -> str:
+def read_unverified_issuer(token: str) -> str:
     """Return the `iss` claim of a token without verifying it, or "" if the token is malformed."""
     parts = token.split(".")
     if len(parts) != 3:
@@ -111,7 +111,7 @@ def verify_token(token: str, key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObjec
 
     The caller checks the audience and the expiry, which depends on the cluster's clock.
     """
-    if unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
+    if read_unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
         return None
     from jwt import PyJWTError
 
@@ -142,7 +142,7 @@ def build_jwks(key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject:
     return {"keys": [{"use": "sig", "kty": "RSA", "kid": key.id, "alg": _ALGORITHM, "n": jwk["n"], "e": jwk["e"]}]}
 
 
-def openid_configuration(address: str) -> JsonObject:
+def build_openid_configuration(address: str) -> JsonObject:
     """Return the OpenID provider configuration of the server at `host:port`."""
     return {
         "issuer": ISSUER,
@@ -153,7 +153,7 @@ def openid_configuration(address: str) -> JsonObject:
     }
 
 
-def legacy_claims(account: JsonObject, secret: str) -> JsonObject:
+def build_legacy_claims(account: JsonObject, secret: str) -> JsonObject:
     """Build the claims of a legacy token from the ServiceAccount's metadata and the name of its Secret."""
     namespace, name = account["namespace"], account["name"]
     return {
@@ -166,7 +166,7 @@ def legacy_claims(account: JsonObject, secret: str) -> JsonObject:
     }
 
 
-def private_claims(claims: JsonObject) -> JsonObject:
+def get_private_claims(claims: JsonObject) -> JsonObject:
     """Return a token's `namespace` and `serviceaccount` claims, and any bound `pod`, `node` or `secret`."""
     if claims.get("iss") != LEGACY_ISSUER:
         details: JsonObject = claims["kubernetes.io"]
@@ -182,9 +182,9 @@ def private_claims(claims: JsonObject) -> JsonObject:
     }
 
 
-def user_from_claims(claims: JsonObject) -> User:
+def build_user_from_claims(claims: JsonObject) -> User:
     """Return the user that a ServiceAccount token with these claims authenticates as."""
-    details = private_claims(claims)
+    details = get_private_claims(claims)
     extra: dict[str, list[str]] = {}
     if "jti" in claims:
         extra[f"{_CREDENTIAL_PREFIX}credential-id"] = [f"JTI={claims['jti']}"]

@@ -57,7 +57,7 @@ class NodeStrategy(Strategy):
         return node_validation.validate_node_update(obj, old)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return [] if context.subresource else node_validation.node_warnings(obj)
+        return [] if context.subresource else node_validation.get_node_warnings(obj)
 
 
 def _sync_pod_cidrs(spec: JsonObject) -> None:

@@ -18,8 +18,8 @@ from kube32_sim.apis.discovery.endpoints import (
     PodEndpoint,
     Ports,
     build_port,
+    get_ip_families,
     group_by_ports,
-    ip_families,
     with_headless_label,
 )
 
@@ -46,11 +46,11 @@ def build_slices(
     is_taken: Callable[[str], bool] = lambda _: False,
 ) -> list[JsonObject]:
     """Build a Service's EndpointSlices, reusing `existing` ones. An IP family without pods gets an empty slice."""
-    owned = [_parse_slice(obj) for obj in existing if _owner_uid(obj) == service["metadata"]["uid"]]
+    owned = [_parse_slice(obj) for obj in existing if _get_owner_uid(obj) == service["metadata"]["uid"]]
     owned.sort(key=lambda slice_: slice_.name)
     names = filterfalse(is_taken, generate_names(service["metadata"], {slice_.name for slice_ in owned}))
     result: list[JsonObject] = []
-    for family in ip_families(service):
+    for family in get_ip_families(service):
         family_slices = [slice_ for slice_ in owned if slice_.family == family]
         slices = _assign_slices(family, group_by_ports(entries, family), family_slices, names)
         result += [_build_slice(service, slice_) for slice_ in slices]
@@ -71,7 +71,7 @@ def build_numbered_slices(
         _build_slice(
             service, _PlannedSlice(next(names), family, (), ports, sorted(members, key=lambda entry: entry.order))
         )
-        for family in ip_families(service)
+        for family in get_ip_families(service)
         for ports, members in sorted(group_by_ports(entries, family).items()) or [((), [])]
     ]
     for obj in slices:
@@ -79,7 +79,7 @@ def build_numbered_slices(
     return slices
 
 
-def _owner_uid(obj: JsonObject) -> str:
+def _get_owner_uid(obj: JsonObject) -> str:
     return next((owner["uid"] for owner in obj["metadata"].get("ownerReferences") or ()), "")
 
 

@@ -50,7 +50,7 @@ def pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ..
 
 def resolve_pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
     """Return a pod's endpoint for each IP family of the Service in which it has an address."""
-    addresses = ((family, _find_pod_ip(pod, family)) for family in ip_families(service))
+    addresses = ((family, _find_pod_ip(pod, family)) for family in get_ip_families(service))
     return tuple(
         _build_pod_endpoint(service, pod, family, address) for family, address in addresses if address is not None
     )
@@ -69,7 +69,7 @@ def build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint]) -> Json
     }
     subsets = [
         _build_subset(ports, members)
-        for ports, members in sorted(group_by_ports(entries, ip_families(service)[0]).items())
+        for ports, members in sorted(group_by_ports(entries, get_ip_families(service)[0]).items())
         if ports or not service["spec"].get("ports")
     ]
     if subsets:
@@ -77,7 +77,7 @@ def build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint]) -> Json
     return obj
 
 
-def ip_families(service: JsonObject) -> list[str]:
+def get_ip_families(service: JsonObject) -> list[str]:
     """Return the IP families of a Service, primary family first."""
     families: list[str] = service["spec"].get("ipFamilies") or ["IPv4"]
     return families
@@ -96,7 +96,7 @@ def _build_pod_endpoint(service: JsonObject, pod: JsonObject, family: str, addre
     return PodEndpoint(
         family,
         _resolve_ports(service, pod),
-        (_address_sort_key(address), pod["metadata"]["name"]),
+        (_build_address_sort_key(address), pod["metadata"]["name"]),
         pod["metadata"]["uid"],
         serving,
         {"ip": address, **common},
@@ -180,7 +180,7 @@ def _build_common_fields(service: JsonObject, pod: JsonObject) -> JsonObject:
 _SORT_KEY = attrgetter("order")
 
 
-def _address_sort_key(address: str) -> bytes:
+def _build_address_sort_key(address: str) -> bytes:
     if ":" not in address:
         parts = address.split(".")
         if all(part.isdecimal() and int(part) < 256 for part in parts):

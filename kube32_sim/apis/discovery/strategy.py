@@ -24,7 +24,7 @@ class EndpointsStrategy(Strategy):
         return validation.validate_endpoints(obj)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return warnings.endpoints_warnings(obj)
+        return warnings.get_endpoints_warnings(obj)
 
 
 class EndpointSliceStrategy(Strategy):
@@ -54,7 +54,7 @@ class EndpointSliceStrategy(Strategy):
         return errors + validate_immutable(obj.get("addressType"), old.get("addressType"), "addressType")
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return warnings.endpoint_slice_warnings(obj, is_create=old is None)
+        return warnings.get_endpoint_slice_warnings(obj, is_create=old is None)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import NAME, build_table, string_column
+from kube32_sim.apis.printers.helpers import NAME, build_string_column, build_table
 from kube32_sim.apis.sim.schema_helpers import META, object_schema, reference, string
 
 GROUP, VERSION = "metrics.k8s.io", "v1beta1"
@@ -30,9 +30,9 @@ def _build_resource_type(kind: str, plural: str, *, namespaced: bool) -> Resourc
     columns = build_table(
         _print_metrics,
         NAME,
-        string_column("CPU", "CPU usage."),
-        string_column("Memory", "Memory usage."),
-        string_column("Window", "The duration of the measurement."),
+        build_string_column("CPU", "CPU usage."),
+        build_string_column("Memory", "Memory usage."),
+        build_string_column("Window", "The duration of the measurement."),
     )
     key, verbs = f"{_PREFIX}.{kind}", ("get", "list")
     return ResourceType(

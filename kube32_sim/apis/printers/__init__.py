@@ -36,6 +36,6 @@ _BY_KIND: dict[tuple[str, str], Columns] = {
 }
 
 
-def columns_for(group: str, kind: str) -> Columns:
+def get_columns(group: str, kind: str) -> Columns:
     """Return the table columns of a built-in kind."""
     return _BY_KIND.get((group, kind), DEFAULT_COLUMNS)

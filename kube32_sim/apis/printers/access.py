@@ -11,16 +11,16 @@ from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
     age_of,
+    build_integer_column,
+    build_string_column,
     build_table,
-    condition_status,
-    integer_column,
-    nested_map,
-    string_column,
+    get_condition_status,
+    get_nested_map,
 )
 
 
 def _print_binding(obj: JsonObject) -> Sequence[Cell]:
-    role = nested_map(obj, "roleRef")
+    role = get_nested_map(obj, "roleRef")
     subjects: dict[str, list[str]] = {"User": [], "Group": [], "ServiceAccount": []}
     for subject in obj.get("subjects") or ():
         name = subject.get("name", "")
@@ -39,7 +39,7 @@ def _print_binding(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _format_signing_status(obj: JsonObject) -> str:
-    status = nested_map(obj, "status")
+    status = get_nested_map(obj, "status")
     conditions = {condition.get("type") for condition in status.get("conditions") or ()}
     words = ["Denied" if "Denied" in conditions else "Approved" if "Approved" in conditions else "Pending"]
     if "Failed" in conditions:
@@ -50,7 +50,7 @@ def _format_signing_status(obj: JsonObject) -> str:
 
 
 def _print_signing_request(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     seconds = spec.get("expirationSeconds")
     return (
         name_of(obj),
@@ -72,17 +72,17 @@ def _format_param_kind(spec: JsonObject) -> str:
 
 
 def _print_validating_policy(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     return name_of(obj), len(spec.get("validations") or ()), _format_param_kind(spec), age_of(obj)
 
 
 def _print_mutating_policy(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     return name_of(obj), len(spec.get("mutations") or ()), _format_param_kind(spec), age_of(obj)
 
 
 def _format_param_ref(spec: JsonObject) -> str:
-    reference = nested_map(spec, "paramRef")
+    reference = get_nested_map(spec, "paramRef")
     if name := reference.get("name"):
         return f"{reference.get('namespace') or '*'}/{name}"
     return _format_go_selector(reference["selector"]) if "selector" in reference else "<unset>"
@@ -90,7 +90,7 @@ def _format_param_ref(spec: JsonObject) -> str:
 
 def _format_go_selector(selector: JsonObject) -> str:
     """Format a label selector as a Go struct, as upstream does in this column."""
-    labels = nested_map(selector, "matchLabels")
+    labels = get_nested_map(selector, "matchLabels")
     pairs = "".join(f"{key}: {labels[key]}," for key in sorted(labels))
     expressions = "".join(
         f"LabelSelectorRequirement{{Key:{e.get('key', '')},Operator:{e.get('operator', '')},"
@@ -104,27 +104,27 @@ def _format_go_selector(selector: JsonObject) -> str:
 
 
 def _print_policy_binding(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     return name_of(obj), spec.get("policyName", ""), _format_param_ref(spec), age_of(obj)
 
 
 def _print_flow_schema(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     method = spec.get("distinguisherMethod")
     return (
         name_of(obj),
-        nested_map(spec, "priorityLevelConfiguration").get("name", ""),
+        get_nested_map(spec, "priorityLevelConfiguration").get("name", ""),
         spec.get("matchingPrecedence") or 0,
         "<none>" if method is None else method.get("type", ""),
         age_of(obj),
-        condition_status(nested_map(obj, "status").get("conditions") or (), "Dangling") or "?",
+        get_condition_status(get_nested_map(obj, "status").get("conditions") or (), "Dangling") or "?",
     )
 
 
 def _print_priority_level(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
-    limited = nested_map(spec, "limited")
-    queuing = nested_map(limited, "limitResponse", "queuing")
+    spec = get_nested_map(obj, "spec")
+    limited = get_nested_map(spec, "limited")
+    queuing = get_nested_map(limited, "limitResponse", "queuing")
     return (
         name_of(obj),
         spec.get("type", ""),
@@ -137,7 +137,7 @@ def _print_priority_level(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _format_availability(obj: JsonObject) -> str:
-    for condition in nested_map(obj, "status").get("conditions") or ():
+    for condition in get_nested_map(obj, "status").get("conditions") or ():
         if condition.get("type") == "Available":
             status, reason = condition.get("status", ""), condition.get("reason")
             return f"{status} ({reason})" if reason and status != "True" else status
@@ -145,7 +145,7 @@ def _format_availability(obj: JsonObject) -> str:
 
 
 def _print_api_service(obj: JsonObject) -> Sequence[Cell]:
-    service = nested_map(obj, "spec").get("service")
+    service = get_nested_map(obj, "spec").get("service")
     location = "Local" if service is None else f"{service.get('namespace', '')}/{service.get('name', '')}"
     return name_of(obj), location, _format_availability(obj), age_of(obj)
 
@@ -153,19 +153,19 @@ def _print_api_service(obj: JsonObject) -> Sequence[Cell]:
 _BINDING_COLUMNS = build_table(
     _print_binding,
     NAME,
-    string_column("Role", "The role that is granted."),
+    build_string_column("Role", "The role that is granted."),
     AGE,
-    string_column("Users", "Users in the binding.", wide=True),
-    string_column("Groups", "Groups in the binding.", wide=True),
-    string_column("ServiceAccounts", "Service accounts in the binding.", wide=True),
+    build_string_column("Users", "Users in the binding.", wide=True),
+    build_string_column("Groups", "Groups in the binding.", wide=True),
+    build_string_column("ServiceAccounts", "Service accounts in the binding.", wide=True),
 )
-_WEBHOOKS_COLUMNS = build_table(_print_webhooks, NAME, integer_column("Webhooks", "The number of webhooks."), AGE)
-_PARAM_KIND = string_column("ParamKind", "The kind of the policy's parameter objects.")
+_WEBHOOKS_COLUMNS = build_table(_print_webhooks, NAME, build_integer_column("Webhooks", "The number of webhooks."), AGE)
+_PARAM_KIND = build_string_column("ParamKind", "The kind of the policy's parameter objects.")
 _POLICY_BINDING_COLUMNS = build_table(
     _print_policy_binding,
     NAME,
-    string_column("PolicyName", "The policy that is bound."),
-    string_column("ParamRef", "The name or selector of the parameter objects."),
+    build_string_column("PolicyName", "The policy that is bound."),
+    build_string_column("ParamRef", "The name or selector of the parameter objects."),
     AGE,
 )
 _ADMISSION = "admissionregistration.k8s.io"
@@ -177,45 +177,49 @@ COLUMNS = {
         _print_signing_request,
         NAME,
         AGE,
-        string_column("SignerName", "The requested signer."),
-        string_column("Requestor", "The user who created the request."),
-        string_column("RequestedDuration", "How long the certificate should be valid."),
-        string_column("Condition", "The approval and issuance status."),
+        build_string_column("SignerName", "The requested signer."),
+        build_string_column("Requestor", "The user who created the request."),
+        build_string_column("RequestedDuration", "How long the certificate should be valid."),
+        build_string_column("Condition", "The approval and issuance status."),
     ),
     (_ADMISSION, "MutatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
     (_ADMISSION, "ValidatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
     (_ADMISSION, "ValidatingAdmissionPolicy"): build_table(
-        _print_validating_policy, NAME, integer_column("Validations", "The number of validations."), _PARAM_KIND, AGE
+        _print_validating_policy,
+        NAME,
+        build_integer_column("Validations", "The number of validations."),
+        _PARAM_KIND,
+        AGE,
     ),
     (_ADMISSION, "MutatingAdmissionPolicy"): build_table(
-        _print_mutating_policy, NAME, integer_column("Mutations", "The number of mutations."), _PARAM_KIND, AGE
+        _print_mutating_policy, NAME, build_integer_column("Mutations", "The number of mutations."), _PARAM_KIND, AGE
     ),
     (_ADMISSION, "ValidatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
     (_ADMISSION, "MutatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
     ("flowcontrol.apiserver.k8s.io", "FlowSchema"): build_table(
         _print_flow_schema,
         NAME,
-        string_column("PriorityLevel", "The priority level of matching requests."),
-        string_column("MatchingPrecedence", "The matching order. Lower numbers are tried first."),
-        string_column("DistinguisherMethod", "How requests are divided into flows."),
+        build_string_column("PriorityLevel", "The priority level of matching requests."),
+        build_string_column("MatchingPrecedence", "The matching order. Lower numbers are tried first."),
+        build_string_column("DistinguisherMethod", "How requests are divided into flows."),
         AGE,
-        string_column("MissingPL", "Whether the referenced priority level is missing."),
+        build_string_column("MissingPL", "Whether the referenced priority level is missing."),
     ),
     ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): build_table(
         _print_priority_level,
         NAME,
-        string_column("Type", "Whether requests are limited or exempt."),
-        string_column("NominalConcurrencyShares", "The share of the server's concurrency limit."),
-        string_column("Queues", "The number of queues."),
-        string_column("HandSize", "The number of queues that a flow may use."),
-        string_column("QueueLengthLimit", "The maximum number of requests per queue."),
+        build_string_column("Type", "Whether requests are limited or exempt."),
+        build_string_column("NominalConcurrencyShares", "The share of the server's concurrency limit."),
+        build_string_column("Queues", "The number of queues."),
+        build_string_column("HandSize", "The number of queues that a flow may use."),
+        build_string_column("QueueLengthLimit", "The maximum number of requests per queue."),
         AGE,
     ),
     ("apiregistration.k8s.io", "APIService"): build_table(
         _print_api_service,
         NAME,
-        string_column("Service", "The service that serves the group."),
-        string_column("Available", "Whether the API service is available."),
+        build_string_column("Service", "The service that serves the group."),
+        build_string_column("Available", "Whether the API service is available."),
         AGE,
     ),
 }

@@ -11,11 +11,11 @@ from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
     age_of,
+    build_integer_column,
+    build_string_column,
     build_table,
+    get_nested_map,
     int_or_zero,
-    integer_column,
-    nested_map,
-    string_column,
 )
 
 _MAX_METRICS_SHOWN = 2
@@ -33,8 +33,8 @@ def _format_metric(spec: JsonObject, status: JsonObject) -> str:
     kind = spec.get("type", "")
     if kind not in _SOURCE_FIELDS:
         return "<unknown type>"
-    source = nested_map(spec, _SOURCE_FIELDS[kind])
-    target, current = nested_map(source, "target"), nested_map(status, _SOURCE_FIELDS[kind], "current")
+    source = get_nested_map(spec, _SOURCE_FIELDS[kind])
+    target, current = get_nested_map(source, "target"), get_nested_map(status, _SOURCE_FIELDS[kind], "current")
     average = target.get("averageValue")
     missing = "<nil>" if _SOURCE_FIELDS[kind] in status else "<unknown>"
     if kind == "Pods":
@@ -74,8 +74,8 @@ def _format_v1_target(spec: JsonObject, status: JsonObject) -> str:
 
 
 def _print_autoscaler(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
-    reference = nested_map(spec, "scaleTargetRef")
+    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
+    reference = get_nested_map(spec, "scaleTargetRef")
     return (
         name_of(obj),
         f"{reference.get('kind', '')}/{reference.get('name', '')}",
@@ -88,7 +88,7 @@ def _print_autoscaler(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_scale(obj: JsonObject) -> Sequence[Cell]:
-    desired, available = nested_map(obj, "spec").get("replicas"), nested_map(obj, "status").get("replicas")
+    desired, available = get_nested_map(obj, "spec").get("replicas"), get_nested_map(obj, "status").get("replicas")
     return name_of(obj), int_or_zero(desired), int_or_zero(available), age_of(obj)
 
 
@@ -96,18 +96,18 @@ COLUMNS = {
     ("autoscaling", "HorizontalPodAutoscaler"): build_table(
         _print_autoscaler,
         NAME,
-        string_column("Reference", "The object that is scaled."),
-        string_column("Targets", "The current and target value of each metric."),
-        string_column("MinPods", "The minimum number of replicas."),
-        string_column("MaxPods", "The maximum number of replicas."),
-        string_column("Replicas", "The current number of replicas."),
+        build_string_column("Reference", "The object that is scaled."),
+        build_string_column("Targets", "The current and target value of each metric."),
+        build_string_column("MinPods", "The minimum number of replicas."),
+        build_string_column("MaxPods", "The maximum number of replicas."),
+        build_string_column("Replicas", "The current number of replicas."),
         AGE,
     ),
     ("autoscaling", "Scale"): build_table(
         _print_scale,
         ColumnDefinition("Name", NAME.description),
-        integer_column("Desired", "The desired number of replicas."),
-        integer_column("Available", "The current number of replicas."),
+        build_integer_column("Desired", "The desired number of replicas."),
+        build_integer_column("Available", "The current number of replicas."),
         AGE,
     ),
 }

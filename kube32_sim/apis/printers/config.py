@@ -7,19 +7,27 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_table, name_and_age, nested_map, string_column
+from kube32_sim.apis.printers.helpers import (
+    AGE,
+    NAME,
+    age_of,
+    build_string_column,
+    build_table,
+    get_nested_map,
+    print_name_and_age,
+)
 
 
 def _print_config_map(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), len(nested_map(obj, "data")) + len(nested_map(obj, "binaryData")), age_of(obj)
+    return name_of(obj), len(get_nested_map(obj, "data")) + len(get_nested_map(obj, "binaryData")), age_of(obj)
 
 
 def _print_secret(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), obj.get("type", ""), len(nested_map(obj, "data")), age_of(obj)
+    return name_of(obj), obj.get("type", ""), len(get_nested_map(obj, "data")), age_of(obj)
 
 
 def _print_resource_quota(obj: JsonObject) -> Sequence[Cell]:
-    hard, used = nested_map(obj, "status", "hard"), nested_map(obj, "status", "used")
+    hard, used = get_nested_map(obj, "status", "hard"), get_nested_map(obj, "status", "used")
     texts = {resource: f"{resource}: {used.get(resource, '0')}/{hard[resource]}" for resource in sorted(hard)}
     requests = [text for resource, text in texts.items() if not resource.startswith("limits.")]
     limits = [text for resource, text in texts.items() if resource.startswith("limits.")]
@@ -45,9 +53,9 @@ def _print_event(obj: JsonObject) -> Sequence[Cell]:
     count = obj.get("count") or obj.get("deprecatedCount") or 1
     if (series := obj.get("series")) is not None:
         last, count = series.get("lastObservedTime") or "", series.get("count") or 0
-    involved = nested_map(obj, "involvedObject") or nested_map(obj, "regarding")
+    involved = get_nested_map(obj, "involvedObject") or get_nested_map(obj, "regarding")
     kind, name = involved.get("kind", "").lower(), involved.get("name")
-    source = nested_map(obj, "source") or nested_map(obj, "deprecatedSource")
+    source = get_nested_map(obj, "source") or get_nested_map(obj, "deprecatedSource")
     component = source.get("component") or obj.get("reportingComponent") or obj.get("reportingController") or ""
     return (
         Age(last),
@@ -65,41 +73,43 @@ def _print_event(obj: JsonObject) -> Sequence[Cell]:
 
 _EVENT_COLUMNS = build_table(
     _print_event,
-    string_column("Last Seen", "Time since the event last occurred."),
-    string_column("Type", "The type of the event: Normal or Warning."),
-    string_column("Reason", "A short, machine-readable reason for the event."),
-    string_column("Object", "The object that the event is about."),
-    string_column("Subobject", "The field path within the object.", wide=True),
-    string_column("Source", "The component that reported the event.", wide=True),
-    string_column("Message", "A human-readable description of the event."),
-    string_column("First Seen", "Time since the event first occurred.", wide=True),
-    string_column("Count", "The number of occurrences.", wide=True),
+    build_string_column("Last Seen", "Time since the event last occurred."),
+    build_string_column("Type", "The type of the event: Normal or Warning."),
+    build_string_column("Reason", "A short, machine-readable reason for the event."),
+    build_string_column("Object", "The object that the event is about."),
+    build_string_column("Subobject", "The field path within the object.", wide=True),
+    build_string_column("Source", "The component that reported the event.", wide=True),
+    build_string_column("Message", "A human-readable description of the event."),
+    build_string_column("First Seen", "Time since the event first occurred.", wide=True),
+    build_string_column("Count", "The number of occurrences.", wide=True),
     ColumnDefinition("Name", NAME.description, format="name", priority=1),
 )
 
 COLUMNS = {
-    ("", "ConfigMap"): build_table(_print_config_map, NAME, string_column("Data", "The number of data keys."), AGE),
+    ("", "ConfigMap"): build_table(
+        _print_config_map, NAME, build_string_column("Data", "The number of data keys."), AGE
+    ),
     ("", "Secret"): build_table(
         _print_secret,
         NAME,
-        string_column("Type", "The type of the secret."),
-        string_column("Data", "The number of data keys."),
+        build_string_column("Type", "The type of the secret."),
+        build_string_column("Data", "The number of data keys."),
         AGE,
     ),
-    ("", "ServiceAccount"): build_table(name_and_age, NAME, AGE),
+    ("", "ServiceAccount"): build_table(print_name_and_age, NAME, AGE),
     ("", "ResourceQuota"): build_table(
         _print_resource_quota,
         NAME,
-        string_column("Request", "Usage and quota for object counts and resource requests."),
-        string_column("Limit", "Usage and quota for resource limits."),
+        build_string_column("Request", "Usage and quota for object counts and resource requests."),
+        build_string_column("Limit", "Usage and quota for resource limits."),
         AGE,
     ),
     ("", "ComponentStatus"): build_table(
         _print_component_status,
         NAME,
-        string_column("Status", "Whether the component is healthy."),
-        string_column("Message", "The message from the health check."),
-        string_column("Error", "The error from the health check."),
+        build_string_column("Status", "Whether the component is healthy."),
+        build_string_column("Message", "The message from the health check."),
+        build_string_column("Error", "The error from the health check."),
     ),
     ("", "Event"): _EVENT_COLUMNS,
     ("events.k8s.io", "Event"): _EVENT_COLUMNS,

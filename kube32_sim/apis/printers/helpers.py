@@ -20,15 +20,15 @@ def build_table(cells: Callable[[JsonObject], Sequence[Cell]], *definitions: Col
     return Columns(definitions, cells)
 
 
-def string_column(name: str, description: str, *, wide: bool = False) -> ColumnDefinition:
+def build_string_column(name: str, description: str, *, wide: bool = False) -> ColumnDefinition:
     return ColumnDefinition(name, description, priority=1 if wide else 0)
 
 
-def integer_column(name: str, description: str) -> ColumnDefinition:
+def build_integer_column(name: str, description: str) -> ColumnDefinition:
     return ColumnDefinition(name, description, type="integer")
 
 
-def boolean_column(name: str, description: str) -> ColumnDefinition:
+def build_boolean_column(name: str, description: str) -> ColumnDefinition:
     return ColumnDefinition(name, description, type="boolean")
 
 
@@ -36,7 +36,7 @@ def age_of(obj: JsonObject) -> Age:
     return Age(obj["metadata"].get("creationTimestamp") or "")
 
 
-def nested_map(obj: Mapping[str, Any], *path: str) -> JsonObject:
+def get_nested_map(obj: Mapping[str, Any], *path: str) -> JsonObject:
     """Return the nested dict at a path, or an empty dict if it is missing."""
     value: Any = obj
     for name in path:
@@ -44,13 +44,13 @@ def nested_map(obj: Mapping[str, Any], *path: str) -> JsonObject:
     return value  # type: ignore[no-any-return]
 
 
-def condition_status(conditions: Iterable[JsonObject], kind: str) -> str:
+def get_condition_status(conditions: Iterable[JsonObject], kind: str) -> str:
     """Return the status of the first condition of a type, or "" if there is none."""
     return next((condition.get("status", "") for condition in conditions if condition.get("type") == kind), "")
 
 
-def containers_and_images(template: JsonObject) -> tuple[str, str]:
-    containers = nested_map(template, "spec").get("containers") or ()
+def format_containers_and_images(template: JsonObject) -> tuple[str, str]:
+    containers = get_nested_map(template, "spec").get("containers") or ()
     return (
         ",".join(container.get("name", "") for container in containers),
         ",".join(container.get("image", "") for container in containers),
@@ -82,7 +82,7 @@ def _format_requirement(expression: JsonObject) -> str:
     return f"{key} {word} ({','.join(sorted(expression.get('values') or ()))})"
 
 
-def selector_or_none(selector: JsonObject | None) -> str:
+def format_selector_or_none(selector: JsonObject | None) -> str:
     return format_selector(selector) or "<none>"
 
 
@@ -103,5 +103,5 @@ def format_bool(value: bool | None) -> str:
     return "True" if value else "False"
 
 
-def name_and_age(obj: JsonObject) -> Sequence[Cell]:
+def print_name_and_age(obj: JsonObject) -> Sequence[Cell]:
     return name_of(obj), age_of(obj)

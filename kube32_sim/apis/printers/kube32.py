@@ -8,10 +8,10 @@ from kube32_sim.apimachinery.meta import get_nested, name_of
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import GROUP
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_table, nested_map, string_column
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_string_column, build_table, get_nested_map
 
-_PHASE = string_column("Phase", "The current phase.")
-_MESSAGE = string_column("Message", "Details about the phase.", wide=True)
+_PHASE = build_string_column("Phase", "The current phase.")
+_MESSAGE = build_string_column("Message", "Details about the phase.", wide=True)
 
 
 def _format_cells(obj: JsonObject, *paths: str) -> list[str]:
@@ -22,13 +22,13 @@ def _format_address(spec: JsonObject) -> str:
     if i2c := spec.get("i2c"):
         mux = f"{i2c['mux'].get('address')}:{i2c['mux'].get('channel')}/" if "mux" in i2c else ""
         return f"i2c{i2c.get('bus')}/{mux}{i2c.get('address')}"
-    return ",".join(f"gpio{pin}" for pin in nested_map(spec, "pins").values()) or "<none>"
+    return ",".join(f"gpio{pin}" for pin in get_nested_map(spec, "pins").values()) or "<none>"
 
 
 def _print_device(obj: JsonObject) -> Sequence[Cell]:
     driver, node, phase = _format_cells(obj, "spec.driver", "status.nodeName", "status.phase")
     wide = _format_cells(obj, "status.chip", "status.podName", "spec.activation", "status.message")
-    return name_of(obj), driver, node, _format_address(nested_map(obj, "spec")), phase, age_of(obj), *wide
+    return name_of(obj), driver, node, _format_address(get_nested_map(obj, "spec")), phase, age_of(obj), *wide
 
 
 def _print_checkpoint(obj: JsonObject) -> Sequence[Cell]:
@@ -42,9 +42,9 @@ def _print_checkpoint(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_rollout(obj: JsonObject) -> Sequence[Cell]:
-    status = nested_map(obj, "status")
+    status = get_nested_map(obj, "status")
     version, phase, node, message = _format_cells(status, "version", "phase", "node", "message")
-    image = nested_map(obj, "spec").get("sha256", "")[:12]
+    image = get_nested_map(obj, "spec").get("sha256", "")[:12]
     updated = f"{status.get('updatedNodes', 0)}/{status.get('totalNodes', 0)}"
     return name_of(obj), version, image, phase, node, updated, age_of(obj), message
 
@@ -53,37 +53,37 @@ COLUMNS = {
     (GROUP, "Device"): build_table(
         _print_device,
         NAME,
-        string_column("Driver", "The name of the driver."),
-        string_column("Node", "The selected node."),
-        string_column("Address", "The I2C location or GPIO pin."),
+        build_string_column("Driver", "The name of the driver."),
+        build_string_column("Node", "The selected node."),
+        build_string_column("Address", "The I2C location or GPIO pin."),
         _PHASE,
         AGE,
-        string_column("Chip", "The detected chip.", wide=True),
-        string_column("Pod", "The driver pod.", wide=True),
-        string_column("Activation", "When the driver runs: OnDemand or Always.", wide=True),
+        build_string_column("Chip", "The detected chip.", wide=True),
+        build_string_column("Pod", "The driver pod.", wide=True),
+        build_string_column("Activation", "When the driver runs: OnDemand or Always.", wide=True),
         _MESSAGE,
     ),
     (GROUP, "Checkpoint"): build_table(
         _print_checkpoint,
         NAME,
-        string_column("Pod", "The pod to save or move."),
-        string_column("Action", "The requested action: Save or Move."),
+        build_string_column("Pod", "The pod to save or move."),
+        build_string_column("Action", "The requested action: Save or Move."),
         _PHASE,
-        string_column("Node", "The pod's original node."),
-        string_column("Size", "The size of the saved state in bytes."),
+        build_string_column("Node", "The pod's original node."),
+        build_string_column("Size", "The size of the saved state in bytes."),
         AGE,
-        string_column("Target", "The destination node.", wide=True),
-        string_column("New Pod", "The replacement pod.", wide=True),
+        build_string_column("Target", "The destination node.", wide=True),
+        build_string_column("New Pod", "The replacement pod.", wide=True),
         _MESSAGE,
     ),
     (GROUP, "FirmwareRollout"): build_table(
         _print_rollout,
         NAME,
-        string_column("Version", "The firmware version."),
-        string_column("Image", "The abbreviated digest of the firmware image."),
+        build_string_column("Version", "The firmware version."),
+        build_string_column("Image", "The abbreviated digest of the firmware image."),
         _PHASE,
-        string_column("Node", "The node that is being updated."),
-        string_column("Updated", "Updated nodes out of all nodes."),
+        build_string_column("Node", "The node that is being updated."),
+        build_string_column("Updated", "Updated nodes out of all nodes."),
         AGE,
         _MESSAGE,
     ),

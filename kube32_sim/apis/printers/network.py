@@ -13,17 +13,17 @@ from kube32_sim.apis.printers.helpers import (
     NAME,
     SELECTOR,
     age_of,
+    build_string_column,
     build_table,
     format_labels,
+    format_selector_or_none,
     format_truncated,
-    nested_map,
-    selector_or_none,
-    string_column,
+    get_nested_map,
 )
 
 
-def _ingress_addresses(status: JsonObject) -> list[str]:
-    points = nested_map(status, "loadBalancer").get("ingress") or ()
+def _list_ingress_addresses(status: JsonObject) -> list[str]:
+    points = get_nested_map(status, "loadBalancer").get("ingress") or ()
     return sorted({point.get("ip") or point.get("hostname") or "" for point in points} - {""})
 
 
@@ -34,7 +34,7 @@ def _format_external_ip(spec: JsonObject, status: JsonObject) -> str:
         return name
     external = spec.get("externalIPs") or []
     if kind == "LoadBalancer":
-        return ",".join([*_ingress_addresses(status), *external]) or "<pending>"
+        return ",".join([*_list_ingress_addresses(status), *external]) or "<pending>"
     if kind in ("ClusterIP", "NodePort"):
         return ",".join(external) or "<none>"
     return "<unknown>"
@@ -47,13 +47,13 @@ def _format_port(port: JsonObject) -> str:
 
 
 def _print_service(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     addresses = spec.get("clusterIPs") or [spec.get("clusterIP") or "<none>"]
     return (
         name_of(obj),
         spec.get("type", ""),
         addresses[0],
-        _format_external_ip(spec, nested_map(obj, "status")),
+        _format_external_ip(spec, get_nested_map(obj, "status")),
         ",".join(map(_format_port, spec.get("ports") or ())) or "<none>",
         age_of(obj),
         format_labels(spec.get("selector")),
@@ -64,7 +64,7 @@ def _format_host_port(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
-def _subset_addresses(subset: JsonObject) -> list[str]:
+def _list_subset_addresses(subset: JsonObject) -> list[str]:
     addresses = [address.get("ip", "") for address in subset.get("addresses") or ()]
     ports = subset.get("ports")
     if not ports:
@@ -74,7 +74,7 @@ def _subset_addresses(subset: JsonObject) -> list[str]:
 
 def _print_endpoints(obj: JsonObject) -> Sequence[Cell]:
     subsets = obj.get("subsets")
-    addresses = [address for subset in subsets or () for address in _subset_addresses(subset)]
+    addresses = [address for subset in subsets or () for address in _list_subset_addresses(subset)]
     return name_of(obj), format_truncated(addresses, placeholder="") if subsets else "<none>", age_of(obj)
 
 
@@ -101,19 +101,19 @@ def _format_hosts(rules: Sequence[JsonObject]) -> str:
 
 
 def _print_ingress(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     return (
         name_of(obj),
         spec.get("ingressClassName", "<none>"),
         _format_hosts(spec.get("rules") or ()),
-        ",".join(_ingress_addresses(nested_map(obj, "status"))),
+        ",".join(_list_ingress_addresses(get_nested_map(obj, "status"))),
         "80, 443" if spec.get("tls") else "80",
         age_of(obj),
     )
 
 
 def _print_ingress_class(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     parameters = spec.get("parameters")
     reference = "<none>"
     if parameters is not None:
@@ -125,16 +125,16 @@ def _print_ingress_class(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_network_policy(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), selector_or_none(nested_map(obj, "spec").get("podSelector")), age_of(obj)
+    return name_of(obj), format_selector_or_none(get_nested_map(obj, "spec").get("podSelector")), age_of(obj)
 
 
 def _print_service_cidr(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), ",".join(nested_map(obj, "spec").get("cidrs") or ()), age_of(obj)
+    return name_of(obj), ",".join(get_nested_map(obj, "spec").get("cidrs") or ()), age_of(obj)
 
 
 def _print_ip_address(obj: JsonObject) -> Sequence[Cell]:
     """Return an IPAddress's cells. As upstream, the last one is the age, which has no column."""
-    parent = nested_map(obj, "spec").get("parentRef")
+    parent = get_nested_map(obj, "spec").get("parentRef")
     if parent is None:
         return name_of(obj), "<none>", age_of(obj)
     group, resource = parent.get("group"), parent.get("resource", "").lower()
@@ -146,47 +146,47 @@ COLUMNS = {
     ("", "Service"): build_table(
         _print_service,
         NAME,
-        string_column("Type", "How the service is exposed."),
-        string_column("Cluster-IP", "The primary cluster IP of the service."),
-        string_column("External-IP", "The external addresses of the service."),
-        string_column("Port(s)", "The ports, node ports and protocols of the service."),
+        build_string_column("Type", "How the service is exposed."),
+        build_string_column("Cluster-IP", "The primary cluster IP of the service."),
+        build_string_column("External-IP", "The external addresses of the service."),
+        build_string_column("Port(s)", "The ports, node ports and protocols of the service."),
         AGE,
         SELECTOR,
     ),
     ("", "Endpoints"): build_table(
-        _print_endpoints, NAME, string_column("Endpoints", "Addresses and ports that are ready."), AGE
+        _print_endpoints, NAME, build_string_column("Endpoints", "Addresses and ports that are ready."), AGE
     ),
     ("discovery.k8s.io", "EndpointSlice"): build_table(
         _print_endpoint_slice,
         NAME,
-        string_column("AddressType", "The address type: IPv4, IPv6 or FQDN."),
-        string_column("Ports", "The ports of each endpoint."),
-        string_column("Endpoints", "The addresses of the endpoints."),
+        build_string_column("AddressType", "The address type: IPv4, IPv6 or FQDN."),
+        build_string_column("Ports", "The ports of each endpoint."),
+        build_string_column("Endpoints", "The addresses of the endpoints."),
         AGE,
     ),
     ("networking.k8s.io", "Ingress"): build_table(
         _print_ingress,
         NAME,
-        string_column("Class", "The name of the IngressClass."),
-        string_column("Hosts", "The hosts that the rules match."),
-        string_column("Address", "The addresses of the load balancer."),
-        string_column("Ports", "The ports that the ingress exposes."),
+        build_string_column("Class", "The name of the IngressClass."),
+        build_string_column("Hosts", "The hosts that the rules match."),
+        build_string_column("Address", "The addresses of the load balancer."),
+        build_string_column("Ports", "The ports that the ingress exposes."),
         AGE,
     ),
     ("networking.k8s.io", "IngressClass"): build_table(
         _print_ingress_class,
         NAME,
-        string_column("Controller", "The controller that implements the class."),
-        string_column("Parameters", "The object that configures the controller."),
+        build_string_column("Controller", "The controller that implements the class."),
+        build_string_column("Parameters", "The object that configures the controller."),
         AGE,
     ),
     ("networking.k8s.io", "NetworkPolicy"): build_table(
-        _print_network_policy, NAME, string_column("Pod-Selector", "The pods that the policy applies to."), AGE
+        _print_network_policy, NAME, build_string_column("Pod-Selector", "The pods that the policy applies to."), AGE
     ),
     ("networking.k8s.io", "ServiceCIDR"): build_table(
-        _print_service_cidr, NAME, string_column("CIDRs", "The IP ranges for services."), AGE
+        _print_service_cidr, NAME, build_string_column("CIDRs", "The IP ranges for services."), AGE
     ),
     ("networking.k8s.io", "IPAddress"): build_table(
-        _print_ip_address, NAME, string_column("ParentRef", "The object that uses the address.")
+        _print_ip_address, NAME, build_string_column("ParentRef", "The object that uses the address.")
     ),
 }

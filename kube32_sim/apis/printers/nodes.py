@@ -7,20 +7,22 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_table, nested_map, string_column
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_string_column, build_table, get_nested_map
 
 ROLE_PREFIX = "node-role.kubernetes.io/"
 ROLE_LABEL = "kubernetes.io/role"
 
 
 def _format_status(node: JsonObject) -> str:
-    conditions = {item.get("type"): item.get("status") for item in nested_map(node, "status").get("conditions") or ()}
+    conditions = {
+        item.get("type"): item.get("status") for item in get_nested_map(node, "status").get("conditions") or ()
+    }
     status = {None: "Unknown", "True": "Ready"}.get(conditions.get("Ready"), "NotReady")
-    return f"{status},SchedulingDisabled" if nested_map(node, "spec").get("unschedulable") else status
+    return f"{status},SchedulingDisabled" if get_nested_map(node, "spec").get("unschedulable") else status
 
 
 def _format_roles(node: JsonObject) -> str:
-    labels = nested_map(node, "metadata", "labels")
+    labels = get_nested_map(node, "metadata", "labels")
     roles = {key.removeprefix(ROLE_PREFIX) for key in labels if key.startswith(ROLE_PREFIX)}
     roles.add(labels.get(ROLE_LABEL, ""))
     return ",".join(sorted(roles - {""})) or "<none>"
@@ -39,8 +41,8 @@ def _format_kernel(info: JsonObject) -> str:
 
 
 def _print_node(node: JsonObject) -> Sequence[Cell]:
-    status = nested_map(node, "status")
-    info = nested_map(status, "nodeInfo")
+    status = get_nested_map(node, "status")
+    info = get_nested_map(status, "nodeInfo")
     return (
         name_of(node),
         _format_status(node),
@@ -56,11 +58,11 @@ def _print_node(node: JsonObject) -> Sequence[Cell]:
 
 
 def _print_namespace(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), nested_map(obj, "status").get("phase", ""), age_of(obj)
+    return name_of(obj), get_nested_map(obj, "status").get("phase", ""), age_of(obj)
 
 
 def _print_lease(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), nested_map(obj, "spec").get("holderIdentity", ""), age_of(obj)
+    return name_of(obj), get_nested_map(obj, "spec").get("holderIdentity", ""), age_of(obj)
 
 
 def _print_runtime_class(obj: JsonObject) -> Sequence[Cell]:
@@ -71,23 +73,23 @@ COLUMNS = {
     ("", "Node"): build_table(
         _print_node,
         NAME,
-        string_column("Status", "Whether the node is ready and schedulable."),
-        string_column("Roles", "The node's roles, derived from its labels."),
+        build_string_column("Status", "Whether the node is ready and schedulable."),
+        build_string_column("Roles", "The node's roles, derived from its labels."),
         AGE,
-        string_column("Version", "The version of the node's kubelet."),
-        string_column("Internal-IP", "The node's first internal address.", wide=True),
-        string_column("External-IP", "The node's first external address.", wide=True),
-        string_column("OS-Image", "The operating system the node reports.", wide=True),
-        string_column("Kernel-Version", "The kernel the node reports, and its architecture.", wide=True),
-        string_column("Container-Runtime", "The container runtime the node reports.", wide=True),
+        build_string_column("Version", "The version of the node's kubelet."),
+        build_string_column("Internal-IP", "The node's first internal address.", wide=True),
+        build_string_column("External-IP", "The node's first external address.", wide=True),
+        build_string_column("OS-Image", "The operating system the node reports.", wide=True),
+        build_string_column("Kernel-Version", "The kernel the node reports, and its architecture.", wide=True),
+        build_string_column("Container-Runtime", "The container runtime the node reports.", wide=True),
     ),
     ("", "Namespace"): build_table(
-        _print_namespace, NAME, string_column("Status", "Whether the namespace is active."), AGE
+        _print_namespace, NAME, build_string_column("Status", "Whether the namespace is active."), AGE
     ),
     ("coordination.k8s.io", "Lease"): build_table(
-        _print_lease, NAME, string_column("Holder", "The identity of the lease holder."), AGE
+        _print_lease, NAME, build_string_column("Holder", "The identity of the lease holder."), AGE
     ),
     ("node.k8s.io", "RuntimeClass"): build_table(
-        _print_runtime_class, NAME, string_column("Handler", "The container runtime handler."), AGE
+        _print_runtime_class, NAME, build_string_column("Handler", "The container runtime handler."), AGE
     ),
 }

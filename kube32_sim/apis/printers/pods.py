@@ -12,12 +12,12 @@ from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
     age_of,
+    build_string_column,
     build_table,
-    condition_status,
-    containers_and_images,
+    format_containers_and_images,
     format_labels,
-    nested_map,
-    string_column,
+    get_condition_status,
+    get_nested_map,
 )
 
 
@@ -32,7 +32,7 @@ class _PodSummary:
 
     def add_restarts(self, status: JsonObject) -> None:
         self.restarts += status.get("restartCount") or 0
-        finished = nested_map(status, "lastState", "terminated").get("finishedAt") or ""
+        finished = get_nested_map(status, "lastState", "terminated").get("finishedAt") or ""
         self.last_restart = max(self.last_restart, finished)  # These UTC timestamps sort correctly as strings.
 
 
@@ -40,7 +40,7 @@ def _is_sidecar(container: JsonObject | None) -> bool:
     return container is not None and container.get("restartPolicy") == "Always"
 
 
-def _termination_reason(terminated: JsonObject, prefix: str = "") -> str:
+def _get_termination_reason(terminated: JsonObject, prefix: str = "") -> str:
     if reason := terminated.get("reason"):
         return f"{prefix}{reason}"
     if signal := terminated.get("signal"):
@@ -48,11 +48,11 @@ def _termination_reason(terminated: JsonObject, prefix: str = "") -> str:
     return f"{prefix}ExitCode:{terminated.get('exitCode') or 0}"
 
 
-def _init_container_reason(status: JsonObject, index: int, total: int) -> str:
-    state = nested_map(status, "state")
+def _get_init_container_reason(status: JsonObject, index: int, total: int) -> str:
+    state = get_nested_map(status, "state")
     if (terminated := state.get("terminated")) is not None:
-        return _termination_reason(terminated, "Init:")
-    waiting = nested_map(state, "waiting").get("reason") or ""
+        return _get_termination_reason(terminated, "Init:")
+    waiting = get_nested_map(state, "waiting").get("reason") or ""
     if waiting not in ("", "PodInitializing"):
         return f"Init:{waiting}"
     return f"Init:{index}/{total}"
@@ -64,18 +64,18 @@ def _summarize_init_containers(summary: _PodSummary, sidecars: _PodSummary, pod:
     Processing stops at the first init container that has neither succeeded nor started as a sidecar. Restarts of
     sidecars are also added to `sidecars`.
     """
-    containers = nested_map(pod, "spec").get("initContainers") or ()
+    containers = get_nested_map(pod, "spec").get("initContainers") or ()
     by_name = {container.get("name"): container for container in containers}
-    for index, status in enumerate(nested_map(pod, "status").get("initContainerStatuses") or ()):
+    for index, status in enumerate(get_nested_map(pod, "status").get("initContainerStatuses") or ()):
         summary.add_restarts(status)
         sidecar = _is_sidecar(by_name.get(status.get("name")))
         if sidecar:
             sidecars.add_restarts(status)
-        terminated = nested_map(status, "state").get("terminated")
+        terminated = get_nested_map(status, "state").get("terminated")
         if terminated is not None and not terminated.get("exitCode"):
             continue
         if not (sidecar and status.get("started")):
-            summary.reason = _init_container_reason(status, index, len(containers))
+            summary.reason = _get_init_container_reason(status, index, len(containers))
             return True
         summary.ready += bool(status.get("ready"))
     return False
@@ -89,11 +89,11 @@ def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
     running, failure = False, ""
     for container in reversed(status.get("containerStatuses") or ()):
         summary.add_restarts(container)
-        state = nested_map(container, "state")
-        if waiting := nested_map(state, "waiting").get("reason"):
+        state = get_nested_map(container, "state")
+        if waiting := get_nested_map(state, "waiting").get("reason"):
             summary.reason = waiting
         elif (terminated := state.get("terminated")) is not None:
-            summary.reason = _termination_reason(terminated)
+            summary.reason = _get_termination_reason(terminated)
             failure = summary.reason if terminated.get("exitCode") else failure
         elif container.get("ready") and "running" in state:
             running = True
@@ -103,7 +103,7 @@ def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
 
 
 def _is_condition_true(status: JsonObject, kind: str) -> bool:
-    return condition_status(status.get("conditions") or (), kind) == "True"
+    return get_condition_status(status.get("conditions") or (), kind) == "True"
 
 
 def _is_gated(status: JsonObject) -> bool:
@@ -112,7 +112,7 @@ def _is_gated(status: JsonObject) -> bool:
 
 
 def _summarize_pod(pod: JsonObject) -> _PodSummary:
-    status = nested_map(pod, "status")
+    status = get_nested_map(pod, "status")
     phase = status.get("phase") or ""
     summary = _PodSummary("SchedulingGated" if _is_gated(status) else status.get("reason") or phase)
     sidecars = _PodSummary("")
@@ -149,7 +149,7 @@ def _format_pod_ip(status: JsonObject) -> str:
 
 
 def _print_pod(pod: JsonObject) -> Sequence[Cell]:
-    spec, status = nested_map(pod, "spec"), nested_map(pod, "status")
+    spec, status = get_nested_map(pod, "spec"), get_nested_map(pod, "status")
     summary = _summarize_pod(pod)
     total = len(spec.get("containers") or ()) + sum(map(_is_sidecar, spec.get("initContainers") or ()))
     return (
@@ -174,39 +174,47 @@ _SUCCEEDED = {
 _FAILED = {"type": "Completed", "status": "True", "reason": "Failed", "message": "The pod failed."}
 
 
-def _pod_row_conditions(pod: JsonObject) -> Sequence[JsonObject]:
-    phase = nested_map(pod, "status").get("phase")
+def _get_pod_row_conditions(pod: JsonObject) -> Sequence[JsonObject]:
+    phase = get_nested_map(pod, "status").get("phase")
     if phase == "Succeeded":
         return (_SUCCEEDED,)
     return (_FAILED,) if phase == "Failed" else ()
 
 
 def _print_pod_template(obj: JsonObject) -> Sequence[Cell]:
-    template = nested_map(obj, "template")
-    return name_of(obj), *containers_and_images(template), format_labels(nested_map(template, "metadata").get("labels"))
+    template = get_nested_map(obj, "template")
+    return (
+        name_of(obj),
+        *format_containers_and_images(template),
+        format_labels(get_nested_map(template, "metadata").get("labels")),
+    )
 
 
 COLUMNS = {
     ("", "Pod"): Columns(
         (
             NAME,
-            string_column("Ready", "The number of ready containers out of the total."),
-            string_column("Status", "The pod's phase, or the reason why a container is not running."),
-            string_column("Restarts", "The number of container restarts and the time since the last one."),
+            build_string_column("Ready", "The number of ready containers out of the total."),
+            build_string_column("Status", "The pod's phase, or the reason why a container is not running."),
+            build_string_column("Restarts", "The number of container restarts and the time since the last one."),
             AGE,
-            string_column("IP", "The pod's first address.", wide=True),
-            string_column("Node", "The node the pod is bound to.", wide=True),
-            string_column("Nominated Node", "The node on which pods are being preempted for this pod.", wide=True),
-            string_column("Readiness Gates", "The number of satisfied readiness gates out of the total.", wide=True),
+            build_string_column("IP", "The pod's first address.", wide=True),
+            build_string_column("Node", "The node the pod is bound to.", wide=True),
+            build_string_column(
+                "Nominated Node", "The node on which pods are being preempted for this pod.", wide=True
+            ),
+            build_string_column(
+                "Readiness Gates", "The number of satisfied readiness gates out of the total.", wide=True
+            ),
         ),
         _print_pod,
-        _pod_row_conditions,
+        _get_pod_row_conditions,
     ),
     ("", "PodTemplate"): build_table(
         _print_pod_template,
         NAME,
-        string_column("Containers", "The names of the template's containers."),
-        string_column("Images", "The images of the template's containers."),
-        string_column("Pod Labels", "The labels of the template's pods."),
+        build_string_column("Containers", "The names of the template's containers."),
+        build_string_column("Images", "The images of the template's containers."),
+        build_string_column("Pod Labels", "The labels of the template's pods."),
     ),
 }

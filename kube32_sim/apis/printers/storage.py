@@ -18,12 +18,12 @@ from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
     age_of,
-    boolean_column,
+    build_boolean_column,
+    build_integer_column,
+    build_string_column,
     build_table,
-    integer_column,
-    name_and_age,
-    nested_map,
-    string_column,
+    get_nested_map,
+    print_name_and_age,
 )
 
 _ACCESS_MODE_ABBREVIATIONS = {
@@ -43,36 +43,36 @@ def _format_class_name(obj: JsonObject, default_keys: Sequence[str]) -> str:
 
 
 def _format_phase(obj: JsonObject) -> str:
-    phase: str = "Terminating" if is_terminating(obj) else nested_map(obj, "status").get("phase", "")
+    phase: str = "Terminating" if is_terminating(obj) else get_nested_map(obj, "status").get("phase", "")
     return phase
 
 
 def _print_volume(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     claim = spec.get("claimRef")
     return (
         name_of(obj),
-        nested_map(spec, "capacity").get("storage", "0"),
+        get_nested_map(spec, "capacity").get("storage", "0"),
         _format_access_modes(spec.get("accessModes")),
         spec.get("persistentVolumeReclaimPolicy", ""),
         _format_phase(obj),
         "" if claim is None else f"{claim.get('namespace', '')}/{claim.get('name', '')}",
         get_storage_class(obj),
         spec.get("volumeAttributesClassName", "<unset>"),
-        nested_map(obj, "status").get("reason", ""),
+        get_nested_map(obj, "status").get("reason", ""),
         age_of(obj),
         spec.get("volumeMode", "<unset>"),
     )
 
 
 def _print_claim(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
+    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     volume = spec.get("volumeName") or ""
     return (
         name_of(obj),
         _format_phase(obj),
         volume,
-        nested_map(status, "capacity").get("storage", "0") if volume else "",
+        get_nested_map(status, "capacity").get("storage", "0") if volume else "",
         _format_access_modes(status.get("accessModes")) if volume else "",
         get_storage_class(obj),
         spec.get("volumeAttributesClassName", "<unset>"),
@@ -97,23 +97,23 @@ def _print_attributes_class(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_attachment(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     return (
         name_of(obj),
         spec.get("attacher", ""),
-        nested_map(spec, "source").get("persistentVolumeName", ""),
+        get_nested_map(spec, "source").get("persistentVolumeName", ""),
         spec.get("nodeName", ""),
-        bool(nested_map(obj, "status").get("attached")),
+        bool(get_nested_map(obj, "status").get("attached")),
         age_of(obj),
     )
 
 
 def _print_csi_node(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), len(nested_map(obj, "spec").get("drivers") or ()), age_of(obj)
+    return name_of(obj), len(get_nested_map(obj, "spec").get("drivers") or ()), age_of(obj)
 
 
 def _print_csi_driver(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     requests = spec.get("tokenRequests")
     return (
         name_of(obj),
@@ -128,7 +128,7 @@ def _print_csi_driver(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_resource_claim(obj: JsonObject) -> Sequence[Cell]:
-    status = nested_map(obj, "status")
+    status = get_nested_map(obj, "status")
     states = ["deleted"] if is_terminating(obj) else []
     if "allocation" in status:
         states.append("allocated")
@@ -140,37 +140,37 @@ def _print_resource_claim(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_resource_slice(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
-    pool = nested_map(spec, "pool").get("name", "")
+    spec = get_nested_map(obj, "spec")
+    pool = get_nested_map(spec, "pool").get("name", "")
     return name_of(obj), spec.get("nodeName", ""), spec.get("driver", ""), pool, age_of(obj)
 
 
-_VOLUME_MODE = string_column("VolumeMode", "Whether the volume is a file system or a block device.", wide=True)
-_ATTRIBUTES = string_column("VolumeAttributesClass", "The name of the VolumeAttributesClass.")
-_STORAGE_CLASS = string_column("StorageClass", "The name of the StorageClass.")
+_VOLUME_MODE = build_string_column("VolumeMode", "Whether the volume is a file system or a block device.", wide=True)
+_ATTRIBUTES = build_string_column("VolumeAttributesClass", "The name of the VolumeAttributesClass.")
+_STORAGE_CLASS = build_string_column("StorageClass", "The name of the StorageClass.")
 
 COLUMNS = {
     ("", "PersistentVolume"): build_table(
         _print_volume,
         NAME,
-        string_column("Capacity", "The size of the volume."),
-        string_column("Access Modes", "How the volume can be mounted."),
-        string_column("Reclaim Policy", "What happens to the volume when it is released."),
-        string_column("Status", "The phase of the volume."),
-        string_column("Claim", "The claim that the volume is bound to."),
+        build_string_column("Capacity", "The size of the volume."),
+        build_string_column("Access Modes", "How the volume can be mounted."),
+        build_string_column("Reclaim Policy", "What happens to the volume when it is released."),
+        build_string_column("Status", "The phase of the volume."),
+        build_string_column("Claim", "The claim that the volume is bound to."),
         _STORAGE_CLASS,
         _ATTRIBUTES,
-        string_column("Reason", "The reason why the volume failed."),
+        build_string_column("Reason", "The reason why the volume failed."),
         AGE,
         _VOLUME_MODE,
     ),
     ("", "PersistentVolumeClaim"): build_table(
         _print_claim,
         NAME,
-        string_column("Status", "The phase of the claim."),
-        string_column("Volume", "The volume that the claim is bound to."),
-        string_column("Capacity", "The size of the bound volume."),
-        string_column("Access Modes", "How the volume can be mounted."),
+        build_string_column("Status", "The phase of the claim."),
+        build_string_column("Volume", "The volume that the claim is bound to."),
+        build_string_column("Capacity", "The size of the bound volume."),
+        build_string_column("Access Modes", "How the volume can be mounted."),
         _STORAGE_CLASS,
         _ATTRIBUTES,
         AGE,
@@ -179,49 +179,52 @@ COLUMNS = {
     ("storage.k8s.io", "StorageClass"): build_table(
         _print_storage_class,
         NAME,
-        string_column("Provisioner", "The provisioner that creates volumes of this class."),
-        string_column("ReclaimPolicy", "What happens to volumes that are released."),
-        string_column("VolumeBindingMode", "When claims are bound."),
-        string_column("AllowVolumeExpansion", "Whether volumes can be expanded."),
+        build_string_column("Provisioner", "The provisioner that creates volumes of this class."),
+        build_string_column("ReclaimPolicy", "What happens to volumes that are released."),
+        build_string_column("VolumeBindingMode", "When claims are bound."),
+        build_string_column("AllowVolumeExpansion", "Whether volumes can be expanded."),
         AGE,
     ),
     ("storage.k8s.io", "VolumeAttributesClass"): build_table(
-        _print_attributes_class, NAME, string_column("DriverName", "The CSI driver that the attributes apply to."), AGE
+        _print_attributes_class,
+        NAME,
+        build_string_column("DriverName", "The CSI driver that the attributes apply to."),
+        AGE,
     ),
     ("storage.k8s.io", "VolumeAttachment"): build_table(
         _print_attachment,
         NAME,
         ColumnDefinition("Attacher", "The driver that attaches the volume.", format="name"),
-        string_column("PV", "The name of the PersistentVolume."),
-        string_column("Node", "The node that the volume is attached to."),
-        boolean_column("Attached", "Whether the volume is attached."),
+        build_string_column("PV", "The name of the PersistentVolume."),
+        build_string_column("Node", "The node that the volume is attached to."),
+        build_boolean_column("Attached", "Whether the volume is attached."),
         AGE,
     ),
     ("storage.k8s.io", "CSINode"): build_table(
-        _print_csi_node, NAME, integer_column("Drivers", "The number of CSI drivers on the node."), AGE
+        _print_csi_node, NAME, build_integer_column("Drivers", "The number of CSI drivers on the node."), AGE
     ),
     ("storage.k8s.io", "CSIDriver"): build_table(
         _print_csi_driver,
         NAME,
-        boolean_column("AttachRequired", "Whether volumes must be attached."),
-        boolean_column("PodInfoOnMount", "Whether the driver needs pod information to mount a volume."),
-        boolean_column("StorageCapacity", "Whether the driver reports capacity."),
-        string_column("TokenRequests", "Audiences of the tokens that the driver requests."),
-        boolean_column("RequiresRepublish", "Whether volumes are republished periodically."),
-        string_column("Modes", "The supported volume lifecycle modes."),
+        build_boolean_column("AttachRequired", "Whether volumes must be attached."),
+        build_boolean_column("PodInfoOnMount", "Whether the driver needs pod information to mount a volume."),
+        build_boolean_column("StorageCapacity", "Whether the driver reports capacity."),
+        build_string_column("TokenRequests", "Audiences of the tokens that the driver requests."),
+        build_boolean_column("RequiresRepublish", "Whether volumes are republished periodically."),
+        build_string_column("Modes", "The supported volume lifecycle modes."),
         AGE,
     ),
-    ("resource.k8s.io", "DeviceClass"): build_table(name_and_age, NAME, AGE),
-    ("resource.k8s.io", "ResourceClaimTemplate"): build_table(name_and_age, NAME, AGE),
+    ("resource.k8s.io", "DeviceClass"): build_table(print_name_and_age, NAME, AGE),
+    ("resource.k8s.io", "ResourceClaimTemplate"): build_table(print_name_and_age, NAME, AGE),
     ("resource.k8s.io", "ResourceClaim"): build_table(
-        _print_resource_claim, NAME, string_column("State", "The allocation state of the claim."), AGE
+        _print_resource_claim, NAME, build_string_column("State", "The allocation state of the claim."), AGE
     ),
     ("resource.k8s.io", "ResourceSlice"): build_table(
         _print_resource_slice,
         NAME,
-        string_column("Node", "The node that provides the devices."),
-        string_column("Driver", "The driver of the devices."),
-        string_column("Pool", "The pool the devices belong to."),
+        build_string_column("Node", "The node that provides the devices."),
+        build_string_column("Driver", "The driver of the devices."),
+        build_string_column("Pool", "The pool the devices belong to."),
         AGE,
     ),
 }

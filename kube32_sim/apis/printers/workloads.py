@@ -15,69 +15,69 @@ from kube32_sim.apis.printers.helpers import (
     NAME,
     SELECTOR,
     age_of,
-    boolean_column,
+    build_boolean_column,
+    build_integer_column,
+    build_string_column,
     build_table,
-    condition_status,
-    containers_and_images,
     format_bool,
+    format_containers_and_images,
     format_labels,
     format_selector,
+    format_selector_or_none,
+    get_condition_status,
+    get_nested_map,
     int_or_zero,
-    integer_column,
-    nested_map,
-    selector_or_none,
-    string_column,
 )
 
 _JOB_CONDITIONS = ("Complete", "Failed", "Suspended", "FailureTarget", "SuccessCriteriaMet")
 
 
 def _print_deployment(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
+    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
         name_of(obj),
         f"{int_or_zero(status.get('readyReplicas'))}/{int_or_zero(spec.get('replicas'))}",
         int_or_zero(status.get("updatedReplicas")),
         int_or_zero(status.get("availableReplicas")),
         age_of(obj),
-        *containers_and_images(nested_map(spec, "template")),
+        *format_containers_and_images(get_nested_map(spec, "template")),
         format_selector(spec.get("selector")),
     )
 
 
-def _replica_cells(obj: JsonObject) -> tuple[Cell, ...]:
-    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
+def _build_replica_cells(obj: JsonObject) -> tuple[Cell, ...]:
+    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
         name_of(obj),
         int_or_zero(spec.get("replicas")),
         int_or_zero(status.get("replicas")),
         int_or_zero(status.get("readyReplicas")),
         age_of(obj),
-        *containers_and_images(nested_map(spec, "template")),
+        *format_containers_and_images(get_nested_map(spec, "template")),
     )
 
 
 def _print_replica_set(obj: JsonObject) -> Sequence[Cell]:
-    return *_replica_cells(obj), selector_or_none(nested_map(obj, "spec").get("selector"))
+    return *_build_replica_cells(obj), format_selector_or_none(get_nested_map(obj, "spec").get("selector"))
 
 
 def _print_replication_controller(obj: JsonObject) -> Sequence[Cell]:
-    return *_replica_cells(obj), format_labels(nested_map(obj, "spec").get("selector"))
+    return *_build_replica_cells(obj), format_labels(get_nested_map(obj, "spec").get("selector"))
 
 
 def _print_stateful_set(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
-    ready = int_or_zero(nested_map(obj, "status").get("readyReplicas"))
+    spec = get_nested_map(obj, "spec")
+    ready = int_or_zero(get_nested_map(obj, "status").get("readyReplicas"))
     return (
         name_of(obj),
         f"{ready}/{int_or_zero(spec.get('replicas'))}",
         age_of(obj),
-        *containers_and_images(nested_map(spec, "template")),
+        *format_containers_and_images(get_nested_map(spec, "template")),
     )
 
 
 def _print_daemon_set(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
+    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
         name_of(obj),
         int_or_zero(status.get("desiredNumberScheduled")),
@@ -85,16 +85,16 @@ def _print_daemon_set(obj: JsonObject) -> Sequence[Cell]:
         int_or_zero(status.get("numberReady")),
         int_or_zero(status.get("updatedNumberScheduled")),
         int_or_zero(status.get("numberAvailable")),
-        format_labels(nested_map(spec, "template", "spec").get("nodeSelector")),
+        format_labels(get_nested_map(spec, "template", "spec").get("nodeSelector")),
         age_of(obj),
-        *containers_and_images(nested_map(spec, "template")),
-        selector_or_none(spec.get("selector")),
+        *format_containers_and_images(get_nested_map(spec, "template")),
+        format_selector_or_none(spec.get("selector")),
     )
 
 
 def _format_job_status(obj: JsonObject) -> str:
-    conditions = nested_map(obj, "status").get("conditions") or ()
-    active = {kind for kind in _JOB_CONDITIONS if condition_status(conditions, kind) == "True"}
+    conditions = get_nested_map(obj, "status").get("conditions") or ()
+    active = {kind for kind in _JOB_CONDITIONS if get_condition_status(conditions, kind) == "True"}
     if is_terminating(obj) and not active & {"Complete", "Failed"}:
         return "Terminating"
     return next((kind for kind in _JOB_CONDITIONS if kind in active), "Running")
@@ -119,21 +119,21 @@ def _format_duration(status: JsonObject) -> Cell:
 
 
 def _print_job(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
+    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
         name_of(obj),
         _format_job_status(obj),
         _format_completions(spec, status),
         _format_duration(status),
         age_of(obj),
-        *containers_and_images(nested_map(spec, "template")),
-        selector_or_none(spec.get("selector")),
+        *format_containers_and_images(get_nested_map(spec, "template")),
+        format_selector_or_none(spec.get("selector")),
     )
 
 
 def _print_cron_job(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
-    job = nested_map(spec, "jobTemplate", "spec")
+    spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
+    job = get_nested_map(spec, "jobTemplate", "spec")
     last = status.get("lastScheduleTime")
     return (
         name_of(obj),
@@ -143,8 +143,8 @@ def _print_cron_job(obj: JsonObject) -> Sequence[Cell]:
         len(status.get("active") or ()),
         Age(last) if last else "<none>",
         age_of(obj),
-        *containers_and_images(nested_map(job, "template")),
-        selector_or_none(job.get("selector")),
+        *format_containers_and_images(get_nested_map(job, "template")),
+        format_selector_or_none(job.get("selector")),
     )
 
 
@@ -162,12 +162,12 @@ def _format_owner(owner: JsonObject) -> str:
 
 
 def _print_disruption_budget(obj: JsonObject) -> Sequence[Cell]:
-    spec = nested_map(obj, "spec")
+    spec = get_nested_map(obj, "spec")
     return (
         name_of(obj),
         str(spec.get("minAvailable", "N/A")),
         str(spec.get("maxUnavailable", "N/A")),
-        int_or_zero(nested_map(obj, "status").get("disruptionsAllowed")),
+        int_or_zero(get_nested_map(obj, "status").get("disruptionsAllowed")),
         age_of(obj),
     )
 
@@ -180,9 +180,9 @@ def _print_priority_class(obj: JsonObject) -> Sequence[Cell]:
 _REPLICA_COLUMNS = build_table(
     _print_replica_set,
     NAME,
-    integer_column("Desired", "Desired number of pods."),
-    integer_column("Current", "Current number of pods."),
-    integer_column("Ready", "Number of ready pods."),
+    build_integer_column("Desired", "Desired number of pods."),
+    build_integer_column("Current", "Current number of pods."),
+    build_integer_column("Ready", "Number of ready pods."),
     AGE,
     CONTAINERS,
     IMAGES,
@@ -193,9 +193,9 @@ COLUMNS = {
     ("apps", "Deployment"): build_table(
         _print_deployment,
         NAME,
-        string_column("Ready", "Ready pods out of the desired number."),
-        string_column("Up-to-date", "Number of pods that use the current template."),
-        string_column("Available", "Number of pods that have been ready for at least minReadySeconds."),
+        build_string_column("Ready", "Ready pods out of the desired number."),
+        build_string_column("Up-to-date", "Number of pods that use the current template."),
+        build_string_column("Available", "Number of pods that have been ready for at least minReadySeconds."),
         AGE,
         CONTAINERS,
         IMAGES,
@@ -206,7 +206,7 @@ COLUMNS = {
     ("apps", "StatefulSet"): build_table(
         _print_stateful_set,
         NAME,
-        string_column("Ready", "Ready pods out of the desired number."),
+        build_string_column("Ready", "Ready pods out of the desired number."),
         AGE,
         CONTAINERS,
         IMAGES,
@@ -214,12 +214,12 @@ COLUMNS = {
     ("apps", "DaemonSet"): build_table(
         _print_daemon_set,
         NAME,
-        integer_column("Desired", "Number of nodes that should run the pod."),
-        integer_column("Current", "Number of eligible nodes that run the pod."),
-        integer_column("Ready", "Number of nodes with a ready pod."),
-        integer_column("Up-to-date", "Number of nodes whose pod uses the current template."),
-        integer_column("Available", "Number of nodes with an available pod."),
-        string_column("Node Selector", "Labels of the nodes that should run the pod."),
+        build_integer_column("Desired", "Number of nodes that should run the pod."),
+        build_integer_column("Current", "Number of eligible nodes that run the pod."),
+        build_integer_column("Ready", "Number of nodes with a ready pod."),
+        build_integer_column("Up-to-date", "Number of nodes whose pod uses the current template."),
+        build_integer_column("Available", "Number of nodes with an available pod."),
+        build_string_column("Node Selector", "Labels of the nodes that should run the pod."),
         AGE,
         CONTAINERS,
         IMAGES,
@@ -228,16 +228,16 @@ COLUMNS = {
     ("apps", "ControllerRevision"): build_table(
         _print_controller_revision,
         NAME,
-        string_column("Controller", "The controller that owns the revision."),
-        string_column("Revision", "The revision number."),
+        build_string_column("Controller", "The controller that owns the revision."),
+        build_string_column("Revision", "The revision number."),
         AGE,
     ),
     ("batch", "Job"): build_table(
         _print_job,
         NAME,
-        string_column("Status", "Status of the job."),
-        string_column("Completions", "Succeeded pods out of the desired number."),
-        string_column("Duration", "How long the job took, or has been running."),
+        build_string_column("Status", "Status of the job."),
+        build_string_column("Completions", "Succeeded pods out of the desired number."),
+        build_string_column("Duration", "How long the job took, or has been running."),
         AGE,
         CONTAINERS,
         IMAGES,
@@ -246,11 +246,11 @@ COLUMNS = {
     ("batch", "CronJob"): build_table(
         _print_cron_job,
         NAME,
-        string_column("Schedule", "When jobs start, in cron format."),
-        string_column("Timezone", "The time zone of the schedule."),
-        boolean_column("Suspend", "Whether the creation of new jobs is suspended."),
-        integer_column("Active", "The number of jobs that are running."),
-        string_column("Last Schedule", "Time since the last job was scheduled."),
+        build_string_column("Schedule", "When jobs start, in cron format."),
+        build_string_column("Timezone", "The time zone of the schedule."),
+        build_boolean_column("Suspend", "Whether the creation of new jobs is suspended."),
+        build_integer_column("Active", "The number of jobs that are running."),
+        build_string_column("Last Schedule", "Time since the last job was scheduled."),
         AGE,
         CONTAINERS,
         IMAGES,
@@ -259,17 +259,17 @@ COLUMNS = {
     ("policy", "PodDisruptionBudget"): build_table(
         _print_disruption_budget,
         NAME,
-        string_column("Min Available", "The number of pods that must stay available."),
-        string_column("Max Unavailable", "The number of pods that may be unavailable."),
-        integer_column("Allowed Disruptions", "The number of pods that may be evicted now."),
+        build_string_column("Min Available", "The number of pods that must stay available."),
+        build_string_column("Max Unavailable", "The number of pods that may be unavailable."),
+        build_integer_column("Allowed Disruptions", "The number of pods that may be evicted now."),
         AGE,
     ),
     ("scheduling.k8s.io", "PriorityClass"): build_table(
         _print_priority_class,
         NAME,
-        integer_column("Value", "The priority of pods in this class."),
-        boolean_column("Global-Default", "Whether this is the default class for pods."),
+        build_integer_column("Value", "The priority of pods in this class."),
+        build_boolean_column("Global-Default", "Whether this is the default class for pods."),
         AGE,
-        string_column("PreemptionPolicy", "Whether pods in this class can preempt other pods."),
+        build_string_column("PreemptionPolicy", "Whether pods in this class can preempt other pods."),
     ),
 }

@@ -32,7 +32,7 @@ class BootstrapObject(NamedTuple):
 
 
 @cache
-def bootstrap_objects() -> tuple[BootstrapObject, ...]:
+def load_bootstrap_objects() -> tuple[BootstrapObject, ...]:
     """Return the default roles and bindings in dependency order. The result is cached; do not modify it."""
     data = tomllib.loads(Path(__file__).with_name("bootstrap_roles.toml").read_text(encoding="utf-8"))
     controllers = {CONTROLLER_PREFIX + name: text for name, text in data["controllers"].items()}

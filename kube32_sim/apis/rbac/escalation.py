@@ -85,7 +85,7 @@ class _RuleIndex:
     def _find_missing_resources(self, rule: JsonObject, verbs: Masks) -> Iterator[JsonObject]:
         groups = [(group, self._match_rules("apiGroups", group, "*")) for group in rule.get("apiGroups") or ()]
         resources = [
-            (name, self._match_rules("resources", name, "*", _wildcard_subresource(name)))
+            (name, self._match_rules("resources", name, "*", _to_wildcard_subresource(name)))
             for name in rule.get("resources") or ()
         ]
         names: Masks = [("", self._any_name_mask)]
@@ -115,7 +115,7 @@ class _RuleIndex:
         return mask & self._any_name_mask
 
 
-def _wildcard_subresource(resource: str) -> str:
+def _to_wildcard_subresource(resource: str) -> str:
     """Convert `pods/log` to `*/log`. Return a plain resource unchanged."""
     _, slash, subresource = resource.partition("/")
     return f"*/{subresource}" if slash else resource

@@ -68,14 +68,14 @@ def validate_device_class(spec: JsonObject) -> list[FieldError]:
 
 def validate_resource_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
     """Validate the spec of a ResourceClaim."""
-    devices, path, requests = spec.get("devices") or {}, f"{path}.devices", _request_names(spec)
+    devices, path, requests = spec.get("devices") or {}, f"{path}.devices", _collect_request_names(spec)
     errors = validate_set(devices.get("requests"), _MAX_ITEMS, _validate_request, f"{path}.requests", "name")
     for field, check in (("constraints", _validate_constraint), ("config", _validate_config)):
         errors += validate_list(devices.get(field), _MAX_ITEMS, partial(check, requests), f"{path}.{field}")
     return errors
 
 
-def _request_names(spec: JsonObject) -> set[str]:
+def _collect_request_names(spec: JsonObject) -> set[str]:
     """Return the names of a claim's requests, and `request/subrequest` for each subrequest."""
     requests = {item.get("name", ""): item for item in (spec.get("devices") or {}).get("requests") or ()}
     return set(requests).union(
@@ -178,7 +178,7 @@ def _validate_selector(selector: JsonObject, path: str) -> list[FieldError]:
     return validate_length(source, _MAX_TEXT_LENGTH, path) or validate_format(source, validate_device_expression, path)
 
 
-def allocation_results(claim: JsonObject) -> Sequence[JsonObject]:
+def get_allocation_results(claim: JsonObject) -> Sequence[JsonObject]:
     """Return the entries of `status.allocation.devices.results`."""
     return claim.get("status", {}).get("allocation", {}).get("devices", {}).get("results") or ()
 
@@ -188,7 +188,9 @@ def validate_claim_status(claim: JsonObject, old: JsonObject) -> list[FieldError
     status, old_status = claim["status"], old.get("status", {})
     consumers, allocation, path = status.get("reservedFor", ()), status.get("allocation"), "status.reservedFor"
     errors = validate_set(consumers, _MAX_CONSUMERS, _validate_consumer, path, "uid")
-    errors += _validate_device_statuses(status.get("devices", ()), set(map(_device_id, allocation_results(claim))))
+    errors += _validate_device_statuses(
+        status.get("devices", ()), set(map(_format_device_id, get_allocation_results(claim)))
+    )
     old_consumers = old_status.get("reservedFor", ())
     if consumers and allocation is None:
         errors.append(forbidden_field(path, "may not be specified when `allocated` is not set"))
@@ -199,7 +201,7 @@ def validate_claim_status(claim: JsonObject, old: JsonObject) -> list[FieldError
         return errors
     if "allocation" in old_status:
         return errors + validate_immutable(allocation, old_status["allocation"], "status.allocation")
-    return errors + _validate_allocation(allocation, _request_names(claim["spec"]))
+    return errors + _validate_allocation(allocation, _collect_request_names(claim["spec"]))
 
 
 def _validate_consumer(consumer: JsonObject, path: str) -> list[FieldError]:
@@ -224,7 +226,7 @@ def _validate_allocation(allocation: JsonObject, requests: Collection[str]) -> l
     return errors
 
 
-def _device_id(device: JsonObject) -> str:
+def _format_device_id(device: JsonObject) -> str:
     return "/".join(device[field] for field in ("driver", "pool", "device", "shareID") if field in device)
 
 
@@ -248,8 +250,8 @@ def _validate_device_statuses(devices: Sequence[JsonObject], allocated: Collecti
     for index, device in enumerate(devices):
         path, network = f"status.devices[{index}]", device.get("networkData", {})
         errors += _validate_device_id(device, path) + _validate_share_id(device, path)
-        if _device_id(device) not in allocated:
-            errors.append(invalid_value(path, _device_id(device), "must be an allocated device in the claim"))
+        if _format_device_id(device) not in allocated:
+            errors.append(invalid_value(path, _format_device_id(device), "must be an allocated device in the claim"))
         errors += validate_max_items(device.get("conditions") or (), f"{path}.conditions", _MAX_CONDITIONS)
         errors += validate_conditions(device.get("conditions"), f"{path}.conditions")
         if "data" in device:
@@ -257,7 +259,7 @@ def _validate_device_statuses(devices: Sequence[JsonObject], allocated: Collecti
         for field, maximum in (("interfaceName", 256), ("hardwareAddress", 128)):
             errors += validate_length(network.get(field, ""), maximum, f"{path}.networkData.{field}")
         errors += validate_set(network.get("ips"), _MAX_ADDRESSES, _validate_address, f"{path}.networkData.ips")
-    return errors + validate_unique([_device_id(device) for device in devices], "status.devices")
+    return errors + validate_unique([_format_device_id(device) for device in devices], "status.devices")
 
 
 def _validate_address(text: str, path: str) -> list[FieldError]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apis.cel.environment import CompileError, Environment
-from kube32_sim.apis.cel.types import BOOL, DYN, STRING, map_of, object_type
+from kube32_sim.apis.cel.types import BOOL, DYN, STRING, build_object_type, map_of
 
 _FIELDS = {
     "driver": STRING,
@@ -11,7 +11,7 @@ _FIELDS = {
     "attributes": map_of(map_of(DYN)),
     "capacity": map_of(map_of(DYN)),
 }
-_ENVIRONMENT = Environment({"device": object_type("kubernetes.DRADevice", _FIELDS)})
+_ENVIRONMENT = Environment({"device": build_object_type("kubernetes.DRADevice", _FIELDS)})
 
 
 def validate_device_expression(expression: str) -> list[str]:

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 from kube32_sim.apis.core.pod.validation.volumes import validate_claim_template_metadata
 from kube32_sim.apis.resource.claims import (
-    allocation_results,
+    get_allocation_results,
     validate_claim_status,
     validate_device_class,
     validate_resource_claim,
@@ -71,7 +71,7 @@ class ResourceClaimStrategy(SpecStrategy):
         self.default_status(obj)
 
     def default_status(self, obj: JsonObject) -> None:
-        for result in allocation_results(obj):
+        for result in get_allocation_results(obj):
             _default_tolerations(result)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
@@ -81,8 +81,8 @@ class ResourceClaimStrategy(SpecStrategy):
         return validate_immutable(obj["spec"], old["spec"], "spec")
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        granted = any(result.get("adminAccess") for result in allocation_results(old))
-        results = () if granted else allocation_results(obj)
+        granted = any(result.get("adminAccess") for result in get_allocation_results(old))
+        results = () if granted else get_allocation_results(obj)
         errors = _validate_admin_access(results, "status.allocation.devices.results", context)
         return errors + validate_claim_status(obj, old)
 

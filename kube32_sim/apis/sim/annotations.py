@@ -151,13 +151,13 @@ def validate_sim_annotations(kind: str, metadata: Mapping[str, Any]) -> list[str
         if name.startswith(PREFIX):
             rule = KNOWN_ANNOTATIONS[kind].get(name)
             if rule is None:
-                warnings.append(_unknown_annotation_message(name, kind))
+                warnings.append(_format_unknown_annotation_message(name, kind))
             elif not rule.is_valid(text):
                 warnings.append(f"annotation {name} is {rule.error_detail}: {text!r}")
     return warnings
 
 
-def _unknown_annotation_message(name: str, kind: str) -> str:
+def _format_unknown_annotation_message(name: str, kind: str) -> str:
     for other, known in KNOWN_ANNOTATIONS.items():
         if name in known:
             return f"annotation {name} belongs on a {other}, not on a {kind}"

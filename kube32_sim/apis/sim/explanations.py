@@ -18,7 +18,7 @@ from kube32_sim.apis.sim.schema_helpers import (
 NAMESPACE, NAME = string("Namespace of the object. Defaults to default."), string("Name of the object.")
 
 
-def _ref_array_schema(name: str, description: str) -> JsonObject:
+def _build_ref_array_schema(name: str, description: str) -> JsonObject:
     return {"description": description, "items": {"$ref": sim_reference(name, "")["$ref"]}, "type": ["array", "null"]}
 
 
@@ -56,8 +56,8 @@ def _build_status_schema() -> JsonObject:
             "recordedSince": reference(_TIME, "Time at which this server started recording causes."),
             "pod": sim_reference("ExplainedState", "Current state of the pod."),
             "summary": string("One-sentence summary of the pod's current state."),
-            "causes": _ref_array_schema("ExplainedCause", "The chain of causes, in chronological order."),
-            "nodes": _ref_array_schema(
+            "causes": _build_ref_array_schema("ExplainedCause", "The chain of causes, in chronological order."),
+            "nodes": _build_ref_array_schema(
                 "ExplainedNode", "For a pending pod, the reason why it does not fit on each node."
             ),
             "nodesLeftOut": integer("Number of nodes omitted from the list."),

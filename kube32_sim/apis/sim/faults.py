@@ -19,7 +19,7 @@ from kube32_sim.apis.sim.schema_helpers import (
 _DURATION = "A Go duration (500ms, 15s, 1m30s) or a number of seconds."
 
 
-def _ref_array_schema(name: str, description: str) -> JsonObject:
+def _build_ref_array_schema(name: str, description: str) -> JsonObject:
     return {"description": description, "items": sim_reference(name, description), "type": ["array", "null"]}
 
 
@@ -34,7 +34,7 @@ def definitions() -> dict[str, JsonObject]:
         "Fault rules and a random seed. The same sequence of requests always gets the same faults.",
         {
             "seed": integer("Seed for all random decisions. Defaults to 0."),
-            "rules": _ref_array_schema("FaultRule", "Rules, evaluated in order until one fails the request."),
+            "rules": _build_ref_array_schema("FaultRule", "Rules, evaluated in order until one fails the request."),
         },
     )
     return {
@@ -112,8 +112,8 @@ def _build_status_schemas() -> dict[str, JsonObject]:
         {
             "since": reference(f"{META}.MicroTime", "Time at which the scenario was set."),
             "requests": integer("Number of requests evaluated."),
-            "rules": _ref_array_schema("FaultRuleStatus", "Counters for each rule."),
-            "transcript": _ref_array_schema("InjectedFault", "The most recently injected faults, oldest first."),
+            "rules": _build_ref_array_schema("FaultRuleStatus", "Counters for each rule."),
+            "transcript": _build_ref_array_schema("InjectedFault", "The most recently injected faults, oldest first."),
             "forgotten": integer("Number of older faults dropped from the transcript."),
         },
     )

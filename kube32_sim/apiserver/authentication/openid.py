@@ -11,7 +11,7 @@ from kube32_sim.apis.core.service_account_tokens import (
     JWKS_PATH,
     SigningKey,
     build_jwks,
-    openid_configuration,
+    build_openid_configuration,
 )
 from kube32_sim.apiserver.endpoints.responses import build_response
 
@@ -26,4 +26,4 @@ def serve_document(path: str, method: str, address: str, key: SigningKey) -> web
         raise errors.method_not_allowed()
     if path == JWKS_PATH:
         return build_response(orjson.dumps(build_jwks(key)), 200, "application/jwk-set+json", (), CACHE_HEADERS)
-    return build_response(orjson.dumps(openid_configuration(address)), 200, "application/json", (), CACHE_HEADERS)
+    return build_response(orjson.dumps(build_openid_configuration(address)), 200, "application/json", (), CACHE_HEADERS)

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.tables import parse_include_policy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
-from kube32_sim.apis.printers import columns_for
+from kube32_sim.apis.printers import get_columns
 from kube32_sim.apiserver.admission.plugins.lifecycle import check_namespace
 from kube32_sim.apiserver.endpoints import board_requests, bodies, reviews
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
@@ -167,7 +167,7 @@ class ResourceHandler:
             return self._respond(context.accepted, orjson.dumps(obj), status, warnings)
         group, _, version = obj["apiVersion"].rpartition("/")
         resource_type = replace(
-            bodies.build_body_type(group, version, obj["kind"]), columns=columns_for(group, obj["kind"])
+            bodies.build_body_type(group, version, obj["kind"]), columns=get_columns(group, obj["kind"])
         )
         body = self._select_format(context, is_list=False).encode_unstored(resource_type, obj)
         return self._respond(context.accepted, body, status, warnings)

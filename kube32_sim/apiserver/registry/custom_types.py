@@ -28,9 +28,9 @@ from kube32_sim.apis.apiextensions.naming import (
     CRD_RESOURCE,
     FINALIZER,
     UsedNames,
+    build_terminating_status,
     compute_status,
     is_condition_true,
-    terminating_status,
 )
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -363,8 +363,8 @@ class CRDController:
                     self._registry.clock.spawn(self._try_remove_finalizer(name), f"finalize CRD {name}")
 
             served.unwatch = self._store.subscribe(on_event, [group_resource])
-        if terminating_status(stored.object(), *condition, now) != stored.object().get("status"):
-            await self._write_status(stored, lambda current: terminating_status(current, *condition, now))
+        if build_terminating_status(stored.object(), *condition, now) != stored.object().get("status"):
+            await self._write_status(stored, lambda current: build_terminating_status(current, *condition, now))
 
     async def _try_remove_finalizer(self, name: str) -> None:
         """Remove the cleanup finalizer in the background, logging API errors."""
@@ -405,7 +405,7 @@ class CRDController:
             served.type.terminating = False
         condition = "False", "InstanceDeletionCompleted", "removed all instances"
         now = self._registry.clock.timestamp()
-        await self._write_status(stored, lambda current: terminating_status(current, *condition, now))
+        await self._write_status(stored, lambda current: build_terminating_status(current, *condition, now))
 
 
 CHECK_INTERVAL = 5.0  # seconds

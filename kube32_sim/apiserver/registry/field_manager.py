@@ -53,7 +53,7 @@ from kube32_sim.apimachinery.schema import OBJECT_META
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import conversion
-from kube32_sim.apis.autoscaling.scale import replicas_path
+from kube32_sim.apis.autoscaling.scale import get_replicas_path
 
 # During a scale write, the Scale gets temporary managedFields listing the owners of the parent's replicas field. Any
 # change of ownership is then copied back to the parent.
@@ -441,7 +441,7 @@ class FieldManager:
 
 
 def _replicas_field_path(writer: ManagerInfo) -> tuple[str, ...]:
-    return to_field_path(replicas_path(writer.resource_type))
+    return to_field_path(get_replicas_path(writer.resource_type))
 
 
 def _build_scale_write(writer: ManagerInfo) -> ManagedWrite:

@@ -18,7 +18,7 @@ from kube32_sim.apis.core.service_account_tokens import (
     ISSUER,
     LEGACY_ISSUER,
     SigningKey,
-    user_from_claims,
+    build_user_from_claims,
 )
 from kube32_sim.apiserver.registry import reviews
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -60,12 +60,12 @@ class BearerTokenAuthenticator:
         user = self._find_static_user(token)
         if user is not None:
             return _check_audiences(user, API_AUDIENCES, targets)
-        if service_account_tokens.unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
+        if service_account_tokens.read_unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
             return None
         claims = service_account_tokens.verify_token(token, self._key)
         if claims is None:
             return AuthenticationResult(None)
-        result = _check_audiences(user_from_claims(claims), claims.get("aud") or API_AUDIENCES, targets)
+        result = _check_audiences(build_user_from_claims(claims), claims.get("aud") or API_AUDIENCES, targets)
         failure = result.failure or self._check_expiry(claims) or self._check_revoked(claims, token)
         return AuthenticationResult(None, failure=failure) if failure else result
 
@@ -84,7 +84,7 @@ class BearerTokenAuthenticator:
 
     def _check_revoked(self, claims: JsonObject, token: str) -> str:
         """Return an error message if the ServiceAccount or bound object was deleted or replaced, otherwise ""."""
-        details = service_account_tokens.private_claims(claims)
+        details = service_account_tokens.get_private_claims(claims)
         namespace, account = details["namespace"], details["serviceaccount"]
         obj = self._cluster.get(("", "serviceaccounts"), namespace, account["name"])
         if obj is None:

@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.util.offload import offload
-from kube32_sim.apis.builtin import deprecation_warning
+from kube32_sim.apis.builtin import get_deprecation_warning
 from kube32_sim.apiserver.authentication import impersonation, openid
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authorization import authorize, authorize_create_on_update, build_attributes
@@ -210,7 +210,7 @@ class ApiHandler:
             return plain_not_found()
         context = RequestContext(request, info, query, user, paths.resolve(self._registry.table, info))
         holder.info = info
-        deprecation = deprecation_warning(context.resource_type)
+        deprecation = get_deprecation_warning(context.resource_type)
         warnings = [] if deprecation is None else [deprecation]
         for text in warnings:
             context.stream_headers.add(*warning_header(text))

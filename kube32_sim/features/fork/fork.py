@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.hosts import client_host
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.features.fork.lazy_handler import LazyHandler
@@ -165,7 +165,7 @@ async def create_fork(
     # Do not await below this line: the state must be copied atomically.
     fork_clock.resume(clock.now())
     fork_point = f"revision {store.revision} at {fork_clock.now():.6f}"
-    table, fork_ids = builtin_table(), ids.fork(fork_point)
+    table, fork_ids = build_builtin_table(), ids.fork(fork_point)
     assert isinstance(store, MemoryStore)  # every backend subclasses MemoryStore
     fork_store = clone_store(store, table, fork_clock)
     scheme = "https" if credentials.context is not None else "http"

@@ -8,7 +8,13 @@ from dataclasses import replace
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.quantity import Quantity, add, parse, sub
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.quota_usage import PODS, group_resource_for, hard_limits, scoped_usage, total_usage
+from kube32_sim.apis.core.quota_usage import (
+    PODS,
+    compute_scoped_usage,
+    compute_total_usage,
+    find_group_resource,
+    parse_hard_limits,
+)
 from kube32_sim.apiserver.admission.plugins import (
     AdmissionConfig,
     limit_ranger,
@@ -57,9 +63,11 @@ class QuotaLedger(StateLookup):
         self._objects = {quota.QUOTAS: {}, OTHER_KINDS["Namespace"]: state.index("Namespace")}
         self._restricted = find_restricted_namespaces(state)
         for key, obj in state.index("ResourceQuota").items():
-            hard = {name: limit.text for name, limit in hard_limits(obj).items() if group_resource_for(name) == PODS}
+            hard = {
+                name: limit.text for name, limit in parse_hard_limits(obj).items() if find_group_resource(name) == PODS
+            }
             spec, pods = obj.get("spec") or {}, (pod for pod in state.pods if _get_namespace(pod) == key[0])
-            used = {name: amount.text for name, amount in total_usage(spec, hard, PODS, pods).items()}
+            used = {name: amount.text for name, amount in compute_total_usage(spec, hard, PODS, pods).items()}
             if state.namespaces is None and key[0] not in map(_get_namespace, (*state.pods, *state.replaced)):
                 reported = (obj.get("status") or {}).get("used") or {}  # A file may omit the pods.
                 used = {name: reported.get(name, amount) for name, amount in used.items()}
@@ -86,7 +94,7 @@ class QuotaLedger(StateLookup):
     def _adjust_usage(self, pod: JsonObject, combine: Callable[[Quantity, Quantity], Quantity]) -> None:
         for obj in self.list(quota.QUOTAS, _get_namespace(pod)):
             used = obj["status"]["used"]
-            for name, amount in scoped_usage(obj["spec"], used, PODS, pod).items():
+            for name, amount in compute_scoped_usage(obj["spec"], used, PODS, pod).items():
                 used[name] = combine(parse(used[name]), amount).text
 
 

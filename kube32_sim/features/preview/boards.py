@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
-from kube32_sim.apis.core.node_state import node_type_name, reports_free_resources, simulated_node_type
+from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_node_type, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
@@ -169,13 +169,13 @@ def _find_node_type(node: JsonObject) -> NodeType | None:
 
     For a real board, the memory, PSRAM and SD card sizes come from the node's status instead of the type's defaults.
     """
-    if not node_type_name(node):
+    if not get_node_type_name(node):
         return None
     from kube32_sim.kubelet.firewall import parse_amount
     from kube32_sim.kubelet.node_types import PSRAM, SD, node_type_of
 
     node_type, status = node_type_of(node), node.get("status") or {}
-    if node_type is None or (chip := node_type.chip) is None or simulated_node_type(node):
+    if node_type is None or (chip := node_type.chip) is None or get_simulated_node_type(node):
         return node_type
     capacity = status.get("capacity") or status.get("allocatable") or {}
     memory, psram, card = (parse_amount(capacity.get(name)) for name in ("memory", PSRAM, SD))

@@ -10,7 +10,7 @@ from pathlib import Path
 from kube32_controllers.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import node_type_name, reports_free_resources
+from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.features.preview.boards import KubeletAdmission
 from kube32_sim.features.preview.placements import ClusterState
@@ -144,7 +144,7 @@ def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
     defined = {name: board for name, board in load_node_types(board_file).items() if board.definition}
 
     def annotate(node: JsonObject) -> JsonObject:
-        board = defined.get(node_type_name(node))
+        board = defined.get(get_node_type_name(node))
         if board is None:
             return node
         annotations = {**(node["metadata"].get("annotations") or {}), BOARD_DEFINITION: board.definition}

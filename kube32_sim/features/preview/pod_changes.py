@@ -10,7 +10,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, container_requests_or_limits
+from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, get_container_requests_or_limits
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.filters import find_untolerated_taint
@@ -141,7 +141,7 @@ def list_container_requests(pod: JsonObject, *, defaults: bool) -> list[Containe
     requests, has_memory = list[ContainerRequest](), False
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(pod["spec"].get(kind) or ()):
-            for resource, text in container_requests_or_limits(container).items():
+            for resource, text in get_container_requests_or_limits(container).items():
                 has_memory = has_memory or resource == "memory"
                 try:
                     nanos = quantity.parse(str(text)).nanos

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import container_requests_or_limits, effective_pod_requests
+from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 
 MAX_AMOUNT = 2**53  # Larger amounts are capped, so that sums and percentages fit in 64 bits.
 SCORING_DEFAULTS = {"cpu": "100m", "memory": "200Mi"}
@@ -22,11 +22,11 @@ def pod_requests(spec: JsonObject, defaults: Mapping[str, str] | None = None) ->
     """Return a pod's effective requests. `defaults` apply to each container that omits the resource."""
 
     def container_nanos(container: JsonObject) -> dict[str, int]:
-        requests = container_requests_or_limits(container)
-        # `effective_pod_requests` also passes the overhead and the pod-level resources, which have no image.
+        requests = get_container_requests_or_limits(container)
+        # `compute_effective_pod_requests` also passes the overhead and the pod-level resources, which have no image.
         return _parse_nanos({**defaults, **requests} if defaults and "image" in container else requests)
 
-    return _round_up(effective_pod_requests(spec, container_nanos, {}))
+    return _round_up(compute_effective_pod_requests(spec, container_nanos, {}))
 
 
 def resized_resources(container: JsonObject, container_status: JsonObject, status: JsonObject) -> JsonObject | None:
@@ -37,7 +37,7 @@ def resized_resources(container: JsonObject, container_status: JsonObject, statu
     """
     if container_status.get("resources") is None:
         return container.get("resources")
-    desired = container_requests_or_limits(container)
+    desired = get_container_requests_or_limits(container)
     sources = [container_status["resources"].get("requests") or {}, container_status.get("allocatedResources") or {}]
     if sources[0] == desired and sources[1] in (desired, {}):
         return container.get("resources")

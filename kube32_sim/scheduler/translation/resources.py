@@ -7,7 +7,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import container_requests_or_limits
+from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
 
 Nanos = dict[str, int]  # billionths of a unit by resource, so sums are exact and rounded only once
 
@@ -41,7 +41,7 @@ def effective_requests(pod: JsonObject) -> tuple[int, ...]:
     ignored if the resize is infeasible. Raises `QuantityError` for an invalid quantity.
     """
     spec, status = pod["spec"], pod.get("status") or {}
-    totals = [_sum_requests(spec, container_requests_or_limits)]
+    totals = [_sum_requests(spec, get_container_requests_or_limits)]
     statuses = {
         entry["name"]: entry
         for entry in (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
@@ -64,7 +64,7 @@ def iter_requests(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
     for field in ("containers", "initContainers"):
         for index, container in enumerate(spec.get(field) or ()):
             requests = (container.get("resources") or {}).get("requests") or {}
-            for name, amount in container_requests_or_limits(container).items():
+            for name, amount in get_container_requests_or_limits(container).items():
                 kind = "requests" if name in requests else "limits"
                 yield f"spec.{field}[{index}].resources.{kind}[{name}]", name, amount
 
@@ -110,7 +110,7 @@ def _allocated_requests(
     status = statuses.get(container.get("name", ""), {})
     if "allocatedResources" in status:
         return status["allocatedResources"] or {}
-    return {} if infeasible else container_requests_or_limits(container)
+    return {} if infeasible else get_container_requests_or_limits(container)
 
 
 def _actuated_requests(

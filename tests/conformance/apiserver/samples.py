@@ -10,7 +10,7 @@ import yaml
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 
 
 @dataclass(frozen=True)
@@ -34,7 +34,7 @@ class Sample:
         return {"apiVersion": self.resource_type.api_version, "kind": self.resource_type.kind, **obj}
 
 
-_TYPES = {f"{entry.api_version}/{entry.kind}": entry for entry in builtin_table()}
+_TYPES = {f"{entry.api_version}/{entry.kind}": entry for entry in build_builtin_table()}
 _CONTENT = yaml.load(Path(__file__).with_suffix(".yaml").read_text(), yaml.CSafeLoader)
 SAMPLES = {key: Sample(_TYPES[key], variants) for key, variants in _CONTENT.items()}
 """Samples by API version and kind, such as `apps/v1/Deployment`."""

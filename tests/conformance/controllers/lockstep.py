@@ -27,7 +27,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import rfc3339
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import PODS, Client, Resource
 from kube32_sim.cluster.controller_manager import CONTROLLER_MANAGER
 from kube32_sim.features.why.journal import REMOVED
@@ -46,7 +46,9 @@ _KINDS = {
     ("rbac.authorization.k8s.io", "v1"): "ClusterRole",
     ("storage.k8s.io", "v1"): "StorageClass VolumeAttributesClass",
 }
-TYPES = {item.kind: item for item in builtin_table() if item.kind in _KINDS.get((item.group, item.version), "").split()}
+TYPES = {
+    item.kind: item for item in build_builtin_table() if item.kind in _KINDS.get((item.group, item.version), "").split()
+}
 
 
 def _scope_of(obj: JsonObject) -> str:

@@ -6,13 +6,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.discovery import sorted_group_versions
 from tests.support.kubectl import Kubectl
 from tests.support.text import section
 
 OPENAPI_V2 = ("--output", "plaintext-openapiv2")
-KINDS = sorted((row.plural, row.api_version, row.kind) for row in builtin_table())
+KINDS = sorted((row.plural, row.api_version, row.kind) for row in build_builtin_table())
 
 
 @pytest.mark.slow
@@ -31,7 +31,7 @@ def test_explain_recursive_works_for_every_kind(kubectl: Kubectl) -> None:
 
 @pytest.mark.slow
 def test_explain_with_openapi_v2_works_for_every_group(kubectl: Kubectl) -> None:
-    table = builtin_table()
+    table = build_builtin_table()
     for group, versions in sorted_group_versions(table).items():
         resource = table.resource_types(group, versions[0])[-1]
         text = kubectl.run_without_warnings(

@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.serializer.yamltext import YamlError, loads
-from kube32_sim.apis.core.pod.requests import container_requests_or_limits, effective_pod_requests
+from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.apiserver import ui
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler import kube32
@@ -93,8 +93,8 @@ specs = st.fixed_dictionaries(
 def test_pod_requests_match_scheduler(modules: Modules, spec: dict[str, Any]) -> None:
     amounts = pod_request(spec).amounts
     assert modules("quantities.js", "boardRequests", spec)[:-1] == [amounts[index] for index in RESOURCE_INDEXES]
-    totals = effective_pod_requests(
-        spec, lambda item: {name: parse_amount(text) for name, text in container_requests_or_limits(item).items()}
+    totals = compute_effective_pod_requests(
+        spec, lambda item: {name: parse_amount(text) for name, text in get_container_requests_or_limits(item).items()}
     )
     assert modules("quantities.js", "podRequests", spec)[0] == totals["memory"]
     assert modules("quantities.js", "podRequests", spec)[-1] == pod_requests(spec).get("cpu", 0)

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
+from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 from kube32_sim.apiserver import bootstrap as bootstrapping
 from kube32_sim.apiserver.bootstrap import (
     API_SERVER_MANAGER,
@@ -66,7 +66,7 @@ async def test_bootstrap_roles_are_byte_identical_to_client_creates(bare: Cluste
         ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", authorization_mode="AlwaysAllow")
     ) as empty_cluster:
         client = empty_cluster.client.with_identity(API_SERVER_MANAGER)
-        for policy in bootstrap_objects():
+        for policy in load_bootstrap_objects():
             resource = Resource("rbac.authorization.k8s.io", "v1", policy.plural)
             created = await client.create(resource, policy.namespace, policy.obj)
             bootstrapped = await bare.client.get(resource, policy.namespace, policy.obj["metadata"]["name"])

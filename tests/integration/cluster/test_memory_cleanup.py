@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.resources import MAX_REMOVED_TYPES
 from kube32_sim.apimachinery.util.clock import EPOCH, SWEEP_THRESHOLD, TimerQueue, VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client.runtime.recorder import TTL, EventRecorder
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.memory import MemoryStore
@@ -45,7 +45,7 @@ def test_timer_queue_fires_callbacks_once_in_deadline_order() -> None:
 
 
 async def test_only_recently_removed_types_are_remembered() -> None:
-    table, clock = builtin_table(), VirtualClock()
+    table, clock = build_builtin_table(), VirtualClock()
     store = MemoryStore(table, clock, history_events=1)
     template = table.by_group_resource(MAPS)
     for number in range(MAX_REMOVED_TYPES + 10):

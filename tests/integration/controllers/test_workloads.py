@@ -13,7 +13,7 @@ from kube32_controllers.replicaset import ReplicaSetController
 from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.runtime.runner import ControllerRunner
 from tests.support.control_plane import control_plane
@@ -85,8 +85,8 @@ async def workload_harness(*nodes):
         for controller in (SelfBindingDaemonSetController(), UpstreamJobController()):
             plane.run(controller, 1.0)
         plane.run(ServiceAccountController(), None)
-        garbage = GarbageCollector(plane.store, builtin_table())
-        namespaces = NamespaceController(plane.store, builtin_table())
+        garbage = GarbageCollector(plane.store, build_builtin_table())
+        namespaces = NamespaceController(plane.store, build_builtin_table())
         for controller in (garbage, namespaces):
             runner = ControllerRunner(controller, controller.source, plane.client, plane.recorder, plane.clock, None)
             runner.start()

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY
 from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
 from kube32_sim.client import Resource
@@ -100,7 +100,7 @@ async def test_token_secret_is_unchanged_by_restart(tmp_path: Path) -> None:
 
 
 def store() -> MemoryStore:
-    return MemoryStore(builtin_table(), VirtualClock())
+    return MemoryStore(build_builtin_table(), VirtualClock())
 
 
 async def test_ca_is_renewed_before_expiry_with_same_key() -> None:

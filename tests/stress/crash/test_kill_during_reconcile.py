@@ -20,7 +20,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Client, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
@@ -212,7 +212,7 @@ async def crash_repeatedly(directory: Path, rounds: int) -> DesiredState:
 
 
 def assert_store_consistent(path: Path) -> None:
-    store = SqliteStore(path, builtin_table(), RealClock())
+    store = SqliteStore(path, build_builtin_table(), RealClock())
     store.check()
     addresses = Counter(item.object()["spec"]["clusterIP"] for item in store.list(("", "services")))
     assert max(addresses.values()) == 1

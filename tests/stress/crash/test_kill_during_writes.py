@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.crash_clients import DurabilityModel, Writer, list_objects, read, watch
 from tests.support.servers import clean_up_process, killable_server, running_server, start_command
@@ -86,7 +86,7 @@ async def crash_repeatedly(directory: Path, rounds: int) -> DurabilityModel:
             await write_until_killed(server.url, server.pid, model, seed, since)
     with running_server(directory, *options) as server:
         await verify_state(server.url, model, since)
-    store = SqliteStore(directory / "store", builtin_table(), RealClock())
+    store = SqliteStore(directory / "store", build_builtin_table(), RealClock())
     store.check()
     await store.close()
     return model

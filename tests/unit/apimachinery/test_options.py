@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery import options
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Query, parse_query
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 CONFIG_MAP_TYPE = TABLE.by_path("", "v1", "configmaps")
 assert CONFIG_MAP_TYPE is not None
 PODS = TABLE.by_path("", "v1", "pods")

@@ -16,9 +16,9 @@ from kube32_sim.apimachinery.paths import (
     uses_plain_text_not_found,
 )
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 
 
 def resource(path: str, method: str = "GET", query: str = "") -> tuple[str, ...]:

@@ -17,9 +17,9 @@ from kube32_sim.apimachinery.selectors import (
     parse_label_selector,
     selector_from_set,
 )
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 OBJECTS = {
     "a": {"t": "x", "env": "prod", "tier": "web"},
     "b": {"t": "x", "env": "prod"},

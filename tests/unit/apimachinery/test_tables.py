@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.tables import (
     parse_include_policy,
     render_row_prefix,
 )
-from kube32_sim.apis.printers import columns_for
+from kube32_sim.apis.printers import get_columns
 
 NOW = 1_767_225_600.0  # 2026-01-01T00:00:00Z
 DAY = 86400
@@ -98,13 +98,13 @@ def test_future_timestamp_renders_as_invalid() -> None:
 
 
 def rows(count: int) -> list[tuple[tuple[object, ...], bytes]]:
-    columns = columns_for("", "ConfigMap")
+    columns = get_columns("", "ConfigMap")
     objects = [{"metadata": {"name": f"c{i}", "creationTimestamp": "2025-12-31T23:00:00Z"}} for i in range(count)]
     return [(build_row_template(columns, obj), orjson.dumps(obj["metadata"])) for obj in objects]
 
 
 def test_table_list_includes_pagination_and_object_metadata() -> None:
-    columns = columns_for("", "ConfigMap")
+    columns = get_columns("", "ConfigMap")
     table = orjson.loads(encode_table(rows(2), columns, "17", "Metadata", NOW, continue_="next", remaining=4))
     assert table["kind"] == "Table"
     assert table["apiVersion"] == "meta.k8s.io/v1"
@@ -122,13 +122,13 @@ def test_table_list_includes_pagination_and_object_metadata() -> None:
 
 
 def test_empty_table_list_has_no_rows() -> None:
-    table = orjson.loads(encode_table([], columns_for("", "Pod"), "1", "Metadata", NOW))
+    table = orjson.loads(encode_table([], get_columns("", "Pod"), "1", "Metadata", NOW))
     assert table["rows"] == []
     assert table["metadata"] == {"resourceVersion": "1"}
 
 
 def test_table_rows_can_omit_or_embed_objects() -> None:
-    columns = columns_for("", "ConfigMap")
+    columns = get_columns("", "ConfigMap")
     none = orjson.loads(encode_table(rows(2), columns, "1", "None", NOW))
     assert [row["object"] for row in none["rows"]] == [None, None]
     template = rows(1)[0][0]
@@ -138,7 +138,7 @@ def test_table_rows_can_omit_or_embed_objects() -> None:
 
 def test_table_object_has_one_row_and_optional_columns() -> None:
     template, metadata = rows(1)[0]
-    columns = columns_for("", "ConfigMap")
+    columns = get_columns("", "ConfigMap")
     first = orjson.loads(encode_single_row_table(template, metadata, columns, "9", "Metadata", NOW))
     assert first["metadata"] == {"resourceVersion": "9"}
     assert first["rows"][0]["object"]["metadata"]["name"] == "c0"
@@ -152,7 +152,7 @@ def test_table_object_has_one_row_and_optional_columns() -> None:
 def test_table_supports_v1beta1() -> None:
     template, metadata = rows(1)[0]
     table = orjson.loads(
-        encode_table([(template, metadata)], columns_for("", "ConfigMap"), "1", "Metadata", NOW, version="v1beta1")
+        encode_table([(template, metadata)], get_columns("", "ConfigMap"), "1", "Metadata", NOW, version="v1beta1")
     )
     assert table["apiVersion"] == "meta.k8s.io/v1beta1"
     assert table["rows"][0]["object"]["apiVersion"] == "meta.k8s.io/v1beta1"

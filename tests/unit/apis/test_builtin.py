@@ -10,9 +10,9 @@ from kube32_sim.apimachinery.meta import build_field_reader, format_field_value,
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import all_definitions, definition_keys_by_kind, key_for
 from kube32_sim.apis import sim
-from kube32_sim.apis.builtin import builtin_table, deprecation_warning, pluralize_kind
+from kube32_sim.apis.builtin import build_builtin_table, get_deprecation_warning, pluralize_kind
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 
 
 def get_type(group: str, plural: str, version: str = "v1") -> ResourceType:
@@ -86,12 +86,12 @@ def test_kind_is_pluralized(kind: str, plural: str) -> None:
 
 def test_deprecated_type_has_warning() -> None:
     text = "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice"
-    assert deprecation_warning(get_type("", "endpoints")) == text
-    assert deprecation_warning(get_type("", "pods")) is None
+    assert get_deprecation_warning(get_type("", "endpoints")) == text
+    assert get_deprecation_warning(get_type("", "pods")) is None
 
 
 def test_builtin_table_returns_independent_copies() -> None:
-    first, other = builtin_table(), builtin_table()
+    first, other = build_builtin_table(), build_builtin_table()
     pods = first.by_path("", "v1", "pods")
     assert pods is not None
     first.remove(pods)

@@ -11,10 +11,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.conversion import from_storage_version, to_storage_version
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 PREFIX = "autoscaling.alpha.kubernetes.io/"
 
 

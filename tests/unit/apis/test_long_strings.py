@@ -5,7 +5,7 @@ from __future__ import annotations
 from base64 import b64encode
 
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
-from kube32_sim.apis.core.config_validation import secret_warnings
+from kube32_sim.apis.core.config_validation import get_secret_warnings
 from kube32_sim.apis.core.pod.validation.env import validate_env
 from kube32_sim.apis.core.pod.validation.volume_sources import BAD_INITIATOR_MSG
 from tests.support.pod_validation import pod_errors
@@ -18,13 +18,13 @@ def test_very_long_invalid_iqn_is_rejected() -> None:
 
 def test_many_unterminated_pem_blocks_are_ignored() -> None:
     data = {"tls.crt": b64encode(b"-----BEGIN A-----\n" * 60_000).decode(), "tls.key": ""}
-    assert "failed to find any PEM data" in secret_warnings({"type": "kubernetes.io/tls", "data": data})[0]
+    assert "failed to find any PEM data" in get_secret_warnings({"type": "kubernetes.io/tls", "data": data})[0]
 
 
 def test_nested_pem_blocks_are_skipped() -> None:
     lines = ("BEGIN A", "BEGIN B", "END A", "BEGIN B", "END B", "BEGIN C")
     data = {"tls.crt": b64encode("\n".join(f"-----{line}-----" for line in lines).encode()).decode()}
-    assert "following types: [A B]" in secret_warnings({"type": "kubernetes.io/tls", "data": data})[0]
+    assert "following types: [A B]" in get_secret_warnings({"type": "kubernetes.io/tls", "data": data})[0]
 
 
 def test_very_long_field_path_is_rejected() -> None:

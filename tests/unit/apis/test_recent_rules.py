@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers import columns_for
+from kube32_sim.apis.printers import get_columns
 from tests.support.objects import service_manifest
 from tests.support.strategies import error_texts, run_create
 
@@ -50,4 +50,4 @@ def test_csi_driver_cannot_receive_tokens_in_secrets_without_requesting_any() ->
 
 def test_default_ingress_class_is_marked_in_table() -> None:
     metadata = {"name": "a", "annotations": {"ingressclass.kubernetes.io/is-default-class": "true"}}
-    assert columns_for("networking.k8s.io", "IngressClass").cells({"metadata": metadata})[0] == "a (default)"
+    assert get_columns("networking.k8s.io", "IngressClass").cells({"metadata": metadata})[0] == "a (default)"

@@ -10,7 +10,7 @@ from kube32_controllers.pod_garbage_collector import gc_orphaned, gc_terminated,
 from kube32_controllers.scheduler import build_bind_actions, build_unschedulable_actions
 
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Update
 from tests.support.scheduling_objects import node
@@ -135,7 +135,7 @@ def test_pod_gc_deletions_have_specific_causes():
 def test_namespace_cleanup_cause_references_namespace():
     metadata = {"name": "shop", "uid": "uid-shop", "resourceVersion": "9", "deletionTimestamp": "2026-01-01T00:00:00Z"}
     namespace = {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {}}
-    resource_type = builtin_table().by_group_resource(("", "pods"))
+    resource_type = build_builtin_table().by_group_resource(("", "pods"))
     (cause,) = causes(reconcile_namespace(namespace, [RemainingObjects(resource_type, [lone_pod("p")])], NOW), Delete)
     assert (cause.reason, cause.trigger) == ("NamespaceDeleted", ObjectRef("Namespace", "", "shop", "uid-shop", 9))
 

@@ -5,7 +5,7 @@ from kube32_controllers.disruption import BUDGETS, REPLICA_SETS, ControllerScale
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import rfc3339
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, PODS
 from kube32_sim.client.runtime.controller import Emit, Update
 from kube32_sim.cluster.cluster import Cluster
@@ -165,7 +165,7 @@ def test_budget_without_pods_allows_nothing_and_emits_event():
 
 def expected_pods_or_error(pod, objects):
     lister = FakeLister({PODS: [pod], BUDGETS: [budget(maxUnavailable=1)], **objects})
-    (action, *_) = DisruptionController(builtin_table()).reconcile("default/web", lister, NOW).actions
+    (action, *_) = DisruptionController(build_builtin_table()).reconcile("default/web", lister, NOW).actions
     status = action.obj["status"]
     return status["conditions"][0]["message"] or status["expectedPods"]
 
@@ -200,7 +200,7 @@ def test_changes_enqueue_only_matching_budgets():
     other["metadata"] = {**other["metadata"], "name": "other"}
     other["spec"] = {"selector": {"matchLabels": {"app": "other"}}}
     lister = FakeLister({BUDGETS: [budget(), other]})
-    controller = DisruptionController(builtin_table())
+    controller = DisruptionController(build_builtin_table())
     assert controller.keys(PODS, pods(1)[0], lister) == ["default/web"]
     assert controller.keys(DEPLOYMENTS, make_deployment(1), lister) == ["default/web"]
     assert controller.keys(BUDGETS, other, lister) == ("default/other",)

@@ -6,7 +6,7 @@ from kube32_controllers.util.pod_control import BURST
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Delete, Emit, Patch
 from kube32_sim.storage.memory import MemoryStore
@@ -20,7 +20,7 @@ class CollectorHarness:
     """A store with a garbage collector, which records the keys that the collector enqueues."""
 
     def __init__(self):
-        self.table = builtin_table()
+        self.table = build_builtin_table()
         self.store = MemoryStore(self.table, VirtualClock())
         self.collector = GarbageCollector(self.store, self.table, computed=[("discovery.k8s.io", "endpointslices")])
         self.keys = []
@@ -315,7 +315,7 @@ async def test_many_dependents_are_deleted_in_batches(harness):
 @pytest.mark.parametrize("at_once", [False, True])
 async def test_ownership_cycle_is_fully_deleted(members, at_once):
     async with control_plane() as plane:
-        collector = GarbageCollector(plane.store, builtin_table())
+        collector = GarbageCollector(plane.store, build_builtin_table())
         plane.view = collector.source
         plane.run(collector, None)
         uids = {}

@@ -4,14 +4,14 @@ from kube32_controllers import namespace as namespace_controller
 from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
 from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
 
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS
 from tests.support.workload_objects import NOW, FakeLister
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 POD_TYPE = TABLE.by_kind("", "v1", "Pod")
 DEPLOYMENT_TYPE = TABLE.by_kind("apps", "v1", "Deployment")
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 from kube32_controllers.resource_quota import QUOTAS, ResourceQuotaController, reconcile_quota
 
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import DEPLOYMENTS, PODS, SERVICES, Resource
 from kube32_sim.client.runtime.controller import ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
@@ -87,7 +87,7 @@ def test_unchanged_status_is_not_written():
 
 
 def test_only_usage_changes_enqueue_quota():
-    controller = ResourceQuotaController(MemoryStore(builtin_table(), None), builtin_table())
+    controller = ResourceQuotaController(MemoryStore(build_builtin_table(), None), build_builtin_table())
 
     def stored(obj, namespace="ns", group_resource=("", "pods")):
         name = obj["metadata"]["name"]

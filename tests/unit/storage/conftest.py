@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.stores import MakeStore, dump_store
@@ -22,9 +22,9 @@ async def make_store(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIte
     def make(clock: Clock | None = None, **history: int) -> MemoryStore:
         clock = clock or VirtualClock()
         if request.param == "memory":
-            return MemoryStore(builtin_table(), clock, **history)
+            return MemoryStore(build_builtin_table(), clock, **history)
         path = tmp_path / f"store-{len(opened)}"
-        store = SqliteStore(path, builtin_table(), clock, **history)
+        store = SqliteStore(path, build_builtin_table(), clock, **history)
         opened.append((path, store, clock, history))
         return store
 
@@ -32,6 +32,6 @@ async def make_store(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIte
     for path, store, clock, history in opened:
         before = dump_store(store)
         await store.close()
-        reopened = SqliteStore(path, builtin_table(), clock, **history)
+        reopened = SqliteStore(path, build_builtin_table(), clock, **history)
         assert dump_store(reopened) == before
         await reopened.close()

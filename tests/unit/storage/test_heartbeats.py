@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.memory import MemoryHeartbeatWriter, MemoryStore
 from kube32_sim.storage.objects import Heartbeat
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
@@ -53,7 +53,7 @@ async def update(store: MemoryStore, text: str) -> None:
 
 
 async def test_heartbeat_stores_same_bytes_as_update(store: MemoryStore) -> None:
-    other = MemoryStore(builtin_table(), VirtualClock())
+    other = MemoryStore(build_builtin_table(), VirtualClock())
     await other.create(LEASES, KEY, deepcopy(LEASE))
     writer = create_writer(store)
     assert writer is not None

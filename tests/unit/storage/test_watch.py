@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.apimachinery import selectors
 from kube32_sim.apimachinery.field_selectors import field_selector_for
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.lists import build_selection
 from kube32_sim.storage.watch import Selection, WatchBroadcaster
 from tests.support.seeds import seeds
@@ -30,7 +30,7 @@ class TupleEncoder:
 class WatchHarness:
     def __init__(self, make_store) -> None:
         self.clock = VirtualClock()
-        self.table = builtin_table()
+        self.table = build_builtin_table()
         self.store = make_store(self.clock)
         self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
         self.resource_type = self.table.by_path("", "v1", "pods")

@@ -22,7 +22,7 @@ from kube32_sim.apis.apiextensions.structural.embedded import (
     validate_embedded_resource,
 )
 from kube32_sim.apis.apiextensions.structural.fast_validation import FastValidator
-from kube32_sim.apis.apiextensions.structural.managed_fields import shape_of_object
+from kube32_sim.apis.apiextensions.structural.managed_fields import build_object_shape
 from kube32_sim.apis.apiextensions.structural.pruning import Pruner
 from kube32_sim.apis.apiextensions.structural.validation import (
     NIL_PATH,
@@ -172,7 +172,7 @@ class StructuralSchema:
 
     @cached_property
     def _shape(self) -> Shape:
-        return shape_of_object(self._schema)
+        return build_object_shape(self._schema)
 
 
 def _copy_unpruned(obj: JsonObject) -> JsonObject:

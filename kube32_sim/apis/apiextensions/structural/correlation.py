@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.structural.values import child_schema, deep_equal, items_schema
+from kube32_sim.apis.apiextensions.structural.values import deep_equal, get_child_schema, get_items_schema
 
 
 class CorrelatedObject:
@@ -26,7 +26,7 @@ class CorrelatedObject:
         new, old = self.new, self.old
         if not isinstance(new, dict) or not isinstance(old, dict) or name not in new or name not in old:
             return None
-        schema = child_schema(self._schema, name)
+        schema = get_child_schema(self._schema, name)
         return None if schema is None else CorrelatedObject(schema, new[name], old[name])
 
     def item(self, index: int) -> CorrelatedObject | None:
@@ -34,22 +34,22 @@ class CorrelatedObject:
 
         Return None if the list is not of type `map` or no old item matches.
         """
-        schema = items_schema(self._schema)
+        schema = get_items_schema(self._schema)
         if not self._is_map_list or schema is None or not isinstance(self.new, list) or not isinstance(self.old, list):
             return None
         if self._old_items is None:
             self._old_items = {}
             for old in self.old:
-                if (key := self._item_key(old)) is not None:
+                if (key := self._build_item_key(old)) is not None:
                     self._old_items.setdefault(key, old)
-        old_item = self._old_items.get(self._item_key(self.new[index]) or ())
+        old_item = self._old_items.get(self._build_item_key(self.new[index]) or ())
         return None if old_item is None else CorrelatedObject(schema, self.new[index], old_item)
 
     @property
     def _is_map_list(self) -> bool:
         return self._schema.get("x-kubernetes-list-type") == "map"
 
-    def _item_key(self, item: Any) -> tuple[Any, ...] | None:
+    def _build_item_key(self, item: Any) -> tuple[Any, ...] | None:
         keys = self._schema.get("x-kubernetes-list-map-keys") or ()
         if not isinstance(item, dict) or any(isinstance(item.get(key), dict | list | None) for key in keys):
             return None

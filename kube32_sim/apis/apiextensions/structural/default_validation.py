@@ -14,7 +14,7 @@ from kube32_sim.apis.apiextensions.structural.embedded import (
 )
 from kube32_sim.apis.apiextensions.structural.pruning import META_FIELDS, Pruner
 from kube32_sim.apis.apiextensions.structural.validation import validate_value
-from kube32_sim.apis.apiextensions.structural.values import deep_copy, items_schema, to_go_json
+from kube32_sim.apis.apiextensions.structural.values import deep_copy, get_items_schema, to_go_json
 from kube32_sim.apis.apiextensions.structural.visitor import build_visitor
 
 Steps = tuple[str | int, ...]  # a value's path within its resource
@@ -41,7 +41,7 @@ def _validate_subschema_defaults(
         errors += _validate_value(schema, default, f"{path}.default") if meta_errors is None else meta_errors
         if meta_errors == []:
             errors += _validate_against_schema(schema, default, f"{path}.default")
-    items = items_schema(schema)
+    items = get_items_schema(schema)
     if items is not None:
         errors += _validate_subschema_defaults(items, f"{path}.items", root, (*steps, 0), inside_meta=inside_meta)
     for name, child in (schema.get("properties") or {}).items():

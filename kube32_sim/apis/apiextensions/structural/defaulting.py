@@ -7,10 +7,10 @@ from typing import Any
 from kube32_sim.apimachinery.serializer.jsontext import count_values
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.values import (
-    additional_properties,
-    child_schema,
     deep_copy,
-    items_schema,
+    get_additional_properties,
+    get_child_schema,
+    get_items_schema,
 )
 
 
@@ -34,7 +34,7 @@ class DefaultingBudget:
 
 def has_defaults(schema: JsonObject) -> bool:
     """Return whether a schema or any of its subschemas has a default."""
-    children = [*(schema.get("properties") or {}).values(), additional_properties(schema), items_schema(schema)]
+    children = [*(schema.get("properties") or {}).values(), get_additional_properties(schema), get_items_schema(schema)]
     return schema.get("default") is not None or any(
         has_defaults(subschema) for subschema in children if subschema is not None
     )
@@ -56,7 +56,7 @@ class Defaulter:
         self._composites = [(name, value, count_values(value)) for name, value in composites]
         defaulters = {name: build_defaulter(subschema) for name, subschema in properties.items()}
         self._children = [(name, child) for name, child in defaulters.items() if child is not None]
-        additional, items = additional_properties(schema), items_schema(schema)
+        additional, items = get_additional_properties(schema), get_items_schema(schema)
         self._additional = None if additional is None else build_defaulter(additional)
         self._items = (
             None if items is None else Defaulter(items) if _should_default_null(items) else build_defaulter(items)
@@ -65,7 +65,9 @@ class Defaulter:
     @property
     def is_noop(self) -> bool:
         return not (
-            self._schema.get("properties") or additional_properties(self._schema) is not None or self._items is not None
+            self._schema.get("properties")
+            or get_additional_properties(self._schema) is not None
+            or self._items is not None
         )
 
     def apply(self, value: Any, budget: DefaultingBudget) -> None:
@@ -100,13 +102,13 @@ class Defaulter:
     def _replace_nulls(self, value: JsonObject, budget: DefaultingBudget) -> None:
         """Replace each non-nullable null with its default, if it has one."""
         for name in [name for name, item in value.items() if item is None]:
-            child = child_schema(self._schema, name)
+            child = get_child_schema(self._schema, name)
             if child is not None and _should_default_null(child):
                 budget.spend(count_values(child["default"]))
                 value[name] = deep_copy(child["default"])
 
     def _apply_to_items(self, value: list[Any], budget: DefaultingBudget) -> None:
-        items = items_schema(self._schema) or {}
+        items = get_items_schema(self._schema) or {}
         for index, item in enumerate(value):
             if item is None and _should_default_null(items):
                 budget.spend(count_values(items["default"]))

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_object_metadata
 from kube32_sim.apimachinery.validation.names import validate_dns1035_label, validate_path_segment
 from kube32_sim.apis.apiextensions.structural.values import to_go_json
-from kube32_sim.apis.apiextensions.structural.visitor import child_path
+from kube32_sim.apis.apiextensions.structural.visitor import build_child_path
 
 _NOT_STRING_MSG = "must be a string"
 
@@ -36,11 +36,11 @@ def coerce_metadata(value: Any, path: str) -> list[str]:
     for name in ("apiVersion", "kind"):
         if name in value and not isinstance(value[name], str):
             raise MalformedMetadataError(
-                invalid_value(child_path(path, name), to_go_json(value[name]), _NOT_STRING_MSG)
+                invalid_value(build_child_path(path, name), to_go_json(value[name]), _NOT_STRING_MSG)
             )
     if "metadata" not in value:
         return []
-    metadata_path = child_path(path, "metadata")
+    metadata_path = build_child_path(path, "metadata")
     try:
         value["metadata"], unknown = decode_value(value["metadata"], OBJECT_META)
     except DecodeError as error:
@@ -74,14 +74,14 @@ def validate_embedded_resource(value: Any, path: str) -> list[FieldError]:
     """Validate the apiVersion, kind and metadata of an embedded resource."""
     if not isinstance(value, dict):
         return []
-    errors = [required(child_path(path, name)) for name in ("apiVersion", "kind") if name not in value]
+    errors = [required(build_child_path(path, name)) for name in ("apiVersion", "kind") if name not in value]
     for name, item in value.items():
         if name == "apiVersion":
-            errors += _validate_string_field(item, child_path(path, name), _version_error)
+            errors += _validate_string_field(item, build_child_path(path, name), _find_version_error)
         elif name == "kind":
-            errors += _validate_string_field(item, child_path(path, name), _kind_error)
+            errors += _validate_string_field(item, build_child_path(path, name), _find_kind_error)
         elif name == "metadata":
-            errors += _validate_metadata(item, child_path(path, name))
+            errors += _validate_metadata(item, build_child_path(path, name))
     return errors
 
 
@@ -94,11 +94,11 @@ def _validate_string_field(value: Any, path: str, check: Callable[[str], str]) -
     return [invalid_value(path, value, reason)] if reason else []
 
 
-def _version_error(version: str) -> str:
+def _find_version_error(version: str) -> str:
     return f"unexpected GroupVersion string: {version}" if version.count("/") > 1 else ""
 
 
-def _kind_error(kind: str) -> str:
+def _find_kind_error(kind: str) -> str:
     reasons = validate_dns1035_label(kind.lower())
     return f"may have mixed case, but should otherwise match: {','.join(reasons)}" if reasons else ""
 

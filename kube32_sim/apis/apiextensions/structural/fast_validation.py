@@ -24,11 +24,11 @@ from kube32_sim.apis.apiextensions.structural.values import (
     MAX_INT64,
     MIN_INT64,
     EnumValues,
-    additional_properties,
-    allowed_types,
+    get_additional_properties,
+    get_allowed_types,
+    get_items_schema,
+    get_known_format,
     is_integral,
-    items_schema,
-    known_format,
 )
 
 Predicate = Callable[[Any], bool]
@@ -58,7 +58,7 @@ class FastValidator:
     def predicates(self) -> PredicatesByType:
         predicates = self._predicates
         if predicates is None:
-            predicates = self._predicates = predicates_for(self._schema)
+            predicates = self._predicates = get_predicates(self._schema)
         return predicates
 
     def is_valid(self, value: Any) -> bool:
@@ -72,21 +72,21 @@ _IGNORED_KEYWORDS = frozenset(
 )
 
 
-def predicates_for(schema: JsonObject) -> PredicatesByType:
+def get_predicates(schema: JsonObject) -> PredicatesByType:
     """Compile a schema's predicates. Identical leaf schemas, which are common, share one result."""
     if not _NESTING_KEYWORDS.isdisjoint(schema):
         return _compile_predicates(schema)
-    return _cached_predicates(json.dumps({key: schema[key] for key in sorted(schema.keys() - _IGNORED_KEYWORDS)}))
+    return _get_cached_predicates(json.dumps({key: schema[key] for key in sorted(schema.keys() - _IGNORED_KEYWORDS)}))
 
 
 @lru_cache(maxsize=4096)
-def _cached_predicates(schema: str) -> PredicatesByType:
+def _get_cached_predicates(schema: str) -> PredicatesByType:
     return _compile_predicates(json.loads(schema))
 
 
 def _compile_predicates(schema: JsonObject) -> PredicatesByType:
     predicates: PredicatesByType = {kind: _compile_predicate(schema, kind) for kind in _KINDS}
-    allows_null = (not allowed_types(schema) or schema.get("nullable")) and not schema.get("enum")
+    allows_null = (not get_allowed_types(schema) or schema.get("nullable")) and not schema.get("enum")
     predicates[type(None)] = None if allows_null else _always_false
     return predicates
 
@@ -102,7 +102,7 @@ def _compile_predicate(schema: JsonObject, kind: type) -> Predicate | None:
 
 
 def _compile_type(schema: JsonObject, kind: type) -> Predicate | None:
-    types, format_name = allowed_types(schema), known_format(schema)
+    types, format_name = get_allowed_types(schema), get_known_format(schema)
     if not types and not format_name:
         return None
     if kind in (str, list) and format_name and not {"number", "integer"} & set(types):
@@ -120,7 +120,7 @@ def _compile_string(schema: JsonObject) -> Predicate | None:
     if not has_string_constraints(schema):
         return None
     maximum, minimum, pattern = schema.get("maxLength"), schema.get("minLength"), schema.get("pattern")
-    format_name = known_format(schema)
+    format_name = get_known_format(schema)
     check_format = get_format_checker(format_name) if format_name else None
     try:
         matches = compile_matcher(pattern) if pattern else None
@@ -139,7 +139,7 @@ def _compile_string(schema: JsonObject) -> Predicate | None:
 
 
 def _compile_number(schema: JsonObject) -> Predicate | None:
-    if not has_number_constraints(schema) and "integer" not in allowed_types(schema):
+    if not has_number_constraints(schema) and "integer" not in get_allowed_types(schema):
         return None
     return lambda value: not validate_number(schema, value, "")
 
@@ -150,9 +150,9 @@ def _compile_integer(schema: JsonObject) -> Predicate | None:
     minimum, maximum = schema.get("minimum"), schema.get("maximum")
     bounds = [bound for bound in (minimum, maximum) if bound is not None]
     plain = not any(schema.get(key) for key in ("multipleOf", "exclusiveMinimum", "exclusiveMaximum"))
-    if not plain or allowed_types(schema) != ("integer",):
+    if not plain or get_allowed_types(schema) != ("integer",):
         return _compile_number(schema)
-    low, high = (-(1 << 31), (1 << 31) - 1) if known_format(schema) == "int32" else (MIN_INT64, MAX_INT64)
+    low, high = (-(1 << 31), (1 << 31) - 1) if get_known_format(schema) == "int32" else (MIN_INT64, MAX_INT64)
     if not all(bound == int(bound) and low <= bound <= high for bound in bounds):
         return _compile_number(schema)
     low = low if minimum is None else max(low, int(minimum))
@@ -162,7 +162,7 @@ def _compile_integer(schema: JsonObject) -> Predicate | None:
 
 def _compile_list(schema: JsonObject) -> Predicate | None:
     minimum, maximum, unique = schema.get("minItems"), schema.get("maxItems"), bool(schema.get("uniqueItems"))
-    item_schema = items_schema(schema)
+    item_schema = get_items_schema(schema)
     if minimum is None and maximum is None and not unique and item_schema is None:
         return None
     items = None if item_schema is None else FastValidator(item_schema)
@@ -188,12 +188,12 @@ class _FieldPredicates(dict[str, PredicatesByType | None]):
 
     def __init__(self, schema: JsonObject) -> None:
         self._properties: JsonObject = schema.get("properties") or {}
-        additional = additional_properties(schema)
+        additional = get_additional_properties(schema)
         self._additional = None if additional is None else FastValidator(additional)
 
     def __missing__(self, name: str) -> PredicatesByType | None:
         if name in self._properties:
-            predicates = self[name] = predicates_for(self._properties[name])
+            predicates = self[name] = get_predicates(self._properties[name])
             return predicates
         return None if self._additional is None else self._additional.predicates
 
@@ -201,7 +201,7 @@ class _FieldPredicates(dict[str, PredicatesByType | None]):
 def _compile_object(schema: JsonObject) -> Predicate | None:
     minimum, maximum = schema.get("minProperties"), schema.get("maxProperties")
     required = tuple(schema.get("required") or ())
-    has_fields = bool(schema.get("properties")) or additional_properties(schema) is not None
+    has_fields = bool(schema.get("properties")) or get_additional_properties(schema) is not None
     if minimum is None and maximum is None and not required and not has_fields:
         return None
     fields = _FieldPredicates(schema)

@@ -22,13 +22,13 @@ _ADDRESS = rf"{_MAIL_SPACE}(?:{_LOCAL}{_MAIL_SPACE}@{_MAIL_SPACE}{_DOMAIN}|{_PHR
 
 
 @cache
-def _address_pattern() -> re.Pattern[str]:
+def _get_address_pattern() -> re.Pattern[str]:
     """Return the email address regex, which is slow to compile and therefore compiled on first use."""
     return re.compile(_ADDRESS)
 
 
 def is_email_address(text: str) -> bool:
-    return _address_pattern().fullmatch(text) is not None
+    return _get_address_pattern().fullmatch(text) is not None
 
 
 _SCHEME = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*):")
@@ -81,7 +81,7 @@ _CARD = (
     "|3(?:0[0-5]|[68][0-9])[0-9]{11}|(?:2131|1800|35[0-9]{3})[0-9]{11})"
 )
 _HOSTNAME = re.compile(r"a(?:-?a{0,62})?|(?:a(?:[a-]{0,61}a)?\.)+a(?:-?a){1,62}")
-"""Matches the output of `_char_class`. As upstream, a single-label name allows a dash only in second position."""
+"""Matches the output of `_classify_char`. As upstream, a single-label name allows a dash only in second position."""
 _BASE64 = "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
 _TIME = re.compile("([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})", re.ASCII)
 _DATE = re.compile("([0-9]{4})-([0-9]{2})-([0-9]{2})")
@@ -106,10 +106,10 @@ def _is_hostname(text: str) -> bool:
     """Return whether `text` is a valid hostname. Unicode letters and symbols are allowed."""
     if byte_length(text) > 255 or any(byte_length(part) > 63 for part in text.split(".")):
         return False
-    return _HOSTNAME.fullmatch("".join(map(_char_class, text))) is not None
+    return _HOSTNAME.fullmatch("".join(map(_classify_char, text))) is not None
 
 
-def _char_class(char: str) -> str:
+def _classify_char(char: str) -> str:
     if char in "-.":
         return char
     return "a" if (char.isascii() and char.isalnum()) or unicodedata.category(char)[0] in "LS" else "!"

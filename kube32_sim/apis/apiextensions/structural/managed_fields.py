@@ -5,7 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, MAP, Shape, schemaless_resource_shape, shape_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.embedded import is_embedded
-from kube32_sim.apis.apiextensions.structural.values import additional_properties, items_schema
+from kube32_sim.apis.apiextensions.structural.values import get_additional_properties, get_items_schema
 from kube32_sim.apis.apiextensions.structural.visitor import build_visitor
 
 _META: JsonObject = {
@@ -15,7 +15,7 @@ _META: JsonObject = {
 }
 
 
-def shape_of_object(schema: JsonObject) -> Shape:
+def build_object_shape(schema: JsonObject) -> Shape:
     """Return the shape of a root schema. Its metadata is always ObjectMeta, regardless of the schema."""
     if not schema:
         return schemaless_resource_shape()
@@ -38,7 +38,7 @@ def _with_typed_metadata(schema: JsonObject) -> JsonObject:
         properties |= _META
     if properties:
         result["properties"] = properties
-    additional, items = additional_properties(schema), items_schema(schema)
+    additional, items = get_additional_properties(schema), get_items_schema(schema)
     if additional is not None:
         result["additionalProperties"] = _with_typed_metadata(additional)
     if items is not None:

@@ -72,7 +72,7 @@ def translate_re2_error(message: str, pattern: str) -> PatternError:
         if count is not None and _is_invalid_repeat(int(count[2]), int(count[3] or count[2])):
             return PatternError(_REPEAT_COUNT, count[1])  # Go checks repeat counts first
     if text in _LOOKBEHIND:
-        return PatternError(_NAMED_CAPTURE, _group_name_prefix(pattern[pattern.index(text) :]))
+        return PatternError(_NAMED_CAPTURE, _get_group_name_prefix(pattern[pattern.index(text) :]))
     return PatternError(code, text)
 
 
@@ -114,7 +114,7 @@ def _is_invalid_repeat(minimum: int, maximum: int) -> bool:
     return minimum > _MAX_REPEATS or maximum > _MAX_REPEATS or minimum > maximum
 
 
-def _group_name_prefix(text: str) -> str:
+def _get_group_name_prefix(text: str) -> str:
     """Return `text` up to and including the `>` that would end a group name."""
     head, angle, _ = text.partition(">")
     return head + angle

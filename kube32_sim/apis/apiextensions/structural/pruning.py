@@ -6,11 +6,11 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.values import (
-    additional_properties,
-    child_schema,
     copy_normalized,
     deep_copy,
-    items_schema,
+    get_additional_properties,
+    get_child_schema,
+    get_items_schema,
     normalize_float,
     should_drop_null,
 )
@@ -78,9 +78,11 @@ class Pruner:
                     child = self._children.get(name) or self._get_child(name)
                     pruned[name] = child.prune(item, unknown, (path, name))
                 elif kind is float:
-                    pruned[name] = normalize_float(item, child_schema(self._schema or {}, name))
+                    pruned[name] = normalize_float(item, get_child_schema(self._schema or {}, name))
                 elif (
-                    item is not None or self._keep_nulls or not should_drop_null(child_schema(self._schema or {}, name))
+                    item is not None
+                    or self._keep_nulls
+                    or not should_drop_null(get_child_schema(self._schema or {}, name))
                 ):
                     pruned[name] = item
             elif self._preserve_unknown:
@@ -90,7 +92,7 @@ class Pruner:
         return pruned
 
     def _prune_items(self, value: list[Any], unknown: list[str], path: Path) -> list[Any]:
-        schema = items_schema(self._schema) if self._schema is not None else None
+        schema = get_items_schema(self._schema) if self._schema is not None else None
         items = self._items
         if items is None:
             items = self._items = Pruner(schema, preserve_unknown=self._preserve_unknown, keep_nulls=self._keep_nulls)
@@ -110,5 +112,7 @@ class Pruner:
             return child
         rest = self._children.get("")
         if rest is None or "" in self._properties:
-            rest = self._children[""] = Pruner(additional_properties(self._schema or {}), keep_nulls=self._keep_nulls)
+            rest = self._children[""] = Pruner(
+                get_additional_properties(self._schema or {}), keep_nulls=self._keep_nulls
+            )
         return rest

@@ -35,13 +35,13 @@ from kube32_sim.apis.apiextensions.structural.values import (
     MAX_INT64,
     MIN_INT64,
     EnumValues,
-    additional_properties,
-    allowed_types,
+    get_additional_properties,
+    get_allowed_types,
     get_enum,
+    get_items_schema,
+    get_known_format,
     is_integral,
-    items_schema,
     json_type,
-    known_format,
     to_go_json,
 )
 
@@ -140,7 +140,7 @@ def validate_string(schema: JsonObject, value: str, name: str) -> list[SchemaVio
     """Return the first length or pattern violation, and any format violation."""
     violation = _check_length_and_pattern(schema, value, name)
     violations = [] if violation is None else [violation]
-    format_name = known_format(schema)
+    format_name = get_known_format(schema)
     check_format = get_format_checker(format_name) if format_name else None
     if check_format is not None and not check_format(value):
         violations.append(type_violation(name, format_name, value))
@@ -173,11 +173,11 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
 
     As upstream, limits are truncated when compared with an integer, and a limit outside the type's range is reported.
     """
-    types, format_name = allowed_types(schema), known_format(schema)
+    types, format_name = get_allowed_types(schema), get_known_format(schema)
     kind = next((item for item in ("integer", "number") if item in types), "")
     violations = []
-    if not _in_range(value, kind, format_name):
-        violations.append(_range_violation("Checked", kind, format_name, name))
+    if not _is_in_range(value, kind, format_name):
+        violations.append(_build_range_violation("Checked", kind, format_name, name))
     for key, subject, check in (
         ("multipleOf", "MultipleOf", _check_multiple_of),
         ("minimum", "Minimum boundary", _check_minimum),
@@ -186,9 +186,9 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
         bound = schema.get(key)
         if bound is None:
             continue
-        exact = _in_range(bound, kind, format_name)
+        exact = _is_in_range(bound, kind, format_name)
         if not exact:
-            violations.append(_range_violation(subject, kind, format_name, name))
+            violations.append(_build_range_violation(subject, kind, format_name, name))
         exclusive = bool(schema.get(f"exclusive{key.capitalize()}"))
         violation = check(name, *_coerce_numbers(value, bound, exact=exact), exclusive)
         if violation is not None:
@@ -196,7 +196,7 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
     return violations
 
 
-def _in_range(value: float, kind: str, format_name: str) -> bool:
+def _is_in_range(value: float, kind: str, format_name: str) -> bool:
     if kind == "integer":
         if isinstance(value, float) and (not math.isfinite(value) or value != int(value)):
             return False
@@ -205,7 +205,7 @@ def _in_range(value: float, kind: str, format_name: str) -> bool:
     return format_name != "float" or abs(value) < _MAX_FLOAT32
 
 
-def _range_violation(subject: str, kind: str, format_name: str, name: str) -> SchemaViolation:
+def _build_range_violation(subject: str, kind: str, format_name: str, name: str) -> SchemaViolation:
     format_text = f"with format {format_name}" if format_name else "(default format)"
     return pathless_violation(f"{subject} value must be of type {kind} {format_text} in {name}")
 
@@ -310,7 +310,7 @@ def _validate_value(schema: JsonObject, value: Any, name: str, pair: CorrelatedO
         result.add(_validate_null(schema, name))
         result.add(_validate_enum(schema, value, name))
         return result
-    if allowed_types(schema) or known_format(schema):
+    if get_allowed_types(schema) or get_known_format(schema):
         result.add(_validate_type(schema, value, name))
         result.matches += 1
     result.add(_validate_combinators(schema, value, name))
@@ -327,7 +327,7 @@ def _validate_by_kind(
 ) -> Iterable[ValidationResult]:
     if isinstance(value, str):
         yield ValidationResult(validate_string(schema, value, name))
-        if get_format_checker(known_format(schema)) is not None:
+        if get_format_checker(get_known_format(schema)) is not None:
             yield ValidationResult()
     elif isinstance(value, int | float) and not isinstance(value, bool):
         yield ValidationResult(validate_number(schema, value, name), 1)
@@ -339,14 +339,14 @@ def _validate_by_kind(
 
 
 def _validate_null(schema: JsonObject, name: str) -> ValidationResult:
-    types = allowed_types(schema)
+    types = get_allowed_types(schema)
     if types and not schema.get("nullable"):
         return ValidationResult([type_violation(name, ",".join(types), "null")])
     return ValidationResult((), 1)
 
 
 def _validate_type(schema: JsonObject, value: Any, name: str) -> ValidationResult:
-    types, format_name = allowed_types(schema), known_format(schema)
+    types, format_name = get_allowed_types(schema), get_known_format(schema)
     kind, value_format = json_type(value)
     numeric = "number" in types or "integer" in types
     is_valid = (
@@ -369,7 +369,7 @@ def _validate_enum(schema: JsonObject, value: Any, name: str) -> ValidationResul
 
 
 def _validate_list(schema: JsonObject, value: list[Any], name: str, pair: CorrelatedObject | None) -> ValidationResult:
-    result, items = ValidationResult((), 1), items_schema(schema)
+    result, items = ValidationResult((), 1), get_items_schema(schema)
     if items is not None:
         for index, item in enumerate(value):
             if result.full:
@@ -402,7 +402,7 @@ def _validate_fields(
         result.add_violation(
             too_many_items_violation(name, f"should have at most {maximum} properties", len(value), maximum)
         )
-    properties, additional = schema.get("properties") or {}, additional_properties(schema)
+    properties, additional = schema.get("properties") or {}, get_additional_properties(schema)
     if additional is not None:
         for key in [key for key in value if key not in properties]:
             if result.full:
@@ -446,7 +446,7 @@ def _validate_any_of(results: list[ValidationResult], name: str) -> ValidationRe
     if valid is not None:
         return valid
     result = ValidationResult([pathless_violation(f"{quote(name)} must validate at least one schema (anyOf)")])
-    result.add(_best_match(results))
+    result.add(_select_best_match(results))
     return result
 
 
@@ -459,7 +459,7 @@ def _validate_one_of(results: list[ValidationResult], name: str) -> ValidationRe
         [pathless_violation(f"{quote(name)} must validate one and only one schema (oneOf). {reason}")]
     )
     if not valid:
-        result.add(_best_match(results))
+        result.add(_select_best_match(results))
     return result
 
 
@@ -473,7 +473,7 @@ def _validate_all_of(results: list[ValidationResult], name: str) -> ValidationRe
     return result
 
 
-def _best_match(results: list[ValidationResult]) -> ValidationResult:
+def _select_best_match(results: list[ValidationResult]) -> ValidationResult:
     """Return the first of the results that passed the most checks."""
     return max(results, key=lambda item: item.matches)
 

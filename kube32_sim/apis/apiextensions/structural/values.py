@@ -39,7 +39,7 @@ def normalize_float(value: float, schema: JsonObject | None) -> float:
 
     Go clients cannot decode `1.0` into an integer field.
     """
-    types = allowed_types(schema or {})
+    types = get_allowed_types(schema or {})
     return int(value) if is_integral(value) and (not types or not _NUMERIC_FORMATS.keys().isdisjoint(types)) else value
 
 
@@ -79,17 +79,17 @@ def json_type(value: Any) -> tuple[str, str]:
     return {str: "string", bool: "boolean", list: "array", dict: "object"}[kind], ""
 
 
-def allowed_types(schema: JsonObject) -> tuple[str, ...]:
+def get_allowed_types(schema: JsonObject) -> tuple[str, ...]:
     """Return the types that a schema allows. An empty tuple means any type."""
     if schema.get("x-kubernetes-int-or-string"):
         return ("integer", "string")
     return (schema["type"],) if schema.get("type") else ()
 
 
-def known_format(schema: JsonObject) -> str:
+def get_known_format(schema: JsonObject) -> str:
     """Return a schema's format if upstream supports it for the schema's type, or "" otherwise."""
     name = schema.get("format") or ""
-    types = allowed_types(schema)
+    types = get_allowed_types(schema)
     if not name or (len(types) == 1 and types[0] in _NUMERIC_FORMATS):
         return name if name and name in _NUMERIC_FORMATS[types[0]] else ""
     if len(types) == 1 and types[0] != "string":
@@ -97,24 +97,24 @@ def known_format(schema: JsonObject) -> str:
     return name if get_format_checker(name) is not None else ""
 
 
-def additional_properties(schema: JsonObject) -> JsonObject | None:
+def get_additional_properties(schema: JsonObject) -> JsonObject | None:
     """Return `additionalProperties` if it is a schema rather than a boolean."""
     child = schema.get("additionalProperties")
     return child if isinstance(child, dict) else None
 
 
-def items_schema(schema: JsonObject) -> JsonObject | None:
+def get_items_schema(schema: JsonObject) -> JsonObject | None:
     child = schema.get("items")
     return child if isinstance(child, dict) else None
 
 
-def child_schema(schema: JsonObject, name: str) -> JsonObject | None:
+def get_child_schema(schema: JsonObject, name: str) -> JsonObject | None:
     """Return the schema of a property, falling back to `additionalProperties`."""
     properties = schema.get("properties")
     if properties and name in properties:
         child: JsonObject = properties[name]
         return child
-    return additional_properties(schema)
+    return get_additional_properties(schema)
 
 
 def should_drop_null(schema: JsonObject | None) -> bool:
@@ -134,7 +134,7 @@ class EnumValues:
         self.texts = frozenset(value for value in values if isinstance(value, str))
         self._floats = frozenset(value for value in values if isinstance(value, float))
         self._integers = frozenset(value for value in values if type(value) is int)
-        self._others = frozenset(_enum_key(value) for value in values if isinstance(value, bool | dict | list))
+        self._others = frozenset(_build_enum_key(value) for value in values if isinstance(value, bool | dict | list))
 
     def __contains__(self, value: Any) -> bool:
         """Test membership, converting a number to the enum's numeric type first. Null is never a member."""
@@ -144,14 +144,14 @@ class EnumValues:
             return value in self._integers or (bool(self._floats) and float(value) in self._floats)
         if isinstance(value, float):
             return value in self._floats or (abs(value) < 1 << 63 and int(value) in self._integers)
-        return value is not None and bool(self._others) and _enum_key(value) in self._others
+        return value is not None and bool(self._others) and _build_enum_key(value) in self._others
 
     @cached_property
     def formatted(self) -> str:
         return format_value(self.values)
 
 
-def _enum_key(value: Any) -> str:
+def _build_enum_key(value: Any) -> str:
     """Return a hashable key that distinguishes 1, 1.0 and true, as Go's DeepEqual does."""
     return json.dumps(value, sort_keys=True)
 

@@ -6,12 +6,12 @@ from collections.abc import Callable
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.structural.values import additional_properties, items_schema
+from kube32_sim.apis.apiextensions.structural.values import get_additional_properties, get_items_schema
 
 VisitFunc = Callable[[JsonObject, Any, str], None]  # called with (schema, value, path)
 
 
-def child_path(path: str, name: str) -> str:
+def build_child_path(path: str, name: str) -> str:
     return f"{path}.{name}" if path else name
 
 
@@ -26,8 +26,8 @@ class Visitor:
         self._properties: JsonObject = schema.get("properties") or {}
         visitors = {name: build_visitor(subschema, predicate) for name, subschema in self._properties.items()}
         self._children = [(name, child) for name, child in visitors.items() if child is not None]
-        self._additional = build_visitor(additional_properties(schema), predicate)
-        self._items = build_visitor(items_schema(schema), predicate)
+        self._additional = build_visitor(get_additional_properties(schema), predicate)
+        self._items = build_visitor(get_items_schema(schema), predicate)
 
     @property
     def is_noop(self) -> bool:
@@ -40,7 +40,7 @@ class Visitor:
         if isinstance(value, dict):
             for name, child in self._children:
                 if name in value:
-                    child.visit(value[name], child_path(path, name), callback)
+                    child.visit(value[name], build_child_path(path, name), callback)
             if self._additional is not None:
                 for name in [name for name in value if name not in self._properties]:
                     self._additional.visit(value[name], f"{path}[{name}]", callback)

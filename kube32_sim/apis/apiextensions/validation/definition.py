@@ -251,7 +251,7 @@ class RatchetOptions(NamedTuple):
 
 def build_ratchet_options(spec: JsonObject) -> RatchetOptions:
     """Return the validation options for a CRD update, disabling rules that the old `spec` already violates."""
-    old = schemas_by_version(spec)
+    old = get_schemas_by_version(spec)
     return RatchetOptions(
         ValidationOptions(
             types=not _any_schema_matches(spec, lambda node: bool(node.get("type")) and node["type"] not in TYPES),
@@ -263,7 +263,7 @@ def build_ratchet_options(spec: JsonObject) -> RatchetOptions:
     )
 
 
-def schemas_by_version(spec: JsonObject) -> dict[str, JsonObject]:
+def get_schemas_by_version(spec: JsonObject) -> dict[str, JsonObject]:
     versions = spec.get("versions") or ()
     schemas = {entry.get("name", ""): (entry.get("schema") or {}).get("openAPIV3Schema") for entry in versions}
     return {name: schema for name, schema in schemas.items() if schema is not None}
@@ -298,7 +298,7 @@ def validate_crd(obj: JsonObject) -> list[FieldError]:
 def validate_crd_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
     """Return the field errors of a CRD update, relaxing the rules that the old CRD already violates."""
     spec, old_spec = obj["spec"], old["spec"]
-    errors = _validate_spec(spec, RatchetOptions(old=schemas_by_version(old_spec)))
+    errors = _validate_spec(spec, RatchetOptions(old=get_schemas_by_version(old_spec)))
     if errors:
         errors = _validate_spec(spec, build_ratchet_options(old_spec))
     errors += _validate_immutable(spec, old_spec, is_condition_true(old, "Established"))

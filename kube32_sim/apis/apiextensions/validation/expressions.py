@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.errors import FieldError, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.validation.formatting import format_rule
 from kube32_sim.apis.cel.cost import estimate_cost
-from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, sized_type
+from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, build_sized_type
 from kube32_sim.apis.cel.environment import CompileError, Environment
 from kube32_sim.apis.cel.rules import EMBEDDED, RULES, validate_value
 from kube32_sim.apis.cel.schema_types import to_cel_type
@@ -66,15 +66,15 @@ def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
     schema, path = node.schema, node.path
     cardinality = node.cardinality.child(schema)
     for name, inner in sorted((schema.get("properties") or {}).items()):
-        yield from _walk_nodes(_child_node(node, inner, f"{path}.properties[{name}]", cardinality))
+        yield from _walk_nodes(_build_child_node(node, inner, f"{path}.properties[{name}]", cardinality))
     values = schema.get("additionalProperties")
     if isinstance(values, dict):
-        yield from _walk_nodes(_child_node(node, values, f"{path}.additionalProperties", cardinality))
+        yield from _walk_nodes(_build_child_node(node, values, f"{path}.additionalProperties", cardinality))
     items = schema.get("items")
     if isinstance(items, dict):
         uncorrelated = node.uncorrelated if schema.get("x-kubernetes-list-type") == "map" else path
         yield from _walk_nodes(
-            _child_node(node._replace(uncorrelated=uncorrelated), items, f"{path}.items", cardinality)
+            _build_child_node(node._replace(uncorrelated=uncorrelated), items, f"{path}.items", cardinality)
         )
     if schema.get(RULES) or schema.get("default") is not None:
         yield node
@@ -84,12 +84,12 @@ def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
             yield node._replace(schema=merged, path=f"{path}.allOf[{index}]")
 
 
-def _child_node(node: _SchemaNode, schema: JsonObject, path: str, cardinality: Cardinality) -> _SchemaNode:
+def _build_child_node(node: _SchemaNode, schema: JsonObject, path: str, cardinality: Cardinality) -> _SchemaNode:
     return _SchemaNode(schema, path, cardinality, node.uncorrelated, bool(schema.get(EMBEDDED)))
 
 
 def _check_node(node: _SchemaNode, budget: CostBudget) -> list[FieldError]:
-    sized = sized_type(node.schema, resource_root=node.root)
+    sized = build_sized_type(node.schema, resource_root=node.root)
     if sized is None:
         return [FieldError("InternalError", f"{node.path}.{RULES}", f"Internal error: internal error: {_NO_TYPE}")]
     compiler = _RuleCompiler(sized)

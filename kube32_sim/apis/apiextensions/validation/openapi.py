@@ -180,7 +180,7 @@ def _validate_field_path(schema: JsonObject, text: str, path: str) -> list[Field
         reasons.append("must be non-empty if specified")
     if _has_newline(text):
         reasons.append("must not contain line breaks")
-    if not _conversion_error(schema) and not is_field_path(text, schema):
+    if not _find_conversion_error(schema) and not is_field_path(text, schema):
         reasons.append("must be a valid path")
     return [invalid_value(path, text, reason) for reason in reasons]
 
@@ -256,7 +256,7 @@ class OpenApiValidator:
             errors += [
                 forbidden_field(f"{path}.{key}", f"{key} is not supported") for key in _UNSUPPORTED if key in schema
             ]
-            self.unconvertible = self.unconvertible or _conversion_error(schema)
+            self.unconvertible = self.unconvertible or _find_conversion_error(schema)
         if kind == "null":
             errors.append(forbidden_field(f"{path}.type", "type cannot be set to null, use nullable as an alternative"))
         if isinstance(schema.get("items"), list):
@@ -325,7 +325,7 @@ class OpenApiValidator:
             errors += validate_rules(schema, path)
 
 
-def _conversion_error(schema: JsonObject) -> str:
+def _find_conversion_error(schema: JsonObject) -> str:
     for key in _UNCONVERTIBLE:
         if schema.get(key) not in (None, "", {}) or (key == "additionalItems" and key in schema):
             return f"OpenAPIV3Schema '{key.removeprefix('$') if key == '$schema' else key}' is not supported"

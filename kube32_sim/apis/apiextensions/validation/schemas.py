@@ -89,7 +89,7 @@ def _check_encoded_rules(schema: bytes, path: str, old: bytes | None) -> tuple[F
     return tuple(check_schema_rules(orjson.loads(schema), path, None if old is None else orjson.loads(old)))
 
 
-def unknown_format_warnings(spec: JsonObject, old: JsonObject | None) -> list[str]:
+def get_unknown_format_warnings(spec: JsonObject, old: JsonObject | None) -> list[str]:
     """Return a warning for each unknown string format that the old spec did not already use."""
     old_formats = _find_unknown_formats(old) if old else {}
     return [f'unrecognized format "{name}"' for name in _find_unknown_formats(spec) if name not in old_formats]

@@ -45,12 +45,12 @@ def resolve_field_path(text: str, schema: JsonObject, *, brackets: bool = True) 
                 raise PathError("array notation is not allowed")
             name = _parse_subscript(tokens)
         elif token == ".":
-            name = _next_token(tokens)
+            name = _read_next_token(tokens)
         else:
             raise PathError(f"expected [ or . but got: {token}")
         is_property, current = _resolve_step(current, name)
         steps.append((name, is_property))
-        if token == "[" and (end := _next_token(tokens)) != "]":
+        if token == "[" and (end := _read_next_token(tokens)) != "]":
             raise PathError(f"expected ] but got {end}")
     formatted = "".join(f".{name}" if is_property else f"[{name}]" for name, is_property in steps).removeprefix(".")
     return FieldPath(formatted, steps[0][0] if steps else "", current)
@@ -74,7 +74,7 @@ def _tokenize(text: str) -> Iterator[str]:
         start = end
 
 
-def _next_token(tokens: Iterator[str]) -> str:
+def _read_next_token(tokens: Iterator[str]) -> str:
     token = next(tokens, None)
     if token is None:
         raise PathError(_UNEXPECTED_END_MSG)
@@ -82,7 +82,7 @@ def _next_token(tokens: Iterator[str]) -> str:
 
 
 def _parse_subscript(tokens: Iterator[str]) -> str:
-    token = _next_token(tokens)
+    token = _read_next_token(tokens)
     if len(token) < 2 or token[0] != "'" or token[-1] != "'":
         raise PathError(f"expected single quoted string but got {token}")
     return _escapes.sub(_unescape, token[1:-1])

@@ -153,7 +153,7 @@ def _validate_value_constraints(
     when that anyOf is the standard int-or-string declaration.
     """
     pattern = schema.get("pattern")
-    if pattern and (reason := _pattern_error(pattern)):
+    if pattern and (reason := _find_pattern_error(pattern)):
         reason = f"must be a valid regular expression, but isn't: {reason}"
         errors.append(invalid_value(f"{path}.pattern", pattern, reason))
     if schema.keys().isdisjoint(_ALTERNATIVES):
@@ -169,7 +169,7 @@ def _validate_value_constraints(
         _validate_combinator_schema(schema["not"], f"{path}.not", errors)
 
 
-def _pattern_error(pattern: str) -> str:
+def _find_pattern_error(pattern: str) -> str:
     """Return Go's compile error for a pattern, or "" if it is valid."""
     try:
         compile_matcher(pattern)

@@ -16,7 +16,7 @@ from kube32_sim.apis.ip_validation import is_link_local_multicast
 _PREFIX_LENGTH_RE = re.compile(r"0|[1-9][0-9]{0,2}")
 
 
-def _ipv4_error(text: str) -> str:
+def _find_ipv4_error(text: str) -> str:
     """Return netip's error message for an invalid IPv4 address."""
     fields = text.split(".")
     for index, digits in enumerate(fields):
@@ -34,18 +34,18 @@ def _ipv4_error(text: str) -> str:
     return "IPv4 address too short" if len(fields) < 4 else "IPv4 address too long"
 
 
-def _address_error(text: str) -> str:
+def _find_address_error(text: str) -> str:
     first = re.search(r"[.:%]", text)
     if first is None:
         return "unable to parse IP"
     if first[0] == ".":
-        return _ipv4_error(text)
+        return _find_ipv4_error(text)
     if first[0] == "%":
         return "missing IPv6 address"
-    return _ipv6_error(text)
+    return _find_ipv6_error(text)
 
 
-def _ipv6_error(text: str) -> str:
+def _find_ipv6_error(text: str) -> str:
     """Return netip's error message for an invalid IPv6 address. Only the common cases are distinguished."""
     groups = text.split(":")
     for index, digits in enumerate(groups):
@@ -70,7 +70,7 @@ def _parse_address(text: str) -> Address:
     try:
         address = ipaddress.ip_address(text)
     except ValueError:
-        reason = f"ParseAddr({go_value(text)}): {_address_error(text)}"
+        reason = f"ParseAddr({go_value(text)}): {_find_address_error(text)}"
         raise ValueError(f"IP Address {go_value(text)} parse error during conversion from string: {reason}") from None
     if isinstance(address, ipaddress.IPv6Address):
         if address.scope_id is not None:
@@ -95,7 +95,7 @@ def _parse_cidr(text: str) -> tuple[Address, int]:
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
-        inner = f"ParseAddr({go_value(host)}): {_address_error(host)}"
+        inner = f"ParseAddr({go_value(host)}): {_find_address_error(host)}"
         raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({go_value(text)}): {inner}") from None
     if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
         raise ValueError(f"IPv4-mapped IPv6 address {go_value(text)} is not allowed")
@@ -153,7 +153,7 @@ def _is_global_unicast(address: Address) -> bool:
     return not special and str(address) != "255.255.255.255"
 
 
-def _ip_predicate_overload(name: str, id: str, predicate: Callable[[Address], bool]) -> Overload:
+def _build_ip_predicate_overload(name: str, id: str, predicate: Callable[[Address], bool]) -> Overload:
     return method(name, id, (IP,), "bool", lambda value: predicate(ipaddress.ip_address(value.text)))
 
 
@@ -163,11 +163,13 @@ OVERLOADS: list[Overload] = [
     function("ip.isCanonical", "ip_is_canonical", ("string",), "bool", lambda text: str(_parse_address(text)) == text),
     function("string", "ip_to_string", (IP,), "string", lambda value: value.text),
     method("family", "ip_family", (IP,), "int", lambda value: ipaddress.ip_address(value.text).version),
-    _ip_predicate_overload("isUnspecified", "ip_is_unspecified", lambda address: address.is_unspecified),
-    _ip_predicate_overload("isLoopback", "ip_is_loopback", lambda address: address.is_loopback),
-    _ip_predicate_overload("isLinkLocalMulticast", "ip_is_link_local_multicast", is_link_local_multicast),
-    _ip_predicate_overload("isLinkLocalUnicast", "ip_is_link_local_unicast", lambda address: address.is_link_local),
-    _ip_predicate_overload("isGlobalUnicast", "ip_is_global_unicast", _is_global_unicast),
+    _build_ip_predicate_overload("isUnspecified", "ip_is_unspecified", lambda address: address.is_unspecified),
+    _build_ip_predicate_overload("isLoopback", "ip_is_loopback", lambda address: address.is_loopback),
+    _build_ip_predicate_overload("isLinkLocalMulticast", "ip_is_link_local_multicast", is_link_local_multicast),
+    _build_ip_predicate_overload(
+        "isLinkLocalUnicast", "ip_is_link_local_unicast", lambda address: address.is_link_local
+    ),
+    _build_ip_predicate_overload("isGlobalUnicast", "ip_is_global_unicast", _is_global_unicast),
     function("cidr", "string_to_cidr", ("string",), CIDR, _new_cidr),
     function("isCIDR", "is_cidr", ("string",), "bool", lambda text: can_parse(_parse_cidr, text)),
     function("string", "cidr_to_string", (CIDR,), "string", lambda value: value.text),

@@ -67,7 +67,7 @@ def _build_resource_check(value: OpaqueValue, resource: str) -> OpaqueValue:
     return _with_fields(RESOURCE_CHECK, value, resource=resource)
 
 
-def _for_service_account(value: OpaqueValue, namespace: str, name: str) -> OpaqueValue:
+def _bind_service_account(value: OpaqueValue, namespace: str, name: str) -> OpaqueValue:
     if names.validate_dns1123_subdomain(name):
         raise ValueError("Invalid service account name")
     if names.validate_dns1123_label(namespace):
@@ -96,7 +96,7 @@ _CHECK_SETTERS = {
 }
 
 
-def _setter_overload(name: str, id: str, field: str) -> Overload:
+def _build_setter_overload(name: str, id: str, field: str) -> Overload:
     def set_field(value: OpaqueValue, text: str) -> OpaqueValue:
         return _with_fields(RESOURCE_CHECK, value, **{field: text})
 
@@ -108,9 +108,9 @@ OVERLOADS: list[Overload] = [
     method("group", "authorizer_group", (AUTHORIZER, "string"), GROUP_CHECK,
            lambda value, group: _with_fields(GROUP_CHECK, value, group=group)),
     method("serviceAccount", "authorizer_serviceaccount", (AUTHORIZER, "string", "string"), AUTHORIZER,
-           _for_service_account),
+           _bind_service_account),
     method("resource", "groupcheck_resource", (GROUP_CHECK, "string"), RESOURCE_CHECK, _build_resource_check),
-    *(_setter_overload(name, id, field) for name, (id, field) in _CHECK_SETTERS.items()),
+    *(_build_setter_overload(name, id, field) for name, (id, field) in _CHECK_SETTERS.items()),
     method("check", "pathcheck_check", (PATH_CHECK, "string"), DECISION, _check_authorization),
     method("check", "resourcecheck_check", (RESOURCE_CHECK, "string"), DECISION, _check_authorization),
     method("errored", "decision_errored", (DECISION,), "bool", lambda value: False),

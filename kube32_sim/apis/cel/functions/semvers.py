@@ -81,7 +81,7 @@ def _get_component(value: OpaqueValue, index: int) -> int:
     return int(value.text.partition("-")[0].split(".")[index])
 
 
-def _sort_key(value: OpaqueValue) -> tuple[tuple[int, ...], bool, list[tuple[bool, int, str]]]:
+def _build_sort_key(value: OpaqueValue) -> tuple[tuple[int, ...], bool, list[tuple[bool, int, str]]]:
     """Return a key for semver precedence: prereleases before releases, and numeric identifiers first."""
     numbers, dash, prerelease = value.text.partition("-")
     identifiers = prerelease.split(".") if dash else []
@@ -90,7 +90,7 @@ def _sort_key(value: OpaqueValue) -> tuple[tuple[int, ...], bool, list[tuple[boo
 
 
 def _compare(left: OpaqueValue, right: OpaqueValue) -> int:
-    return (_sort_key(left) > _sort_key(right)) - (_sort_key(left) < _sort_key(right))
+    return (_build_sort_key(left) > _build_sort_key(right)) - (_build_sort_key(left) < _build_sort_key(right))
 
 
 _PAIR = (SEMVER, SEMVER)

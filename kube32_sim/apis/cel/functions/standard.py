@@ -45,7 +45,7 @@ def _divide(left: int, right: int) -> int:
     return abs(left) // abs(right) * (1 if (left < 0) == (right < 0) else -1)
 
 
-def _remainder(left: int, right: int) -> int:
+def _compute_remainder(left: int, right: int) -> int:
     if right == 0:
         raise ValueError("modulus by zero")
     if (left, right) == (MIN_INT, -1):
@@ -146,7 +146,7 @@ BUILTINS = [
     builtin("-_", ("double",), operator.neg),
     *(
         builtin(name, (kind, kind), partial(_apply_checked, check, operation))
-        for name, operation in {**_ARITHMETIC, "_/_": _divide, "_%_": _remainder}.items()
+        for name, operation in {**_ARITHMETIC, "_/_": _divide, "_%_": _compute_remainder}.items()
         for kind, check in (("int", check_int), ("uint", check_uint))
     ),
     *(builtin(name, ("double", "double"), operation) for name, operation in _ARITHMETIC.items()),

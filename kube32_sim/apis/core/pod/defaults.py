@@ -125,7 +125,7 @@ def _drop_stop_signal(container: JsonObject) -> None:
 
 def default_container(container: JsonObject) -> None:
     if "imagePullPolicy" not in container:
-        container["imagePullPolicy"] = default_pull_policy(container.get("image", ""))
+        container["imagePullPolicy"] = get_default_pull_policy(container.get("image", ""))
     container.setdefault("resources", {})
     container.setdefault("terminationMessagePath", "/dev/termination-log")
     container.setdefault("terminationMessagePolicy", "File")
@@ -146,7 +146,7 @@ def default_container(container: JsonObject) -> None:
             _default_http_get(handler["httpGet"])
 
 
-def default_pull_policy(image: str) -> str:
+def get_default_pull_policy(image: str) -> str:
     """Return the default `imagePullPolicy` for an image reference.
 
     The policy is `Always` if the reference is valid and is either tagged `latest` or has neither a tag nor a digest.
@@ -211,7 +211,7 @@ def default_volume(volume: JsonObject) -> None:
     if "hostPath" in volume:
         volume["hostPath"].setdefault("type", "")
     if "image" in volume and not volume["image"].get("pullPolicy"):
-        volume["image"]["pullPolicy"] = default_pull_policy(volume["image"].get("reference", ""))
+        volume["image"]["pullPolicy"] = get_default_pull_policy(volume["image"].get("reference", ""))
     if "ephemeral" in volume:
         template = volume["ephemeral"].get("volumeClaimTemplate") or {}
         claim = template.setdefault("spec", {})

@@ -12,7 +12,7 @@ Amounts = dict[str, int]
 DEFAULT_MEMORY = 16 * 1024  # bytes that a board reserves for a pod that declares no memory
 
 
-def container_requests_or_limits(container: JsonObject) -> Mapping[str, Any]:
+def get_container_requests_or_limits(container: JsonObject) -> Mapping[str, Any]:
     """Return a container's request for each resource, falling back to its limit."""
     resources = container.get("resources")
     if not resources:
@@ -20,7 +20,7 @@ def container_requests_or_limits(container: JsonObject) -> Mapping[str, Any]:
     return {**(resources.get("limits") or {}), **(resources.get("requests") or {})}
 
 
-def effective_pod_requests(
+def compute_effective_pod_requests(
     spec: JsonObject, amounts_of: Callable[[JsonObject], Amounts], defaults: Mapping[str, int] | None = None
 ) -> Amounts:
     """Return a pod's effective requests, including sidecars, pod-level resources and overhead.

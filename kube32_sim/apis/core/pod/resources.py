@@ -12,7 +12,7 @@ ResourceList = dict[str, Quantity]
 _POD_LEVEL = ("cpu", "memory")  # Pod-level values of these and of huge pages override container totals.
 
 
-def pod_requests_and_limits(spec: JsonObject) -> tuple[ResourceList, ResourceList]:
+def compute_pod_requests_and_limits(spec: JsonObject) -> tuple[ResourceList, ResourceList]:
     """Return the total `(requests, limits)` of a pod, including init containers, sidecars and overhead."""
     return _compute_total(spec, "requests"), _compute_total(spec, "limits")
 
@@ -31,7 +31,7 @@ def _compute_total(spec: JsonObject, kind: str) -> ResourceList:
 QOS_RESOURCES = ("cpu", "memory")
 
 
-def qos_class(spec: JsonObject) -> str:
+def compute_qos_class(spec: JsonObject) -> str:
     """Return the QoS class of a pod: BestEffort, Burstable or Guaranteed.
 
     Only nonzero CPU and memory amounts count. Pod-level resources replace container resources, even if empty.
@@ -43,8 +43,8 @@ def qos_class(spec: JsonObject) -> str:
         parts = [container.get("resources") or {} for container in containers]
     if not any(parts):
         return "BestEffort"
-    requests = [_positive_amounts(part.get("requests")) for part in parts]
-    limits = [_positive_amounts(part.get("limits")) for part in parts]
+    requests = [_parse_positive_amounts(part.get("requests")) for part in parts]
+    limits = [_parse_positive_amounts(part.get("limits")) for part in parts]
     if not any(requests) and not any(limits):
         return "BestEffort"
     if all(len(limit) == len(QOS_RESOURCES) for limit in limits) and _sum_amounts(requests) == _sum_amounts(limits):
@@ -52,7 +52,7 @@ def qos_class(spec: JsonObject) -> str:
     return "Burstable"
 
 
-def _positive_amounts(resources: JsonObject | None) -> dict[str, int]:
+def _parse_positive_amounts(resources: JsonObject | None) -> dict[str, int]:
     if not resources:
         return {}
     return {name: nanos for name in QOS_RESOURCES if name in resources and (nanos := parse(resources[name]).nanos) > 0}

@@ -10,13 +10,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.base_strategies import reset_non_status_fields
 from kube32_sim.apis.core.pod.defaults import default_pod
 from kube32_sim.apis.core.pod.prepare import apply_app_armor_annotations, merge_label_keys
-from kube32_sim.apis.core.pod.resources import qos_class
+from kube32_sim.apis.core.pod.resources import compute_qos_class
 from kube32_sim.apis.core.pod.validation.spec import validate_pod
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template as validate_pod_template
-from kube32_sim.apis.core.pod.validation.status import pod_status_warnings, validate_pod_status
+from kube32_sim.apis.core.pod.validation.status import get_pod_status_warnings, validate_pod_status
 from kube32_sim.apis.core.pod.validation.update import validate_ephemeral_update, validate_pod_update, validate_resize
-from kube32_sim.apis.core.pod.validation.warnings import app_armor_warnings, pod_warnings
-from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings as pod_template_warnings
+from kube32_sim.apis.core.pod.validation.warnings import get_app_armor_warnings, get_pod_warnings
+from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings as get_pod_template_warnings
 
 TERMINAL_PHASES = ("Succeeded", "Failed")
 
@@ -45,7 +45,7 @@ class PodStrategy(Strategy):
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         obj["metadata"]["generation"] = 1
-        status: JsonObject = {"phase": "Pending", "qosClass": qos_class(obj["spec"])}
+        status: JsonObject = {"phase": "Pending", "qosClass": compute_qos_class(obj["spec"])}
         if obj["spec"].get("schedulingGates") and not obj["spec"].get("nodeName"):
             status["conditions"] = [
                 {
@@ -59,7 +59,7 @@ class PodStrategy(Strategy):
             ]
         obj["status"] = status
         merge_label_keys(obj)
-        context.warn(app_armor_warnings(obj))
+        context.warn(get_app_armor_warnings(obj))
         apply_app_armor_annotations(obj)
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
@@ -99,8 +99,8 @@ class PodStrategy(Strategy):
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         """Return warnings for creates and status updates. Other updates rarely come from a user."""
         if context.subresource == "status":
-            return pod_status_warnings(obj)
-        return pod_warnings(obj) if old is None else []
+            return get_pod_status_warnings(obj)
+        return get_pod_warnings(obj) if old is None else []
 
 
 def sync_pod_ips(status: JsonObject) -> None:

@@ -85,8 +85,8 @@ class ServiceStrategy(SpecStrategy):
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
-            return warnings.load_balancer_warnings(obj)
-        return warnings.service_warnings(obj)
+            return warnings.get_load_balancer_warnings(obj)
+        return warnings.get_service_warnings(obj)
 
 
 def _default_ip_modes(service: JsonObject) -> None:
@@ -107,7 +107,7 @@ def _has_node_ports(spec: JsonObject) -> bool:
     return spec.get("type") in ("NodePort", "LoadBalancer")
 
 
-def _node_ports(spec: JsonObject) -> set[int]:
+def _collect_node_ports(spec: JsonObject) -> set[int]:
     return {port["nodePort"] for port in spec.get("ports") or () if port.get("nodePort")}
 
 
@@ -125,7 +125,7 @@ def _preserve_allocated_values(spec: JsonObject, old_spec: JsonObject) -> None:
 
 def _preserve_node_ports(spec: JsonObject, old_spec: JsonObject) -> None:
     """Restore omitted node ports, matching old and new ports by name."""
-    used = _node_ports(spec) & _node_ports(old_spec)
+    used = _collect_node_ports(spec) & _collect_node_ports(old_spec)
     old_ports = {port.get("name", ""): port.get("nodePort", 0) for port in old_spec.get("ports") or ()}
     for port in spec.get("ports") or ():
         number = old_ports.get(port.get("name", ""), 0)
@@ -164,7 +164,11 @@ def _drop_type_dependent_fields(spec: JsonObject, old_spec: JsonObject) -> None:
             if all(spec.get(field) == old_spec.get(field) for field in fields):
                 for field in fields:
                     spec.pop(field, None)
-    if _has_node_ports(old_spec) and not _has_node_ports(spec) and _node_ports(spec) <= _node_ports(old_spec):
+    if (
+        _has_node_ports(old_spec)
+        and not _has_node_ports(spec)
+        and _collect_node_ports(spec) <= _collect_node_ports(old_spec)
+    ):
         for port in spec.get("ports") or ():
             port.pop("nodePort", None)
     if needs_health_check(old_spec) and not needs_health_check(spec):

@@ -48,7 +48,7 @@ class PersistentVolumeStrategy(SpecStrategy):
         return self.validate(obj, context) * 2 + validation.validate_persistent_volume_update(obj, old)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return [] if context.subresource else validation.volume_warnings(obj)
+        return [] if context.subresource else validation.get_volume_warnings(obj)
 
 
 def _with_default_phase(status: JsonObject) -> JsonObject:
@@ -96,7 +96,7 @@ class PersistentVolumeClaimStrategy(SpecStrategy):
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource:
             return []
-        return validation.deprecated_class_warnings(obj) + validation.claim_warnings(obj["spec"])
+        return validation.get_deprecated_class_warnings(obj) + validation.get_claim_warnings(obj["spec"])
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.quantity import NANO
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
-from kube32_sim.apis.core.node_labels import node_affinity_warnings
+from kube32_sim.apis.core.node_labels import get_node_affinity_warnings
 from kube32_sim.apis.core.pod.validation.resources import is_native_resource
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.quota_validation import to_nanos
@@ -52,7 +52,7 @@ def validate_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
         errors.append(required(f"{path}.accessModes", "at least 1 access mode is required"))
     errors += validate_label_selector(spec.get("selector"), f"{path}.selector")
     errors += validate_access_modes(spec, f"{path}.accessModes")
-    size, subpath = _requested_size(spec), f"{path}.resources[storage]"
+    size, subpath = _get_requested_size(spec), f"{path}.resources[storage]"
     errors += [required(subpath)] if size is None else validate_positive_quantity(size, subpath)
     errors += validate_class_name(spec.get("storageClassName"), f"{path}.storageClassName")
     mode = spec.get("volumeMode")
@@ -62,7 +62,7 @@ def validate_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
     return errors + validate_class_name(spec.get("volumeAttributesClassName"), f"{path}.volumeAttributesClassName")
 
 
-def _requested_size(spec: JsonObject) -> Any:
+def _get_requested_size(spec: JsonObject) -> Any:
     return ((spec.get("resources") or {}).get("requests") or {}).get("storage")
 
 
@@ -170,7 +170,7 @@ def _get_class_annotation(claim: JsonObject) -> str | None:
 def _with_old_size(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
     """Return the resources of the new spec with the storage request of the old spec."""
     resources = dict(spec.get("resources") or {})
-    size = _requested_size(old_spec)
+    size = _get_requested_size(old_spec)
     if resources.get("requests") and size is not None:
         resources["requests"] = {**resources["requests"], "storage": size}
     return resources
@@ -178,14 +178,17 @@ def _with_old_size(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
 
 def _validate_size_decrease(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Allow a storage request to shrink only to a size that exceeds the current capacity."""
-    requested, previous = _size_in_nanos(_requested_size(new["spec"])), _size_in_nanos(_requested_size(old["spec"]))
-    capacity = _size_in_nanos(((old.get("status") or {}).get("capacity") or {}).get("storage"))
+    requested, previous = (
+        _parse_size_in_nanos(_get_requested_size(new["spec"])),
+        _parse_size_in_nanos(_get_requested_size(old["spec"])),
+    )
+    capacity = _parse_size_in_nanos(((old.get("status") or {}).get("capacity") or {}).get("storage"))
     if requested < previous and requested <= capacity:
         return [forbidden_field(_SIZE_PATH, "field can not be less than status.capacity")]
     return []
 
 
-def _size_in_nanos(size: Any) -> int:
+def _parse_size_in_nanos(size: Any) -> int:
     return 0 if size is None else to_nanos(size)
 
 
@@ -233,7 +236,7 @@ def _validate_amount(value: str, path: str) -> list[FieldError]:
     return [invalid_value(path, amount, "must be a valid resource quantity")] if amount < 0 else []
 
 
-def deprecated_class_warnings(obj: JsonObject) -> list[str]:
+def get_deprecated_class_warnings(obj: JsonObject) -> list[str]:
     """Warn if a claim or volume uses the deprecated storage class annotation."""
     if _get_class_annotation(obj) is None:
         return []
@@ -243,7 +246,7 @@ def deprecated_class_warnings(obj: JsonObject) -> list[str]:
     ]
 
 
-def claim_warnings(spec: JsonObject, path: str = "spec") -> list[str]:
+def get_claim_warnings(spec: JsonObject, path: str = "spec") -> list[str]:
     """Warn about storage requests and limits with fractional bytes."""
     warnings: list[str] = []
     resources = spec.get("resources") or {}
@@ -341,7 +344,7 @@ def validate_persistent_volume_update(new: JsonObject, old: JsonObject) -> list[
     """
     spec, old_spec = new["spec"], old["spec"]
     errors: list[FieldError] = []
-    if _immutable_source_fields(spec, old_spec) != get_sources(old_spec):
+    if _get_immutable_source_fields(spec, old_spec) != get_sources(old_spec):
         reason = "spec.persistentvolumesource is immutable after creation"
         errors.append(forbidden_field("spec.persistentvolumesource", reason))
     errors += validate_immutable(spec.get("volumeMode"), old_spec.get("volumeMode"), "volumeMode")
@@ -355,7 +358,7 @@ def validate_persistent_volume_update(new: JsonObject, old: JsonObject) -> list[
     return errors
 
 
-def _immutable_source_fields(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
+def _get_immutable_source_fields(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
     """Return the new source without a newly added `controllerExpandSecretRef`, which is an allowed change."""
     source, added = get_sources(spec), "controllerExpandSecretRef"
     csi, previous = source.get("csi"), old_spec.get("csi")
@@ -403,15 +406,15 @@ _DEPRECATED_PLUGINS = {
 """Volume source -> (version that deprecated it, version that removed it)."""
 
 
-def volume_warnings(obj: JsonObject) -> list[str]:
+def get_volume_warnings(obj: JsonObject) -> list[str]:
     annotations, spec = obj["metadata"].get("annotations") or {}, obj["spec"]
-    warnings = deprecated_class_warnings(obj)
+    warnings = get_deprecated_class_warnings(obj)
     if _MOUNT_OPTIONS_ANNOTATION in annotations:
         reason = 'deprecated since v1.31; use "mountOptions" attribute instead'
         warnings.append(f"metadata.annotations[{_MOUNT_OPTIONS_ANNOTATION}]: {reason}")
     if spec.get("persistentVolumeReclaimPolicy") == "Recycle":
         warnings.append(f"spec.persistentVolumeReclaimPolicy: {_RECYCLE_WARNING}")
-    warnings += node_affinity_warnings(spec.get("nodeAffinity"), "spec.nodeAffinity")
+    warnings += get_node_affinity_warnings(spec.get("nodeAffinity"), "spec.nodeAffinity")
     for kind in SOURCES:
         if kind in _DEPRECATED_PLUGINS and spec.get(kind) is not None:
             since, removed = _DEPRECATED_PLUGINS[kind]

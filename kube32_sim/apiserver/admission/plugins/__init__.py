@@ -65,7 +65,7 @@ def mutate(
     if old is not None and group_resource == NAMESPACES:
         warnings = pod_security.namespace_warnings(obj, old, context)
     if verb == "create" and config.unreconciled_warnings:
-        warnings = (*warnings, *unreconciled_kinds.creation_warnings(group_resource, obj, config.controllers))
+        warnings = (*warnings, *unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers))
     return warnings
 
 

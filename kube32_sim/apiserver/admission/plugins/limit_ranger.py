@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.errors import format_aggregate
 from kube32_sim.apimachinery.quantity import Quantity, parse_resource_list
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.resources import pod_requests_and_limits
+from kube32_sim.apis.core.pod.resources import compute_pod_requests_and_limits
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
 
@@ -68,7 +68,7 @@ def _check_pod(limit_range: JsonObject, spec: JsonObject) -> list[str]:
     violations: list[str] = []
     for limit in _get_limits(limit_range, "Container", "Pod"):
         if limit["type"] == "Pod":
-            violations += _check_constraints("Pod", limit, *pod_requests_and_limits({**spec, "overhead": None}))
+            violations += _check_constraints("Pod", limit, *compute_pod_requests_and_limits({**spec, "overhead": None}))
             continue
         for field in ("containers", "initContainers"):
             for container in spec.get(field) or ():

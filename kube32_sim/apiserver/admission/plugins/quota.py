@@ -17,12 +17,12 @@ from kube32_sim.apis.core.quota_usage import (
     PODS,
     SERVICES,
     ZERO,
+    compute_scoped_usage,
+    compute_total_usage,
+    find_group_resource,
     find_missing_resources,
-    group_resource_for,
-    hard_limits,
     matches_scopes,
-    scoped_usage,
-    total_usage,
+    parse_hard_limits,
 )
 from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
 
@@ -42,8 +42,8 @@ def check(
     applicable: list[tuple[JsonObject, ResourceList]] = []
     for quota in context.cluster.list(QUOTAS, context.namespace):
         name, status = quota["metadata"]["name"], quota.get("status") or {}
-        hard = parse_resource_list(status.get("hard")) if by_status else hard_limits(quota)
-        hard = {key: hard[key] for key in sorted(hard) if group_resource_for(key) == group_resource}
+        hard = parse_resource_list(status.get("hard")) if by_status else parse_hard_limits(quota)
+        hard = {key: hard[key] for key in sorted(hard) if find_group_resource(key) == group_resource}
         if not hard or not matches_scopes(quota.get("spec") or {}, group_resource, obj):
             continue
         if group_resource == PODS and (missing := find_missing_resources(hard, obj["spec"])):
@@ -58,7 +58,7 @@ def check(
             _check_limits(quota, hard, requested, parse_resource_list(quota["status"]["used"]), obj, context)
         if requested and (recount or not by_status):
             objects = context.cluster.list(group_resource, context.namespace)
-            used = total_usage(quota.get("spec") or {}, requested, group_resource, objects)
+            used = compute_total_usage(quota.get("spec") or {}, requested, group_resource, objects)
             _check_limits(quota, hard, requested, used, obj, context)
 
 
@@ -76,8 +76,8 @@ def _compute_increase(
 ) -> ResourceList:
     """Return the increase in usage over the old object, omitting resources that did not grow."""
     spec = quota.get("spec") or {}
-    usage = scoped_usage(spec, names, group_resource, obj)
-    old_usage = {} if old is None else scoped_usage(spec, names, group_resource, old)
+    usage = compute_scoped_usage(spec, names, group_resource, obj)
+    old_usage = {} if old is None else compute_scoped_usage(spec, names, group_resource, old)
     delta = {name: sub(amount, old_usage.get(name, ZERO)) for name, amount in usage.items()}
     return {name: amount for name, amount in delta.items() if amount.nanos > 0}
 

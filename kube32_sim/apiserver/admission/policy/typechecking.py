@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
-from kube32_sim.apis.cel.cost_sizes import escape_property_name, sized_type
+from kube32_sim.apis.cel.cost_sizes import build_sized_type, escape_property_name
 from kube32_sim.apis.cel.schema_types import to_cel_type
 from kube32_sim.apis.cel.types import (
     BOOL,
@@ -28,9 +28,9 @@ from kube32_sim.apis.cel.types import (
     STRING,
     TIMESTAMP,
     CelType,
+    build_object_type,
     list_of,
     map_of,
-    object_type,
 )
 
 MAX_TYPES = 10  # stop collecting types once a single rule has matched this many
@@ -106,7 +106,7 @@ def _params_cel_type(kind: JsonObject | None, table: ResourceTable) -> CelType |
 
 def _resource_cel_type(resource_type: ResourceType) -> CelType:
     if resource_type.custom is not None:
-        sized = sized_type(resource_type.custom.openapi_schema, resource_root=True)
+        sized = build_sized_type(resource_type.custom.openapi_schema, resource_root=True)
         return DYN if sized is None else to_cel_type(sized, f"{resource_type.kind}_type")
     return _definition_cel_type(resource_type.schema) if resource_type.schema else DYN
 
@@ -126,7 +126,7 @@ def _object_cel_type(key: str, ancestors: tuple[str, ...]) -> CelType:
         return _schema_cel_type(definition, (*ancestors, key))
     escaped = ((escape_property_name(name), inner) for name, inner in properties.items())
     fields = {name: _schema_cel_type(inner, (*ancestors, key)) for name, inner in escaped if name is not None}
-    return object_type(key.replace(".", "_").replace("-", "_"), fields)
+    return build_object_type(key.replace(".", "_").replace("-", "_"), fields)
 
 
 def _schema_cel_type(definition: Mapping[str, Any], ancestors: tuple[str, ...]) -> CelType:

@@ -18,7 +18,7 @@ from kube32_controllers.util.pod_control import get_controller_ref, template_has
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources, simulated_node_type
+from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation
@@ -130,7 +130,7 @@ def index_external_board_pods(objects: Sequence[ValidatedObject]) -> dict[str, l
     pods = {
         node["metadata"]["name"]: list[bytes]()
         for node in nodes
-        if reports_free_resources(node) and not simulated_node_type(node)
+        if reports_free_resources(node) and not get_simulated_node_type(node)
     }
     for item in objects if pods else ():
         if (

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.registry import ensure_deleted
 from kube32_sim.storage.memory import MemoryStore
 
@@ -15,7 +15,7 @@ def config_map(uid: str) -> dict[str, object]:
 
 
 async def test_ensure_deleted_is_idempotent() -> None:
-    store = MemoryStore(builtin_table(), VirtualClock())
+    store = MemoryStore(build_builtin_table(), VirtualClock())
     seen = (await store.create(MAPS, "default/m", config_map("one"))).stored
     last = await ensure_deleted(store, seen)
     assert (last.uid, last.revision, store.count(MAPS)) == ("one", store.revision, 0)
@@ -23,7 +23,7 @@ async def test_ensure_deleted_is_idempotent() -> None:
 
 
 async def test_ensure_deleted_keeps_recreated_object() -> None:
-    store = MemoryStore(builtin_table(), VirtualClock())
+    store = MemoryStore(build_builtin_table(), VirtualClock())
     seen = (await store.create(MAPS, "default/m", config_map("one"))).stored
     await ensure_deleted(store, seen)
     await store.create(MAPS, "default/m", config_map("two"))

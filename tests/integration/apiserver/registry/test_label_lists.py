@@ -8,12 +8,12 @@ import pytest
 
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.lists import build_selection, list_page
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")
-CONFIG_MAP_TYPE = builtin_table().by_group_resource(MAPS)
+CONFIG_MAP_TYPE = build_builtin_table().by_group_resource(MAPS)
 SELECTORS = ("", "a=1", "a==1,b=2", "b!=1", "a=1,b!=2", "a in (1)", "a=", "c=1", "b,a=2", "!a")
 
 
@@ -21,7 +21,7 @@ SELECTORS = ("", "a=1", "a==1,b=2", "b!=1", "a=1,b!=2", "a in (1)", "a=", "c=1",
 async def store() -> MemoryStore:
     """A store with three unevenly sized namespaces, written in random order and partly deleted."""
     rng = random.Random(7)
-    populated = MemoryStore(builtin_table(), VirtualClock())
+    populated = MemoryStore(build_builtin_table(), VirtualClock())
     keys = [f"{prefix}/m{number:02}" for prefix, count in (("n", 60), ("m", 9), ("nn", 9)) for number in range(count)]
     rng.shuffle(keys)
     for key in keys:

@@ -11,17 +11,17 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.lists import Page, build_selection, list_page
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")
-CONFIG_MAP_TYPE = builtin_table().by_group_resource(MAPS)
+CONFIG_MAP_TYPE = build_builtin_table().by_group_resource(MAPS)
 
 
 @pytest.fixture
 def store() -> MemoryStore:
-    return MemoryStore(builtin_table(), VirtualClock())
+    return MemoryStore(build_builtin_table(), VirtualClock())
 
 
 async def put(store: MemoryStore, namespace: str, *names: str, **labels: str) -> None:

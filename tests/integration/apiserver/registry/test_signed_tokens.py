@@ -154,7 +154,7 @@ def test_token_of_terminating_pod_is_valid_within_leeway() -> None:
 
 def test_user_extra_identifies_pod_and_node() -> None:
     details = {"pod": {"name": "p", "uid": "p1"}, "node": {"name": "n", "uid": "n1"}}
-    assert service_account_tokens.user_from_claims(claims(**details)).extra == {
+    assert service_account_tokens.build_user_from_claims(claims(**details)).extra == {
         "authentication.kubernetes.io/credential-id": ["JTI=j"],
         "authentication.kubernetes.io/pod-name": ["p"],
         "authentication.kubernetes.io/pod-uid": ["p1"],

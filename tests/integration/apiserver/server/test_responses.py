@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from kube32_sim.apimachinery import paths
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
@@ -82,7 +82,7 @@ async def test_verbose_health_lists_each_check(wire: RawConnection) -> None:
 
 
 def test_health_reports_failed_startup_check() -> None:
-    handler = NonResourceHandler(builtin_table(), lambda: "", lambda: False)
+    handler = NonResourceHandler(build_builtin_table(), lambda: "", lambda: False)
 
     def get(path: str) -> tuple[int, bytes]:
         path, _, query = path.partition("?")
@@ -101,7 +101,7 @@ def test_health_reports_failed_startup_check() -> None:
 def test_store_error_fails_health_checks() -> None:
     store_errors = ["etcd is away"]
     checks = dict.fromkeys(("health_error", "liveness_error"), lambda: "".join(store_errors))
-    handler = NonResourceHandler(builtin_table(), lambda: "", lambda: True, **checks)
+    handler = NonResourceHandler(build_builtin_table(), lambda: "", lambda: True, **checks)
 
     def get(path: str) -> tuple[int, bytes]:
         response = handler.handle(paths.parse("GET", path), {}, "", "")

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.watch import Selection, WatchBroadcaster
 
@@ -33,7 +33,7 @@ class Encoder:
 class WatchHarness:
     def __init__(self) -> None:
         self.clock = VirtualClock()
-        self.store = MemoryStore(builtin_table(), self.clock)
+        self.store = MemoryStore(build_builtin_table(), self.clock)
         self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
         self.disconnected: list[str] = []
 
@@ -99,7 +99,7 @@ async def test_backlog_limit_counts_events_not_batches(harness: WatchHarness) ->
 
 async def test_history_size_limit_counts_deleted_objects(harness: WatchHarness) -> None:
     """The history retains two copies of a deleted object: its last version and the one in the event."""
-    store = MemoryStore(builtin_table(), harness.clock, history_bytes=10_000)
+    store = MemoryStore(build_builtin_table(), harness.clock, history_bytes=10_000)
     for number in range(40):
         obj = {"metadata": {"name": "a", "namespace": "a", "uid": str(number)}, "data": {"k": "x" * 1000}}
         await store.create(MAPS, "a/a", obj)

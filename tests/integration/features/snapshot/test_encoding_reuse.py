@@ -11,7 +11,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.features.snapshot.importer.transaction import ImportTransaction
 from kube32_sim.storage.objects import DecodeCache, StoredObject
 from tests.support import objects
@@ -64,7 +64,7 @@ async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared:
     group_resource = PODS if obj["kind"] == "Pod" else MAPS
     stored = cluster.store.get(group_resource, "default/a")
     assert stored is not None
-    resource_type = builtin_table().by_group_resource(group_resource)
+    resource_type = build_builtin_table().by_group_resource(group_resource)
     values = build_field_reader(resource_type)(stored.copy())
     expected = StoredObject(
         group_resource, "default/a", stored.copy(), stored.revision, resource_type.fields, values, DecodeCache()

@@ -13,10 +13,10 @@ from kube32_sim.apimachinery.managedfields.shapes import (
     schemaless_resource_shape,
     shape_of,
 )
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.field_manager import get_resource_shape, new_empty_object
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 
 
 def shape_at(kind, path):

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import negotiation
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 
 TABLE_FORM = "application/json;as=Table;v=v1;g=meta.k8s.io"
 PARTIAL = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
@@ -100,7 +100,7 @@ def test_unsupported_accept_header_returns_406(accept: str, collection: bool, wa
 
 
 def test_custom_resources_support_protobuf_only_for_metadata() -> None:
-    resource_type = replace(builtin_table().by_kind("", "v1", "Pod"), unstructured=True)
+    resource_type = replace(build_builtin_table().by_kind("", "v1", "Pod"), unstructured=True)
     with pytest.raises(ApiError, match="only the following media types are accepted") as caught:
         negotiation.negotiate(PROTOBUF, resource_type)
     assert caught.value.code == 406
@@ -109,14 +109,14 @@ def test_custom_resources_support_protobuf_only_for_metadata() -> None:
 
 
 def test_simulator_types_do_not_support_protobuf() -> None:
-    resource_type = builtin_table().by_kind("sim.kube32.io", "v1alpha1", "Clock")
+    resource_type = build_builtin_table().by_kind("sim.kube32.io", "v1alpha1", "Clock")
     assert resource_type is not None
     with pytest.raises(ApiError):
         negotiation.negotiate(PROTOBUF, resource_type)
 
 
 def test_all_kubernetes_types_support_protobuf() -> None:
-    types = [resource_type for resource_type in builtin_table() if not resource_type.group.endswith("kube32.io")]
+    types = [resource_type for resource_type in build_builtin_table() if not resource_type.group.endswith("kube32.io")]
     assert [resource_type.kind for resource_type in types if not negotiation.supports_protobuf(resource_type)] == []
 
 
@@ -140,7 +140,7 @@ def test_aggregated_discovery_is_negotiated_only_for_v2() -> None:
 
 
 def test_partial_metadata_form_must_match_list_or_object() -> None:
-    resource_type = builtin_table().by_path("", "v1", "pods")
+    resource_type = build_builtin_table().by_path("", "v1", "pods")
     assert resource_type is not None
     object_format, list_format = (
         negotiation.negotiate(PARTIAL),

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.serializer.protobuf import messages
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body
 
 MESSAGES = orjson.loads((Path(messages.__file__).parent / "fields.json").read_bytes())["messages"]
@@ -175,7 +175,7 @@ def body(api_version: str, kind: str, raw: bytes) -> bytes:
 
 
 KINDS = sorted(
-    {(row.group, row.version, row.kind) for row in builtin_table() if not row.group.endswith("kube32.io")}
+    {(row.group, row.version, row.kind) for row in build_builtin_table() if not row.group.endswith("kube32.io")}
     | {("autoscaling", "v1", "Scale"), ("policy", "v1", "Eviction"), ("authentication.k8s.io", "v1", "TokenRequest")}
 )
 

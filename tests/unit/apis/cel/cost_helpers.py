@@ -6,7 +6,7 @@ from itertools import count
 from typing import Any
 
 from kube32_sim.apis.cel.cost import estimate_cost
-from kube32_sim.apis.cel.cost_sizes import Range, SizedType, sized_type
+from kube32_sim.apis.cel.cost_sizes import Range, SizedType, build_sized_type
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apis.cel.tree import Tree, decode
 from kube32_sim.apis.cel.types import (
@@ -20,9 +20,9 @@ from kube32_sim.apis.cel.types import (
     STRING,
     TIMESTAMP,
     CelType,
+    build_object_type,
     list_of,
     map_of,
-    object_type,
 )
 
 _SCALAR_TYPES = {
@@ -50,7 +50,7 @@ def estimate_expression(expression: str, schema: dict[str, Any] | None = None) -
 
 
 def _sized(schema: dict[str, Any]) -> SizedType:
-    kind = sized_type(schema)
+    kind = build_sized_type(schema)
     assert kind is not None
     return kind
 
@@ -60,4 +60,6 @@ def _cel_type(kind: SizedType) -> CelType:
         return _SCALAR_TYPES[kind.kind]
     if kind.element:
         return list_of(_cel_type(kind.element)) if kind.kind == "list" else map_of(_cel_type(kind.element))
-    return object_type(f"Object{next(_type_ids)}", {name: _cel_type(inner) for name, inner in kind.fields.items()})
+    return build_object_type(
+        f"Object{next(_type_ids)}", {name: _cel_type(inner) for name, inner in kind.fields.items()}
+    )

@@ -22,15 +22,15 @@ from kube32_sim.apis.cel.types import (
     STRING,
     TIMESTAMP,
     CelType,
+    build_object_type,
     list_of,
     map_of,
-    object_type,
     parse_type,
 )
 from kube32_sim.apis.cel.values import Duration, Timestamp
 
-_INNER = object_type("T_inner", {"labels": map_of(STRING), "any": DYN, "when": TIMESTAMP, "a_b": map_of(INT)})
-_SELF = object_type("T", {"n": INT, "names": LIST_STRING, "inner": _INNER, "lists": list_of(list_of(INT))})
+_INNER = build_object_type("T_inner", {"labels": map_of(STRING), "any": DYN, "when": TIMESTAMP, "a_b": map_of(INT)})
+_SELF = build_object_type("T", {"n": INT, "names": LIST_STRING, "inner": _INNER, "lists": list_of(list_of(INT))})
 _TYPED = Environment({"self": _SELF, "old.self": INT})
 _DYN = Environment({"x": DYN})
 

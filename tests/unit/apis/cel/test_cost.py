@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apis.cel.cost import estimate_cost
-from kube32_sim.apis.cel.cost_sizes import Range, sized_type
+from kube32_sim.apis.cel.cost_sizes import Range, build_sized_type
 from kube32_sim.apis.cel.tree import Comprehension
 from tests.unit.apis.cel.cost_helpers import compile_tree, estimate_expression
 
@@ -272,12 +272,12 @@ def test_two_variable_comprehension_sizes_key_and_value() -> None:
     root = tree.root
     assert isinstance(root, Comprehension)
     root.iter_var, root.iter_var2 = "key", "x"
-    assert estimate_cost(tree, sized_type(_map_of_texts(10))).max == 2 + 10 * (2 + 1 + 2 + 4 * 4)
+    assert estimate_cost(tree, build_sized_type(_map_of_texts(10))).max == 2 + 10 * (2 + 1 + 2 + 4 * 4)
     root.iter_var, root.iter_var2 = "x", "value"
-    assert estimate_cost(tree, sized_type(_map_of_texts(10))).max == 2 + 10 * (2 + 1 + 2)
+    assert estimate_cost(tree, build_sized_type(_map_of_texts(10))).max == 2 + 10 * (2 + 1 + 2)
 
 
 def test_unchecked_call_has_zero_cost() -> None:
     tree = compile_tree("self.contains('a')", _text(10))
     tree.references.clear()
-    assert estimate_cost(tree, sized_type(_text(10))) == Range(0, 0)
+    assert estimate_cost(tree, build_sized_type(_text(10))) == Range(0, 0)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, sized_type
+from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, build_sized_type
 
 _HINT = (
     "(try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are "
@@ -17,7 +17,7 @@ _ONCE = Cardinality()
 
 
 def _sized(schema: dict[str, Any]) -> SizedType:
-    kind = sized_type(schema)
+    kind = build_sized_type(schema)
     assert kind is not None
     return kind
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apis.cel.cost_calls import CallCost, Operand, call_cost
+from kube32_sim.apis.cel.cost_calls import CallCost, Operand, estimate_call_cost
 from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, Range, fixed_range
 from kube32_sim.apis.cel.tree import Constant, Type
 from tests.unit.apis.cel.cost_helpers import estimate_expression
@@ -122,46 +122,54 @@ def _message(name: str, size: Range | None = None) -> Operand:
     ],
 )
 def test_replace_estimates_result_size(size: Range, old: Range, new: Range, expected: Range) -> None:
-    estimate = call_cost("replace", "string_replace_string_string", _text(size), [_text(old), _text(new)])
+    estimate = estimate_call_cost("replace", "string_replace_string_string", _text(size), [_text(old), _text(new)])
     assert estimate.size == expected
 
 
 def test_split_estimates_result_size() -> None:
     text, limit = _text(fixed_range(16)), Operand(Constant(2, "int", 3), Type("int"), ONE)
     no_limit = Operand(Constant(2, "int", -1), Type("int"), ONE)
-    assert call_cost("split", "", text, [_text(ONE)]).size == Range(0, 16)
-    assert call_cost("split", "", text, [_text(ONE), limit]).size == Range(0, 3)
-    assert call_cost("split", "", text, [_text(ONE), no_limit]).size == Range(0, MAX_UINT64)
+    assert estimate_call_cost("split", "", text, [_text(ONE)]).size == Range(0, 16)
+    assert estimate_call_cost("split", "", text, [_text(ONE), limit]).size == Range(0, 3)
+    assert estimate_call_cost("split", "", text, [_text(ONE), no_limit]).size == Range(0, MAX_UINT64)
 
 
 def test_join_counts_separators_and_items() -> None:
     items = Operand(Constant(1, "null", None), Type("list", (_TEXT,)), Range(0, 10), _TEXT, Range(0, 4))
-    assert call_cost("join", "", items, []) == CallCost(Range(0, 4), Range(0, 40))
-    assert call_cost("join", "", items, [_text(ONE)]) == CallCost(Range(0, 5), Range(0, 49))
+    assert estimate_call_cost("join", "", items, []) == CallCost(Range(0, 4), Range(0, 40))
+    assert estimate_call_cost("join", "", items, [_text(ONE)]) == CallCost(Range(0, 5), Range(0, 49))
 
 
 def test_equality_of_kubernetes_types_has_bounded_cost() -> None:
     for name in ("kubernetes.Quantity", "kubernetes.Semver", "net.IP", "net.CIDR"):
-        assert call_cost("_==_", "equals", None, [_message(name), _message(name)]) == CallCost(ONE)
-        assert call_cost("_!=_", "not_equals", None, [_message(name), _message(name)]).cost.max > 10**18
+        assert estimate_call_cost("_==_", "equals", None, [_message(name), _message(name)]) == CallCost(ONE)
+        assert estimate_call_cost("_!=_", "not_equals", None, [_message(name), _message(name)]).cost.max > 10**18
     name = "kubernetes.NamedFormat"
-    assert call_cost("_==_", "equals", None, [_message(name), _message(name)]) == CallCost(Range(1, 7))
+    assert estimate_call_cost("_==_", "equals", None, [_message(name), _message(name)]) == CallCost(Range(1, 7))
     name = "kubernetes.URL"
-    assert call_cost("_==_", "equals", None, [_message(name), _message(name, fixed_range(30))]) == CallCost(Range(1, 3))
-    assert call_cost("_==_", "equals", None, [_message(name), _message("net.IP")]).cost.max > 10**18
+    assert estimate_call_cost("_==_", "equals", None, [_message(name), _message(name, fixed_range(30))]) == CallCost(
+        Range(1, 3)
+    )
+    assert estimate_call_cost("_==_", "equals", None, [_message(name), _message("net.IP")]).cost.max > 10**18
 
 
 def test_selector_cost_includes_parsed_requirements() -> None:
     for function in ("fieldSelector", "labelSelector"):
-        estimate = call_cost(function, "", _message("kubernetes.authorization.ResourceCheck"), [_text(Range(0, 10))])
+        estimate = estimate_call_cost(
+            function, "", _message("kubernetes.authorization.ResourceCheck"), [_text(Range(0, 10))]
+        )
         assert estimate == CallCost(Range(10, 10 + 1 + 5 * 50))
 
 
 def test_unknown_function_costs_one() -> None:
-    assert call_cost("unheardOf", "unheard_of", None, []) == CallCost(ONE)
-    assert call_cost("trim", "global_trim", None, [_text(fixed_range(100))]) == CallCost(ONE)
+    assert estimate_call_cost("unheardOf", "unheard_of", None, []) == CallCost(ONE)
+    assert estimate_call_cost("trim", "global_trim", None, [_text(fixed_range(100))]) == CallCost(ONE)
 
 
 def test_string_and_bytes_conversions_estimate_result_size() -> None:
-    assert call_cost("bytes", "string_to_bytes", None, [_text(Range(4, 30))]) == CallCost(Range(1, 3), Range(4, 120))
-    assert call_cost("string", "bytes_to_string", None, [_text(Range(4, 30))]) == CallCost(Range(1, 3), Range(1, 30))
+    assert estimate_call_cost("bytes", "string_to_bytes", None, [_text(Range(4, 30))]) == CallCost(
+        Range(1, 3), Range(4, 120)
+    )
+    assert estimate_call_cost("string", "bytes_to_string", None, [_text(Range(4, 30))]) == CallCost(
+        Range(1, 3), Range(1, 30)
+    )

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, Range, SizedType, escape_property_name, sized_type
+from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, Range, SizedType, build_sized_type, escape_property_name
 
 _MAX_REQUEST_BYTES = 3 * 1024 * 1024
 
 
 def _sized(schema: dict[str, Any], **options: bool) -> SizedType:
-    kind = sized_type(schema, **options)
+    kind = build_sized_type(schema, **options)
     assert kind is not None
     return kind
 
@@ -63,7 +63,7 @@ def test_schema_determines_kind_and_size_limits(
     ],
 )
 def test_untyped_schema_has_no_cel_type(schema: dict[str, Any]) -> None:
-    assert sized_type(schema) is None
+    assert build_sized_type(schema) is None
     assert _sized({"type": "object", "properties": {"a": schema}}).fields == {}
 
 

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from kube32_sim.apis.core.strategy import NamespaceStrategy
-from kube32_sim.apis.strategies import strategy_for
+from kube32_sim.apis.strategies import get_strategy
 from tests.support.strategies import TABLE, context_of, error_texts, resource_type_of, run_create, run_update
 
 
@@ -19,10 +19,10 @@ def body(kind: str, api_version: str = "v1", **rest: Any) -> JsonObject:
 
 
 def test_strategy_lookup_finds_kind_or_returns_default() -> None:
-    assert isinstance(strategy_for("", "Pod"), PodStrategy)
-    assert type(strategy_for("example.com", "Unknown")) is Strategy
-    assert not strategy_for("coordination.k8s.io", "Lease").unconditional_update
-    assert TABLE.by_path("", "v1", "nodes").strategy is strategy_for("", "Node")  # type: ignore[union-attr]
+    assert isinstance(get_strategy("", "Pod"), PodStrategy)
+    assert type(get_strategy("example.com", "Unknown")) is Strategy
+    assert not get_strategy("coordination.k8s.io", "Lease").unconditional_update
+    assert TABLE.by_path("", "v1", "nodes").strategy is get_strategy("", "Node")  # type: ignore[union-attr]
 
 
 def test_create_on_update_kinds_match_upstream() -> None:
@@ -188,7 +188,7 @@ def test_enforce_mountable_secrets_annotation_warns_once() -> None:
         "metadata.annotations[kubernetes.io/enforce-mountable-secrets]: deprecated in v1.32+; "
         "prefer separate namespaces to isolate access to mounted secrets"
     ]
-    assert strategy_for("", "ServiceAccount").warnings(old, old, context_of(resource_type_of(account), account)) == []
+    assert get_strategy("", "ServiceAccount").warnings(old, old, context_of(resource_type_of(account), account)) == []
 
 
 def event_errors(**rest: Any) -> list[str]:

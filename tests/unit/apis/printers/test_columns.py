@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.apimachinery.tables import build_row_template, render_row_prefix
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers import _BY_KIND, columns_for
+from kube32_sim.apis.printers import _BY_KIND, get_columns
 
 NOW = 1_767_225_600.0  # 2026-01-01T00:00:00Z
 HOUR_AGO = "2025-12-31T23:00:00Z"
@@ -18,7 +18,7 @@ HOUR_AGO = "2025-12-31T23:00:00Z"
 def row(group: str, kind: str, obj: JsonObject) -> JsonObject:
     """Render the table row of an object named x that was created an hour ago."""
     metadata = {"name": "x", "creationTimestamp": HOUR_AGO, **obj.get("metadata", {})}
-    template = build_row_template(columns_for(group, kind), {**obj, "metadata": metadata})
+    template = build_row_template(get_columns(group, kind), {**obj, "metadata": metadata})
     actual: JsonObject = orjson.loads(render_row_prefix(template, NOW) + b"null}")
     return actual
 
@@ -29,7 +29,7 @@ def cells(group: str, kind: str, **obj: Any) -> list[Any]:
 
 
 def column_definitions(group: str, kind: str) -> list[tuple[str, str, str, int]]:
-    return [(c.name, c.type, c.format, c.priority) for c in columns_for(group, kind).definitions]
+    return [(c.name, c.type, c.format, c.priority) for c in get_columns(group, kind).definitions]
 
 
 def test_pod_column_definitions_match_upstream() -> None:
@@ -70,7 +70,7 @@ def test_kinds_without_printer_get_default_columns(group: str, kind: str) -> Non
 @pytest.mark.parametrize(("group", "kind"), sorted(_BY_KIND))
 def test_empty_object_has_cell_for_every_column(group: str, kind: str) -> None:
     """Bookmarks are printed too, and have only a resourceVersion."""
-    columns = columns_for(group, kind)
+    columns = get_columns(group, kind)
     extra = 1 if kind == "IPAddress" else 0  # Upstream sends an age without a column.
     assert len(columns.cells({"metadata": {"resourceVersion": "1"}})) == len(columns.definitions) + extra
     assert all(column.description for column in columns.definitions)
@@ -688,4 +688,4 @@ def test_pod_status_shows_failure_after_completed_container() -> None:
         {"state": {"terminated": {"exitCode": code, "reason": reason}}}
         for code, reason in enumerate(("Completed", "Error"))
     ]
-    assert columns_for("", "Pod").cells({"metadata": {}, "status": {"containerStatuses": states}})[2] == "Error"
+    assert get_columns("", "Pod").cells({"metadata": {}, "status": {"containerStatuses": states}})[2] == "Error"

@@ -6,13 +6,13 @@ import pytest
 
 from kube32_sim.apimachinery.authorization import Attributes
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.rbac import validation
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
-from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
+from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 from tests.support.rbac import binding
 
-OBJECTS = {(item.plural, item.namespace, item.obj["metadata"]["name"]): item.obj for item in bootstrap_objects()}
+OBJECTS = {(item.plural, item.namespace, item.obj["metadata"]["name"]): item.obj for item in load_bootstrap_objects()}
 
 
 @pytest.fixture(scope="module")
@@ -45,7 +45,7 @@ def test_bootstrap_objects_are_labeled_and_valid() -> None:
 
 @pytest.mark.parametrize("group", ["apps", "batch", "discovery.k8s.io", "networking.k8s.io", "policy", ""])
 def test_rules_refer_to_served_resources(group: str) -> None:
-    table = builtin_table()
+    table = build_builtin_table()
     exempt = {"bindings", "deployments/rollback"}
     for (plural, _, name), obj in OBJECTS.items():
         for rule in obj["rules"] if plural.endswith("roles") else ():

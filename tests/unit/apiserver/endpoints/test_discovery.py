@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource
 from kube32_sim.apimachinery.serializer.negotiation import DEFAULT_FORMAT, NegotiatedFormat
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.discovery import DiscoveryHandler, build_version_info, sorted_group_versions
 
 AGGREGATED = NegotiatedFormat("discovery", "v2")
@@ -24,7 +24,7 @@ def get(discovery: DiscoveryHandler, path: str, accepted: NegotiatedFormat = DEF
 
 @pytest.fixture
 def table() -> ResourceTable:
-    return builtin_table()
+    return build_builtin_table()
 
 
 def widget(version: str = "v1", group: str = "example.com") -> ResourceType:

@@ -10,10 +10,10 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import parse, parse_query
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler, OpenAPIResponse
 
-OPENAPI = OpenAPIHandler(builtin_table())
+OPENAPI = OpenAPIHandler(build_builtin_table())
 
 
 def get(path: str, openapi: OpenAPIHandler = OPENAPI, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:

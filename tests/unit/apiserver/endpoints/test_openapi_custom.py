@@ -11,7 +11,7 @@ import pytest
 
 from kube32_sim.apimachinery.paths import parse, parse_query
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 from kube32_sim.apiserver.endpoints.openapi.custom import build_crd_definitions, get_published_versions
 from kube32_sim.apiserver.endpoints.openapi.schemas import OpenAPIVersion
@@ -241,7 +241,7 @@ def test_unusual_crd_schema_does_not_break_documents(schema: Any, published_as: 
 
 def test_stored_crd_schema_is_published_before_type_is_served() -> None:
     stored = FakeCrdSource()
-    table = builtin_table()
+    table = build_builtin_table()
     openapi = OpenAPIHandler(table, stored)
     before = get("/openapi/v3", openapi)["paths"]
     stored.crds.append(crd(SIZED))
@@ -261,7 +261,7 @@ def test_stored_crd_schema_is_published_before_type_is_served() -> None:
 def test_only_changed_documents_are_rebuilt() -> None:
     other = crd(SIZED, group="other.example")
     stored = FakeCrdSource(crd(SIZED), other)
-    openapi = OpenAPIHandler(builtin_table(), stored)
+    openapi = OpenAPIHandler(build_builtin_table(), stored)
     for path in ("/openapi/v3", "/openapi/v3", "/openapi/v3/apis/example.com/v1", "/openapi/v2"):
         get(path, openapi)
     assert stored.load_count == 2
@@ -278,7 +278,7 @@ def test_only_changed_documents_are_rebuilt() -> None:
 
 
 def test_served_custom_type_has_paths() -> None:
-    table = builtin_table()
+    table = build_builtin_table()
     openapi = OpenAPIHandler(table, FakeCrdSource(crd(SIZED, list_kind="WidgetSet")))
     table.add(widget())
     for path in ("/openapi/v2", "/openapi/v3/apis/example.com/v1"):
@@ -307,7 +307,7 @@ def test_served_custom_type_has_paths() -> None:
 
 
 def test_custom_type_without_crd_is_published_as_plain_object() -> None:
-    table = builtin_table()
+    table = build_builtin_table()
     openapi = OpenAPIHandler(table)
     before = get("/openapi/v3", openapi)["paths"]
     table.add(widget())

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from kube32_sim.apimachinery.paths import parse
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 
 ALPHA = {"ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"}  # feature-gated, so not published
@@ -41,7 +41,7 @@ def generated() -> Iterator[tuple[tuple[str, str], Operation]]:
 
 
 def served() -> Iterator[tuple[tuple[str, str], Operation]]:
-    document: Any = json.loads(OpenAPIHandler(builtin_table()).handle(parse("GET", "/openapi/v2"), {}).body)
+    document: Any = json.loads(OpenAPIHandler(build_builtin_table()).handle(parse("GET", "/openapi/v2"), {}).body)
     for path, item in document["paths"].items():
         for method, operation in item.items():
             if method != "parameters":
@@ -63,7 +63,7 @@ def _model(schema: dict[str, str]) -> str:
 
 
 CLIENT_OPERATIONS, SERVED_OPERATIONS = dict(generated()), dict(served())
-VERSIONS = {row.api_version for row in builtin_table()}
+VERSIONS = {row.api_version for row in build_builtin_table()}
 
 
 def is_served_version(path: str) -> bool:

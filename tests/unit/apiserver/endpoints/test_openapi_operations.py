@@ -9,11 +9,11 @@ import pytest
 
 from kube32_sim.apimachinery.paths import parse, resolve
 from kube32_sim.apimachinery.schema import all_definitions, json_type
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 from kube32_sim.apiserver.endpoints.openapi import schemas as enums
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 OPENAPI = OpenAPIHandler(TABLE)
 POD = "/api/v1/namespaces/{namespace}/pods/{name}"
 

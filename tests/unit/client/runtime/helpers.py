@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 
 from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Controller, ReconcileResult
 from kube32_sim.client.runtime.lister import StoreLister
@@ -64,7 +64,7 @@ class FakeController(Controller):
 class RunnerEnvironment:
     def __init__(self):
         self.clock = VirtualClock()
-        self.store = MemoryStore(builtin_table(), self.clock)
+        self.store = MemoryStore(build_builtin_table(), self.clock)
         self.client = FakeClient()
         self.runners = []
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client.references import parse_reference
 from kube32_sim.cluster.sync.wait import parse_condition
 
@@ -95,7 +95,7 @@ def test_invalid_jsonpath_is_rejected() -> None:
     ],
 )
 def test_reference_resolves_resource_aliases(text: str, expected: str) -> None:
-    assert parse_reference(builtin_table(), text, "shop").text == expected
+    assert parse_reference(build_builtin_table(), text, "shop").text == expected
 
 
 @pytest.mark.parametrize(
@@ -111,9 +111,9 @@ def test_reference_resolves_resource_aliases(text: str, expected: str) -> None:
 )
 def test_invalid_reference_is_rejected(text: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
-        parse_reference(builtin_table(), text)
+        parse_reference(build_builtin_table(), text)
 
 
 def test_group_suffix_disambiguates_resources() -> None:
-    assert parse_reference(builtin_table(), "events.events.k8s.io").resource_type.group == "events.k8s.io"
-    assert parse_reference(builtin_table(), "events").resource_type.group == ""
+    assert parse_reference(build_builtin_table(), "events.events.k8s.io").resource_type.group == "events.k8s.io"
+    assert parse_reference(build_builtin_table(), "events").resource_type.group == ""

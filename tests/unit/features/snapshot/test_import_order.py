@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.features.snapshot.importer.transaction import batch_by_dependency
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 MAPS, PODS, NODES, NAMESPACES = ("", "configmaps"), ("", "pods"), ("", "nodes"), ("", "namespaces")
 
 

@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.etcd import requests, watcher
 from kube32_sim.storage.etcd.connection import EtcdConnection
 from kube32_sim.storage.etcd.store import EtcdStore
@@ -204,7 +204,7 @@ async def test_watcher_detects_etcd_data_loss(stores: Stores, own_etcd: Etcd) ->
 
 async def test_store_fails_over_to_next_endpoint(own_etcd: Etcd) -> None:
     endpoints = [("127.0.0.1", 1), own_etcd.endpoint]
-    store = await EtcdStore.open(builtin_table(), RealClock(), endpoints, "/x")
+    store = await EtcdStore.open(build_builtin_table(), RealClock(), endpoints, "/x")
     try:
         await store.create(MAPS, "a/x", config_map("x"))
         await store.create(MAPS, "a/y", config_map("y"))
@@ -225,12 +225,12 @@ async def test_concurrent_failures_of_one_endpoint_fail_over_once(own_etcd: Etcd
 
 async def test_open_fails_if_no_endpoint_is_reachable(tmp_path: Path) -> None:
     with pytest.raises(StoreError, match=r"--store: etcd at 127\.0\.0\.1:1, \[::1\]:1 cannot be reached: "):
-        await EtcdStore.open(builtin_table(), RealClock(), [("127.0.0.1", 1), ("::1", 1)], "/x")
+        await EtcdStore.open(build_builtin_table(), RealClock(), [("127.0.0.1", 1), ("::1", 1)], "/x")
 
 
 async def test_open_reports_dns_failure() -> None:
     with pytest.raises(StoreError) as caught:
-        await EtcdStore.open(builtin_table(), RealClock(), [("nowhere.invalid", 2379)], "/x")
+        await EtcdStore.open(build_builtin_table(), RealClock(), [("nowhere.invalid", 2379)], "/x")
     assert str(caught.value) == "--store: etcd at nowhere.invalid:2379 cannot be reached: DNS resolution failed"
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.cluster.store_factory import open_store
 from kube32_sim.options import EtcdTlsOptions, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
@@ -29,7 +29,7 @@ async def test_etcd_connection_requires_valid_ca_and_client_certificate(tmp_path
     async def connect(access: EtcdTlsOptions) -> Store:
         host, port = etcd.endpoint
         config = ServeOptions(store=f"etcd://{host}:{port}/x", etcd=access).store_config
-        return await open_store(config, builtin_table(), RealClock())
+        return await open_store(config, build_builtin_table(), RealClock())
 
     good = EtcdTlsOptions(etcd_cafile=tmp_path / "authority", etcd_certfile=client_cert, etcd_keyfile=client_cert)
     with running_etcd(tmp_path, [str(flag) for flag in (*options, *client_auth_flags)]) as etcd:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import CompactedError, KeyNotFoundError, StoreUnavailableError
 from kube32_sim.storage.objects import Event, Heartbeat
 from kube32_sim.storage.sqlite import journal
@@ -36,7 +36,7 @@ class StoreHarness:
 
     def __init__(self, path: Path, **history: int) -> None:
         self.path, self.history = path, history
-        self.store = SqliteStore(path, builtin_table(), VirtualClock(), **history)
+        self.store = SqliteStore(path, build_builtin_table(), VirtualClock(), **history)
         self.events: list[Event] = []
         self.durable_events: list[Event] = []
         self.store.subscribe(self.events.append, None, [LEASES])
@@ -63,7 +63,7 @@ class StoreHarness:
 
     async def reopen(self) -> SqliteStore:
         await self.store.close()
-        return SqliteStore(self.path, builtin_table(), VirtualClock(), **self.history)
+        return SqliteStore(self.path, build_builtin_table(), VirtualClock(), **self.history)
 
 
 @pytest.fixture

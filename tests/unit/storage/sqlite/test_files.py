@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.sqlite.file import APPLICATION_ID, FORMAT_VERSION
 from kube32_sim.storage.sqlite.store import SqliteStore
@@ -24,7 +24,7 @@ from tests.support.stores import dump_store
 
 
 def open_store(path: Path) -> SqliteStore:
-    return SqliteStore(path, builtin_table(), VirtualClock())
+    return SqliteStore(path, build_builtin_table(), VirtualClock())
 
 
 async def populate_store(path: Path, seed: int = 1, steps: int = 60) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
@@ -21,7 +21,7 @@ MAPS = ("", "configmaps")
 
 
 def open_store(path: Path) -> SqliteStore:
-    return SqliteStore(path, builtin_table(), VirtualClock())
+    return SqliteStore(path, build_builtin_table(), VirtualClock())
 
 
 def wal_of(path: Path) -> Path:

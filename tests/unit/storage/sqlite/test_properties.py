@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.store_model import MAPS, PODS, Model, step
@@ -36,7 +36,7 @@ class StoreDriver:
 
     def open_store(self, path: Path) -> SqliteStore:
         self.clock = VirtualClock()
-        return SqliteStore(path, builtin_table(), self.clock, **self.history)
+        return SqliteStore(path, build_builtin_table(), self.clock, **self.history)
 
     async def write(self) -> None:
         for _ in range(self.rng.randrange(1, 12)):
@@ -87,7 +87,7 @@ class StoreDriver:
         journal._in_flight = batch
         journal._commit(batch, journal._file.commit)
         clock = VirtualClock()
-        recovered = SqliteStore(path, builtin_table(), clock, **self.history)
+        recovered = SqliteStore(path, build_builtin_table(), clock, **self.history)
         recovered._trim(clock.now())  # history that was trimmed after the last commit may reappear
         assert dump_store(recovered) == self.durable_dump
         await recovered.close()

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterator
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path
-from kube32_sim.apis.core.pod.validation.security import all_containers
+from kube32_sim.apis.core.pod.validation.security import iter_all_containers
 
 MIRROR_POD_ANNOTATION = "kubernetes.io/config.mirror"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
@@ -63,7 +63,7 @@ def _validate_seccomp(profile: str, path: str) -> list[FieldError]:
 def _validate_app_armor(key: str, profile: str, spec: JsonObject, path: str) -> list[FieldError]:
     name = key.removeprefix(APP_ARMOR)
     errors: list[FieldError] = []
-    if all(container.get("name", "") != name for container, _ in all_containers(spec, "")):
+    if all(container.get("name", "") != name for container, _ in iter_all_containers(spec, "")):
         errors.append(invalid_value(path, name, "container not found"))
     if profile not in _APP_ARMOR_PROFILES and not profile.startswith(_LOCALHOST_PREFIX):
         errors.append(invalid_value(path, profile, f'invalid AppArmor profile name: "{profile}"'))
@@ -93,7 +93,7 @@ def iter_app_armor_profiles(
     if not any(key.startswith(APP_ARMOR) for key in annotations) or (spec.get("os") or {}).get("name") == "windows":
         return
     pod_profile = _get_profile(spec, "appArmorProfile")
-    for container, _ in all_containers(spec, ""):
+    for container, _ in iter_all_containers(spec, ""):
         text = annotations.get(APP_ARMOR + container.get("name", ""))
         if text is not None and (
             _parse_app_armor_profile(text) is None or _parse_app_armor_profile(text) != pod_profile
@@ -108,7 +108,7 @@ def validate_profiles_match(annotations: JsonObject, spec: JsonObject, path: str
     errors = _validate_profile_match(
         annotations.get(SECCOMP_POD), _get_profile(spec, "seccompProfile"), "seccomp", path
     )
-    containers = list(all_containers(spec, path))
+    containers = list(iter_all_containers(spec, path))
     for container, subpath in containers:
         annotation = annotations.get(SECCOMP_CONTAINER + container.get("name", ""))
         errors += _validate_profile_match(annotation, _get_profile(container, "seccompProfile"), "seccomp", subpath)

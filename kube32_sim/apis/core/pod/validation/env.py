@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.validation.names import (
     validate_qualified_name,
 )
 from kube32_sim.apis.core.pod.validation.mounts import validate_no_backsteps
-from kube32_sim.apis.core.pod.validation.security import all_containers
+from kube32_sim.apis.core.pod.validation.security import iter_all_containers
 from kube32_sim.apis.validation import validate_format, validate_required
 
 _SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")
@@ -110,7 +110,7 @@ def validate_file_key_ref_volumes(spec: JsonObject, path: str) -> list[FieldErro
     """Validate that every `fileKeyRef` refers to an `emptyDir` volume of the pod."""
     errors: list[FieldError] = []
     volumes: dict[str, JsonObject] | None = None
-    for container, subpath in all_containers(spec, path):
+    for container, subpath in iter_all_containers(spec, path):
         for index, variable in enumerate(container.get("env") or ()):
             reference = (variable.get("valueFrom") or {}).get("fileKeyRef")
             if reference is None:

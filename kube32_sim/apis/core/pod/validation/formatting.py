@@ -18,12 +18,12 @@ def format_struct(value: Mapping[str, Any] | None, strings: str, nullables: str 
     """
     if value is None:
         return None
-    struct: JsonObject = {name: value.get(_json_name(name), "") for name in strings.split()}
-    struct.update({name: value.get(_json_name(name)) for name in nullables.split()})
+    struct: JsonObject = {name: value.get(_get_json_name(name), "") for name in strings.split()}
+    struct.update({name: value.get(_get_json_name(name)) for name in nullables.split()})
     return struct
 
 
-def _json_name(name: str) -> str:
+def _get_json_name(name: str) -> str:
     return _IRREGULAR_JSON_NAMES.get(name) or name[:1].lower() + name[1:]
 
 
@@ -81,8 +81,8 @@ def format_addresses(values: Iterable[Mapping[str, Any]]) -> list[JsonObject | N
 
 def format_node_selector_term(term: Mapping[str, Any]) -> JsonObject:
     return {
-        name: [format_struct(requirement, "Key Operator", "Values") for requirement in term[_json_name(name)]]
-        if term.get(_json_name(name))
+        name: [format_struct(requirement, "Key Operator", "Values") for requirement in term[_get_json_name(name)]]
+        if term.get(_get_json_name(name))
         else None
         for name in ("MatchExpressions", "MatchFields")
     }

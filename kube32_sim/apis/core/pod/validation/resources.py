@@ -67,11 +67,11 @@ NameValidator = Callable[[str, str], list[FieldError]]
 
 
 def _validate_container_resource_name(name: str, path: str) -> list[FieldError]:
-    return validate_format(name, _resource_name_errors, path)
+    return validate_format(name, _find_resource_name_errors, path)
 
 
 @lru_cache(maxsize=1024)
-def _resource_name_errors(name: str) -> tuple[str, ...]:
+def _find_resource_name_errors(name: str) -> tuple[str, ...]:
     """Return the reasons why a name is not a valid container resource."""
     reasons = list(validate_qualified_name(name))
     if not reasons and "/" not in name and name not in _STANDARD_RESOURCES and not is_huge_page(name):

@@ -44,7 +44,7 @@ _LINUX_ONLY_CONTAINER_FIELDS = (
 _PLAIN_BOOL_FIELDS = frozenset(("hostPID", "hostIPC"))  # not pointers in Go, so false means unset
 
 
-def all_containers(spec: JsonObject, path: str) -> Iterator[tuple[JsonObject, str]]:
+def iter_all_containers(spec: JsonObject, path: str) -> Iterator[tuple[JsonObject, str]]:
     """Yield every container of a pod spec with its field path, in upstream's order."""
     for field in ("initContainers", "containers", "ephemeralContainers"):
         for index, container in enumerate(spec.get(field) or ()):
@@ -107,7 +107,7 @@ def validate_host_process(spec: JsonObject, path: str) -> list[FieldError]:
     """Validate that all or none of the containers are host processes, which require `hostNetwork`."""
     pod_value = _get_host_process(spec)
     errors: list[FieldError] = []
-    containers = list(all_containers(spec, path))
+    containers = list(iter_all_containers(spec, path))
     settings = [_get_host_process(container) for container, _ in containers]
     for value, (_, subpath) in zip(settings, containers, strict=True):
         if pod_value is not None and value is not None and value != pod_value:
@@ -134,7 +134,7 @@ def validate_operating_system(spec: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_linux_pod(spec: JsonObject, path: str) -> list[FieldError]:
-    parents = [(spec, path), *all_containers(spec, path)]
+    parents = [(spec, path), *iter_all_containers(spec, path)]
     return [
         forbidden_field(f"{subpath}.securityContext.windowsOptions", _NOT_ON_LINUX_MSG)
         for parent, subpath in parents
@@ -150,7 +150,7 @@ def _validate_windows_pod(spec: JsonObject, path: str) -> list[FieldError]:
         value = (spec if field == setting else security).get(field)
         if value is not None and (value or field not in _PLAIN_BOOL_FIELDS) and value != []:
             errors.append(forbidden_field(f"{path}.{setting}", _NOT_ON_WINDOWS_MSG))
-    for container, subpath in all_containers(spec, path):
+    for container, subpath in iter_all_containers(spec, path):
         settings = container.get("securityContext") or {}
         errors += [
             forbidden_field(f"{subpath}.securityContext.{field}", _NOT_ON_WINDOWS_MSG)
@@ -305,6 +305,6 @@ def validate_host_users(spec: JsonObject, path: str) -> list[FieldError]:
         if spec.get(field)
     ] + [
         forbidden_field(f"{subpath}.volumeDevices", reason)
-        for container, subpath in all_containers(spec, path)
+        for container, subpath in iter_all_containers(spec, path)
         if container.get("volumeDevices")
     ]

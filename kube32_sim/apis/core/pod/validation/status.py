@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.validation.names import (
 )
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.update import validate_annotation_changes
-from kube32_sim.apis.ip_validation import ip_warnings, is_dual_stack, validate_ip
+from kube32_sim.apis.ip_validation import get_ip_warnings, is_dual_stack, validate_ip
 from kube32_sim.apis.validation import validate_format, validate_immutable, validate_required
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
@@ -70,13 +70,13 @@ def validate_pod_status(new: JsonObject, old: JsonObject) -> list[FieldError]:
 _NO_ALLOCATION_MSG = "must not be specified in container status"
 
 
-def pod_status_warnings(pod: JsonObject) -> list[str]:
+def get_pod_status_warnings(pod: JsonObject) -> list[str]:
     """Return warnings for non-canonical addresses in `podIPs` and `hostIPs`."""
     return [
         text
         for field in ("podIPs", "hostIPs")
         for index, item in enumerate(pod.get("status", {}).get(field) or ())
-        for text in ip_warnings(item.get("ip", ""), f"status.{field}[{index}].ip")
+        for text in get_ip_warnings(item.get("ip", ""), f"status.{field}[{index}].ip")
     ]
 
 

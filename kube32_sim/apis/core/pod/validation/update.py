@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.errors import FieldError, forbidden_field, go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apimachinery.validation.names import range_error
-from kube32_sim.apis.core.pod.resources import qos_class
+from kube32_sim.apis.core.pod.resources import compute_qos_class
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.annotations import (
     APP_ARMOR,
@@ -42,8 +42,11 @@ def validate_pod_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
         annotations = new["metadata"].get("annotations") or {}
         if annotations == (old["metadata"].get("annotations") or {}):
             return errors
-        return validate_pod_annotations(annotations, spec, "metadata.annotations", ratcheted_annotations(old)) + errors
-    errors = validate_pod_object(new, ratcheted_annotations(old)) + errors
+        return (
+            validate_pod_annotations(annotations, spec, "metadata.annotations", find_ratcheted_annotations(old))
+            + errors
+        )
+    errors = validate_pod_object(new, find_ratcheted_annotations(old)) + errors
     for field in ("containers", "initContainers"):
         new_errors = _validate_container_changes(spec.get(field) or (), old_spec.get(field) or (), f"spec.{field}")
         errors += new_errors
@@ -64,7 +67,7 @@ def validate_pod_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     return errors
 
 
-def ratcheted_annotations(old: JsonObject) -> frozenset[str]:
+def find_ratcheted_annotations(old: JsonObject) -> frozenset[str]:
     """Return the keys of annotations that may remain invalid because they are invalid in the old pod."""
     cost = (old["metadata"].get("annotations") or {}).get(DELETION_COST)
     return frozenset((DELETION_COST,)) if cost is not None and not is_valid_deletion_cost(cost) else frozenset()
@@ -84,7 +87,9 @@ def validate_annotation_changes(new: JsonObject, old: JsonObject) -> list[FieldE
         for key, subject in immutable.items()
         if (key in before) is existed and current.get(key) != before.get(key)
     ]
-    return errors + validate_pod_annotations(current, new["spec"], "metadata.annotations", ratcheted_annotations(old))
+    return errors + validate_pod_annotations(
+        current, new["spec"], "metadata.annotations", find_ratcheted_annotations(old)
+    )
 
 
 def _validate_container_changes(new: Sequence[JsonObject], old: Sequence[JsonObject], path: str) -> list[FieldError]:
@@ -113,13 +118,13 @@ def _validate_deadline_update(new: int | None, old: int | None) -> list[FieldErr
 def _validate_toleration_changes(new: list[JsonObject], old: list[JsonObject]) -> list[FieldError]:
     """Allow only new tolerations and changes to `tolerationSeconds`."""
     path = "spec.tolerations"
-    comparable = [_without_toleration_seconds(toleration) for toleration in new]
-    if any(_without_toleration_seconds(toleration) not in comparable for toleration in old):
+    comparable = [_strip_toleration_seconds(toleration) for toleration in new]
+    if any(_strip_toleration_seconds(toleration) not in comparable for toleration in old):
         return [forbidden_field(path, "existing toleration can not be modified except its tolerationSeconds")]
     return validate_tolerations(new, path)
 
 
-def _without_toleration_seconds(toleration: JsonObject) -> JsonObject:
+def _strip_toleration_seconds(toleration: JsonObject) -> JsonObject:
     return {key: value for key, value in toleration.items() if key != "tolerationSeconds"}
 
 
@@ -213,7 +218,7 @@ def format_diff(new: JsonObject, old: JsonObject) -> str:
 
 def validate_ephemeral_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Validate a write to `/ephemeralcontainers`, which may only add containers."""
-    errors = validate_pod_object(new, ratcheted_annotations(old))
+    errors = validate_pod_object(new, find_ratcheted_annotations(old))
     if MIRROR_POD_ANNOTATION in (old["metadata"].get("annotations") or {}):
         return [forbidden_field("[]", "static pods do not support ephemeral containers")]
     path = "spec.ephemeralContainers"
@@ -243,8 +248,8 @@ def validate_resize(new: JsonObject, old: JsonObject) -> list[FieldError]:
         return [forbidden_field("[]", "static pods cannot be resized")]
     if (old_spec.get("os") or {}).get("name") == "windows":
         return [forbidden_field("[]", "windows pods cannot be resized")]
-    errors = validate_pod_object(new, ratcheted_annotations(old))
-    if old.get("status", {}).get("qosClass", qos_class(old_spec)) != qos_class(spec):
+    errors = validate_pod_object(new, find_ratcheted_annotations(old))
+    if old.get("status", {}).get("qosClass", compute_qos_class(old_spec)) != compute_qos_class(spec):
         reason = "Pod QOS Class may not change as a result of resizing"
         errors.append(invalid_value("spec", new.get("status", {}).get("qosClass", ""), reason))
     errors += _validate_pod_level_resize(spec, old_spec)

@@ -11,16 +11,16 @@ import orjson
 from kube32_sim.apimachinery.quantity import NANO, parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
-from kube32_sim.apis.core.node_labels import DEPRECATED_NODE_LABELS, selector_term_warnings
+from kube32_sim.apis.core.node_labels import DEPRECATED_NODE_LABELS, get_selector_term_warnings
 from kube32_sim.apis.core.pod.validation.annotations import (
     APP_ARMOR,
     SECCOMP_CONTAINER,
     SECCOMP_POD,
     iter_app_armor_profiles,
 )
-from kube32_sim.apis.core.pod.validation.security import all_containers
-from kube32_sim.apis.core.volume.validation import claim_warnings
-from kube32_sim.apis.ip_validation import ip_warnings
+from kube32_sim.apis.core.pod.validation.security import iter_all_containers
+from kube32_sim.apis.core.volume.validation import get_claim_warnings
+from kube32_sim.apis.ip_validation import get_ip_warnings
 
 _DEPRECATED_ANNOTATIONS = {
     "scheduler.alpha.kubernetes.io/critical-pod": 'non-functional in v1.16+; use the "priorityClassName" field instead',
@@ -54,7 +54,7 @@ _CERTIFICATE_PATH_FIELDS = (
 )
 
 
-def name_warning(name: str, used_in: str = "the Pod's hostname") -> list[str]:
+def get_name_warning(name: str, used_in: str = "the Pod's hostname") -> list[str]:
     """Return a warning if a name that is used in hostnames is not a DNS label."""
     reasons = validate_dns1123_label(name)
     if not reasons:
@@ -65,16 +65,16 @@ def name_warning(name: str, used_in: str = "the Pod's hostname") -> list[str]:
     ]
 
 
-def pod_warnings(pod: JsonObject) -> list[str]:
+def get_pod_warnings(pod: JsonObject) -> list[str]:
     """Return the warnings for a new Pod."""
     metadata = pod["metadata"]
     annotations = metadata.get("annotations") or {}
     if not any(key.startswith(_WARNED_ANNOTATION_PREFIXES) for key in annotations):
-        return name_warning(metadata.get("name", "")) + list(_spec_warnings(orjson.dumps(pod["spec"])))
-    return name_warning(metadata.get("name", "")) + pod_template_warnings(pod, "")
+        return get_name_warning(metadata.get("name", "")) + list(_get_spec_warnings(orjson.dumps(pod["spec"])))
+    return get_name_warning(metadata.get("name", "")) + get_pod_template_warnings(pod, "")
 
 
-def app_armor_warnings(pod: JsonObject) -> list[str]:
+def get_app_armor_warnings(pod: JsonObject) -> list[str]:
     """Return a deprecation warning for each AppArmor annotation without a corresponding `appArmorProfile`."""
     return [
         f"metadata.annotations[{APP_ARMOR}{container.get('name', '')}]: {_APP_ARMOR_WARNING}"
@@ -84,18 +84,18 @@ def app_armor_warnings(pod: JsonObject) -> list[str]:
 
 
 @lru_cache(maxsize=256)
-def _spec_warnings(spec: bytes) -> tuple[str, ...]:
+def _get_spec_warnings(spec: bytes) -> tuple[str, ...]:
     """Return the warnings for a JSON-encoded pod spec. Cached because the pods of a workload share a spec."""
-    return tuple(pod_template_warnings({"spec": orjson.loads(spec)}, ""))
+    return tuple(get_pod_template_warnings({"spec": orjson.loads(spec)}, ""))
 
 
-def pod_template_warnings(template: JsonObject, path: str) -> list[str]:
+def get_pod_template_warnings(template: JsonObject, path: str) -> list[str]:
     """Return the warnings for a pod template at `path`, or for a Pod if `path` is empty."""
     prefix = f"{path}." if path else ""
     spec, metadata = template.get("spec") or {}, template.get("metadata") or {}
     warnings: list[str] = []
     if "nodeSelector" in spec or "affinity" in spec or "topologySpreadConstraints" in spec:
-        warnings += _placement_warnings(spec, f"{prefix}spec")
+        warnings += _get_placement_warnings(spec, f"{prefix}spec")
     annotations = metadata.get("annotations") or {}
     if annotations:
         warnings += [
@@ -104,35 +104,35 @@ def pod_template_warnings(template: JsonObject, path: str) -> list[str]:
             if key in annotations
         ]
     if "volumes" in spec:
-        warnings += _volume_warnings(spec, f"{prefix}spec.volumes")
-        warnings += overlapping_path_warnings(spec["volumes"] or ())
-    warnings += _duplicate_warnings(spec, f"{prefix}spec")
+        warnings += _get_volume_warnings(spec, f"{prefix}spec.volumes")
+        warnings += get_overlapping_path_warnings(spec["volumes"] or ())
+    warnings += _get_duplicate_warnings(spec, f"{prefix}spec")
     if annotations and SECCOMP_POD in annotations and "seccompProfile" not in (spec.get("securityContext") or {}):
         warnings.append(f"{prefix}metadata.annotations[{SECCOMP_POD}]: {_SECCOMP_WARNING}")
-    containers = list(all_containers(spec, f"{prefix}spec"))
+    containers = list(iter_all_containers(spec, f"{prefix}spec"))
     has_profile = not path or "appArmorProfile" in (spec.get("securityContext") or {})
     for container, location in containers:
         if annotations:
-            warnings += _annotation_warnings(container, annotations, f"{prefix}metadata.annotations", has_profile)
-        warnings += _container_warnings(container, location)
-    warnings += _port_warnings(containers) + _port_name_warnings(containers)
+            warnings += _get_annotation_warnings(container, annotations, f"{prefix}metadata.annotations", has_profile)
+        warnings += _get_container_warnings(container, location)
+    warnings += _get_port_warnings(containers) + _get_port_name_warnings(containers)
     if (spec.get("terminationGracePeriodSeconds") or 0) < 0:
         reason = "must be >= 0; negative values are invalid and will be treated as 1"
         warnings.append(f"{prefix}spec.terminationGracePeriodSeconds: {reason}")
     if "affinity" in spec:
-        warnings += _pod_affinity_warnings(spec, f"{prefix}spec.affinity")
-    return warnings + _address_warnings(spec, f"{prefix}spec")
+        warnings += _get_pod_affinity_warnings(spec, f"{prefix}spec.affinity")
+    return warnings + _get_address_warnings(spec, f"{prefix}spec")
 
 
-def _address_warnings(spec: JsonObject, path: str) -> list[str]:
+def _get_address_warnings(spec: JsonObject, path: str) -> list[str]:
     servers = (spec.get("dnsConfig") or {}).get("nameservers") or ()
     addresses = [(f"dnsConfig.nameservers[{index}]", server) for index, server in enumerate(servers)]
     aliases = spec.get("hostAliases") or ()
     addresses += [(f"hostAliases[{index}].ip", alias.get("ip", "")) for index, alias in enumerate(aliases)]
-    return [text for location, address in addresses for text in ip_warnings(address, f"{path}.{location}")]
+    return [text for location, address in addresses for text in get_ip_warnings(address, f"{path}.{location}")]
 
 
-def _annotation_warnings(container: JsonObject, annotations: JsonObject, path: str, has_profile: bool) -> list[str]:
+def _get_annotation_warnings(container: JsonObject, annotations: JsonObject, path: str, has_profile: bool) -> list[str]:
     """Warn about seccomp and AppArmor annotations that have no corresponding security context field."""
     name, security = container.get("name", ""), container.get("securityContext") or {}
     warnings: list[str] = []
@@ -143,7 +143,7 @@ def _annotation_warnings(container: JsonObject, annotations: JsonObject, path: s
     return warnings
 
 
-def _pod_affinity_warnings(spec: JsonObject, path: str) -> list[str]:
+def _get_pod_affinity_warnings(spec: JsonObject, path: str) -> list[str]:
     warnings: list[str] = []
     for kind in ("podAffinity", "podAntiAffinity"):
         affinity = (spec["affinity"] or {}).get(kind) or {}
@@ -160,7 +160,7 @@ def _pod_affinity_warnings(spec: JsonObject, path: str) -> list[str]:
     return warnings
 
 
-def _placement_warnings(spec: JsonObject, path: str) -> list[str]:
+def _get_placement_warnings(spec: JsonObject, path: str) -> list[str]:
     warnings = [
         f"{path}.nodeSelector[{key}]: {DEPRECATED_NODE_LABELS[key]}"
         for key in spec.get("nodeSelector") or ()
@@ -169,9 +169,9 @@ def _placement_warnings(spec: JsonObject, path: str) -> list[str]:
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     subpath = f"{path}.affinity.nodeAffinity"
     for index, term in enumerate((affinity.get(_REQUIRED) or {}).get("nodeSelectorTerms") or ()):
-        warnings += selector_term_warnings(term, f"{subpath}.{_REQUIRED}.nodeSelectorTerms[{index}]")
+        warnings += get_selector_term_warnings(term, f"{subpath}.{_REQUIRED}.nodeSelectorTerms[{index}]")
     for index, term in enumerate(affinity.get(_PREFERRED) or ()):
-        warnings += selector_term_warnings(
+        warnings += get_selector_term_warnings(
             term.get("preference") or {}, f"{subpath}.{_PREFERRED}[{index}].preference", check_values=True
         )
     for index, constraint in enumerate(spec.get("topologySpreadConstraints") or ()):
@@ -183,7 +183,7 @@ def _placement_warnings(spec: JsonObject, path: str) -> list[str]:
     return warnings
 
 
-def _volume_warnings(spec: JsonObject, path: str) -> list[str]:
+def _get_volume_warnings(spec: JsonObject, path: str) -> list[str]:
     warnings: list[str] = []
     for index, volume in enumerate(spec["volumes"] or ()):
         for kind, (display_name, text) in _DEPRECATED_VOLUMES.items():
@@ -191,11 +191,11 @@ def _volume_warnings(spec: JsonObject, path: str) -> list[str]:
                 warnings.append(f"{path}[{index}].{display_name}: {text}")
         if claim := (volume.get("ephemeral") or {}).get("volumeClaimTemplate"):
             subpath = f"{path}[{index}].ephemeral.volumeClaimTemplate.spec"
-            warnings += claim_warnings(claim.get("spec") or {}, subpath)
+            warnings += get_claim_warnings(claim.get("spec") or {}, subpath)
     return warnings
 
 
-def _duplicate_warnings(spec: JsonObject, path: str) -> list[str]:
+def _get_duplicate_warnings(spec: JsonObject, path: str) -> list[str]:
     warnings: list[str] = []
     for field, key in (("hostAliases", "ip"), ("imagePullSecrets", "name")):
         if field not in spec:
@@ -215,29 +215,29 @@ def _duplicate_warnings(spec: JsonObject, path: str) -> list[str]:
         text
         for name in _BYTE_RESOURCES
         if name in overhead
-        for text in _fractional_byte_warnings(overhead, name, f"{path}.overhead")
+        for text in _get_fractional_byte_warnings(overhead, name, f"{path}.overhead")
     ]
 
 
-def _fractional_byte_warnings(amounts: JsonObject, name: str, path: str) -> list[str]:
+def _get_fractional_byte_warnings(amounts: JsonObject, name: str, path: str) -> list[str]:
     amount = parse(amounts[name])
     if amount.nanos % NANO == 0:
         return []
     return [f'{path}[{name}]: fractional byte value "{amount.text}" is invalid, must be an integer']
 
 
-def _container_warnings(container: JsonObject, path: str) -> list[str]:
+def _get_container_warnings(container: JsonObject, path: str) -> list[str]:
     warnings: list[str] = []
     if resources := container.get("resources"):
         for name in _BYTE_RESOURCES:
             for kind in ("limits", "requests"):
                 if name in (resources.get(kind) or {}):
-                    warnings += _fractional_byte_warnings(resources[kind], name, f"{path}.resources.{kind}")
+                    warnings += _get_fractional_byte_warnings(resources[kind], name, f"{path}.resources.{kind}")
     variables = container.get("env") or ()
-    return warnings + _env_warnings(variables, path) if len(variables) > 1 else warnings
+    return warnings + _get_env_warnings(variables, path) if len(variables) > 1 else warnings
 
 
-def _env_warnings(variables: Sequence[JsonObject], path: str) -> list[str]:
+def _get_env_warnings(variables: Sequence[JsonObject], path: str) -> list[str]:
     warnings: list[str] = []
     seen: set[str] = set()
     for index, variable in enumerate(variables):
@@ -254,7 +254,7 @@ def _env_warnings(variables: Sequence[JsonObject], path: str) -> list[str]:
 _MAX_COMPARED_PORTS = 16  # ports with the same number, to limit the quadratic overlap check
 
 
-def _port_warnings(containers: list[tuple[JsonObject, str]]) -> list[str]:
+def _get_port_warnings(containers: list[tuple[JsonObject, str]]) -> list[str]:
     warnings: list[str] = []
     taken: dict[str, list[tuple[str, JsonObject]]] = {}
     for container, path in containers:
@@ -271,7 +271,7 @@ def _port_warnings(containers: list[tuple[JsonObject, str]]) -> list[str]:
     return warnings
 
 
-def _port_name_warnings(containers: list[tuple[JsonObject, str]]) -> list[str]:
+def _get_port_name_warnings(containers: list[tuple[JsonObject, str]]) -> list[str]:
     """Warn about duplicate port names, because only the first such port can be selected by name."""
     warnings: list[str] = []
     first: dict[str, str] = {}
@@ -307,18 +307,18 @@ def _format_port(port: JsonObject) -> str:
     return f"{{{' '.join(fields)}}}"
 
 
-def overlapping_path_warnings(volumes: Iterable[JsonObject]) -> list[str]:
+def get_overlapping_path_warnings(volumes: Iterable[JsonObject]) -> list[str]:
     warnings: list[str] = []
     for volume in volumes:
         for kind in _ITEM_SOURCES:
             source = volume.get(kind)
             if source and source.get("items"):
-                files = ((path, "") for path in _item_paths(source))
+                files = ((path, "") for path in _list_item_paths(source))
                 warnings += _collect_overlap_warnings(
                     files, f"{_describe_volume(volume)} ({_describe_source(kind, source)})", []
                 )
         if projected := volume.get("projected"):
-            warnings += _projected_volume_warnings(projected.get("sources") or (), _describe_volume(volume))
+            warnings += _get_projected_volume_warnings(projected.get("sources") or (), _describe_volume(volume))
     return warnings
 
 
@@ -334,11 +334,11 @@ def _describe_source(kind: str, source: JsonObject) -> str:
     return "DownwardAPI"
 
 
-def _item_paths(source: JsonObject) -> list[str]:
+def _list_item_paths(source: JsonObject) -> list[str]:
     return [item.get("path", "") for item in source.get("items") or ()]
 
 
-def _projected_volume_warnings(sources: Iterable[JsonObject], prefix: str) -> list[str]:
+def _get_projected_volume_warnings(sources: Iterable[JsonObject], prefix: str) -> list[str]:
     warnings: list[str] = []
     seen: list[tuple[str, str]] = []
     for source in sources:
@@ -354,7 +354,7 @@ def _iter_projected_paths(source: JsonObject) -> Iterator[tuple[str, str]]:
     """Yield each path of a projected source with a description of its origin."""
     for kind in _ITEM_SOURCES:
         if (source.get(kind) or {}).get("items"):
-            yield from ((path, _describe_source(kind, source[kind])) for path in _item_paths(source[kind]))
+            yield from ((path, _describe_source(kind, source[kind])) for path in _list_item_paths(source[kind]))
             return
     if (token := source.get("serviceAccountToken")) is not None:
         yield token.get("path", ""), "ServiceAccountToken"

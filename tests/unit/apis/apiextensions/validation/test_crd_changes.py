@@ -6,7 +6,7 @@ import copy
 
 import pytest
 
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from tests.support.crd_objects import (
     DNS_1035_MESSAGE,
     SCHEMA_PATH,
@@ -130,7 +130,7 @@ def test_noop_update_keeps_generation() -> None:
 
 
 def test_crd_update_warns_only_about_new_unknown_formats() -> None:
-    resource_type = builtin_table().by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition")
+    resource_type = build_builtin_table().by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition")
     assert resource_type is not None
     old = stored(with_fields(a={"type": "string", "format": "odd"}))
     new = stored(with_fields(a={"type": "string", "format": "odd"}, b={"type": "string", "format": "new"}))

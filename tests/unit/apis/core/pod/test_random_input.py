@@ -14,10 +14,10 @@ from kube32_sim.apimachinery.serializer.decode import decode
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.admission import plugins
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 KINDS = [
     ("", "v1", "pods"),
     ("", "v1", "nodes"),

@@ -10,8 +10,8 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.strategy import PodStrategy
-from kube32_sim.apis.core.pod.validation.status import pod_status_warnings
-from kube32_sim.apis.core.pod.validation.warnings import overlapping_path_warnings, pod_template_warnings
+from kube32_sim.apis.core.pod.validation.status import get_pod_status_warnings
+from kube32_sim.apis.core.pod.validation.warnings import get_overlapping_path_warnings, get_pod_template_warnings
 from tests.support.objects import pod_manifest
 from tests.support.pod_validation import pod_status_errors
 from tests.support.strategies import context_of, error_texts, resource_type_of, run_create, run_update
@@ -212,7 +212,7 @@ def test_non_canonical_ipv6_addresses_produce_warnings() -> None:
         'spec.hostAliases[0].ip: IPv6 address "2001:db8:0::1" should be in RFC 5952 canonical format ("2001:db8::1")',
     ]
     reported = {"podIPs": [{"ip": "2001:DB8::1"}], "hostIPs": [{"ip": "10.0.0.1"}]}
-    assert pod_status_warnings({"status": reported}) == [
+    assert get_pod_status_warnings({"status": reported}) == [
         'status.podIPs[0].ip: IPv6 address "2001:DB8::1" should be in RFC 5952 canonical format ("2001:db8::1")'
     ]
 
@@ -255,7 +255,7 @@ def source_at(name: str, path: str) -> JsonObject:
 @pytest.mark.parametrize("name", PROJECTED)
 def test_projected_overlap_warning_names_sources(name: str, paths: tuple[str, str]) -> None:
     sources = [source_at('Secret "Test"', paths[0]), source_at(name, paths[1])]
-    assert overlapping_path_warnings([{"name": "v", "projected": {"sources": sources}}]) == [
+    assert get_overlapping_path_warnings([{"name": "v", "projected": {"sources": sources}}]) == [
         f'volume "v" (Projected): overlapping paths: "{paths[1]}" ({name}) with "{paths[0]}" (Secret "Test")'
     ]
 
@@ -268,7 +268,7 @@ def test_each_overlapping_pair_is_reported_once() -> None:
         source_at('ConfigMap "Test"', "ab"),
     ]
     prefix = 'volume "v" (Projected): overlapping paths: '
-    assert overlapping_path_warnings([{"name": "v", "projected": {"sources": sources}}]) == [
+    assert get_overlapping_path_warnings([{"name": "v", "projected": {"sources": sources}}]) == [
         f'{prefix}"a" (Secret "Test") with "a/b" (DownwardAPI)',
         f'{prefix}"a" (ServiceAccountToken) with "a/b" (DownwardAPI)',
         f'{prefix}"a" (ServiceAccountToken) with "a" (Secret "Test")',
@@ -305,7 +305,7 @@ def test_duplicate_port_names_produce_warnings(
     ]
     template = {"spec": {"initContainers": containers[0], "containers": containers[1]}}
     spec = f"{path}.spec" if path else "spec"
-    assert pod_template_warnings(template, path) == [
+    assert get_pod_template_warnings(template, path) == [
         f'{spec}.{duplicate}: duplicate port name "x" with {spec}.{first}, services and probes that select ports '
         f"by name will use {spec}.{first}"
         for duplicate, first in duplicates

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.defaults import default_pod_template, default_pull_policy
-from kube32_sim.apis.core.pod.resources import qos_class
+from kube32_sim.apis.core.pod.defaults import default_pod_template, get_default_pull_policy
+from kube32_sim.apis.core.pod.resources import compute_qos_class
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from tests.support import objects
 from tests.support.strategies import NOW, run_create, run_update
@@ -63,7 +63,7 @@ def test_create_applies_defaults_and_resets_status() -> None:
     ],
 )
 def test_default_pull_policy_depends_on_image_tag(image: str, policy: str) -> None:
-    assert default_pull_policy(image) == policy
+    assert get_default_pull_policy(image) == policy
 
 
 def test_probes_and_lifecycle_hooks_get_defaults() -> None:
@@ -198,10 +198,10 @@ def test_grace_period_depends_on_request_binding_and_phase() -> None:
     ],
 )
 def test_qos_class_follows_cpu_and_memory_resources(resources: JsonObject, expected: str) -> None:
-    assert qos_class({"containers": [{"resources": resources}]}) == expected
+    assert compute_qos_class({"containers": [{"resources": resources}]}) == expected
 
 
 def test_guaranteed_qos_needs_limits_on_all_containers_or_pod() -> None:
     full = {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "1", "memory": "1Gi"}}
-    assert qos_class({"containers": [{"resources": full}, {"resources": {}}]}) == "Burstable"
-    assert qos_class({"containers": [{}], "resources": full}) == "Guaranteed"
+    assert compute_qos_class({"containers": [{"resources": full}, {"resources": {}}]}) == "Burstable"
+    assert compute_qos_class({"containers": [{}], "resources": full}) == "Guaranteed"

@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.defaults import default_pod_template
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
-from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings
+from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings
 from tests.support.objects import pod_manifest
 from tests.support.strategies import error_texts, run_create, run_update
 
@@ -271,7 +271,7 @@ def test_negative_grace_period_becomes_one_second() -> None:
     assert old["spec"]["terminationGracePeriodSeconds"] == 1
     assert not warnings
     template = {"spec": {"terminationGracePeriodSeconds": -1}}
-    assert pod_template_warnings(template, "spec.template") == [
+    assert get_pod_template_warnings(template, "spec.template") == [
         "spec.template.spec.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be "
         "treated as 1"
     ]
@@ -334,6 +334,6 @@ def test_dotted_name_deprecated_label_and_duplicate_env_warn() -> None:
 
 def test_template_warnings_include_field_path() -> None:
     template = {"spec": {"imagePullSecrets": [{"name": "a"}, {"name": "a"}]}}
-    assert pod_template_warnings(copy.deepcopy(template), "spec.template") == [
+    assert get_pod_template_warnings(copy.deepcopy(template), "spec.template") == [
         'spec.template.spec.imagePullSecrets[1].name: duplicate name "a"'
     ]

@@ -21,7 +21,7 @@ def test_port_overlap_check_is_linear(monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr(warnings, "_port_overlap_warning", counted)
     ports = [{"containerPort": 1, "protocol": "TCP", "hostPort": n + 1} for n in range(500)]
-    assert warnings._port_warnings([({"ports": ports}, "spec.containers[0]")]) == []
+    assert warnings._get_port_warnings([({"ports": ports}, "spec.containers[0]")]) == []
     assert compared <= 500 * 16
 
 
@@ -38,7 +38,7 @@ def test_duplicate_check_is_linear() -> None:
             return str.__eq__(self, other)
 
     secrets = [{"name": CountingStr(f"s{n}")} for n in range(500)]
-    assert warnings._duplicate_warnings({"imagePullSecrets": secrets}, "spec") == []
+    assert warnings._get_duplicate_warnings({"imagePullSecrets": secrets}, "spec") == []
     assert compared < 5000
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.admission.matching import (
     EquivalentResourceMapper,
     RequestMatcher,
@@ -17,7 +17,7 @@ from kube32_sim.apiserver.admission.matching import (
 )
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 
-TABLE = builtin_table()
+TABLE = build_builtin_table()
 EQUIVALENTS = EquivalentResourceMapper(TABLE)
 
 
@@ -127,7 +127,7 @@ def test_equivalent_resource_matches_in_version_of_rule() -> None:
 
 
 def test_equivalent_resources_track_table_changes() -> None:
-    table = builtin_table()
+    table = build_builtin_table()
     equivalents = EquivalentResourceMapper(table)
     resource_type = table.by_path("autoscaling", "v2", "horizontalpodautoscalers")
     other = table.by_path("autoscaling", "v1", "horizontalpodautoscalers")

@@ -7,12 +7,12 @@ import sys
 
 SCRIPT = """
 import sys
-from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
 from kube32_sim.apiserver.registry import policies
 
-builtin_table()
+build_builtin_table()
 MatchConditions(())
 assert not [name for name in sys.modules if name.startswith(("google.protobuf", "cel_expr_python"))]
 ExpressionCompiler().compile("true")
