@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS_FOR, get_installation_name
 from kube32_sim.client import JOBS, NAMESPACES, PODS, SERVICE_ACCOUNTS, Resource
@@ -64,7 +64,7 @@ class AssumedSecretsController(Controller):
         namespace = lister.get(NAMESPACES, "", key)
         if namespace is None:
             return ReconcileResult()
-        recorded = set(annotations_of(namespace).get(ASSUME_SECRETS_FOR, "").split(",")) - {""}
+        recorded = set(get_annotations(namespace).get(ASSUME_SECRETS_FOR, "").split(",")) - {""}
         found = {
             get_installation_name(pod, lister.get(SERVICE_ACCOUNTS, key, name))
             for pod in self._list_secret_creator_pods(key, lister)

@@ -9,10 +9,10 @@ from collections.abc import Iterable, Sequence
 
 from kube32_controllers.scheduler import build_scheduled_condition
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM, WASM_SHA256
 from kube32_sim.apis.kube32.migration import EVICTION, FINISHED_PHASES, TRIGGER_LABEL, find_blockers, is_running
@@ -45,7 +45,7 @@ class CheckpointController(Controller):
         self._framework = framework
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        name = name_of(obj) if resource == CHECKPOINTS else annotations_of(obj).get(RESTORE_FROM)
+        name = get_name(obj) if resource == CHECKPOINTS else get_annotations(obj).get(RESTORE_FROM)
         return (f"{obj['metadata']['namespace']}/{name}",) if name else ()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -56,7 +56,7 @@ class CheckpointController(Controller):
         pod_name = checkpoint["spec"].get("podName", "")
         pod = lister.get(PODS, namespace, pod_name)
         phase = checkpoint["status"].get("phase")
-        replaced = pod is not None and annotations_of(pod).get(RESTORE_FROM) == name
+        replaced = pod is not None and get_annotations(pod).get(RESTORE_FROM) == name
         if pod and replaced and phase == "Completed":  # The server stopped before it removed the annotation.
             return ReconcileResult((_build_remove_restore_annotation_patch(pod),))
         if phase in FINISHED_PHASES:
@@ -69,7 +69,7 @@ class CheckpointController(Controller):
         # The phase is still Saving if the server stopped right after replacing the pod.
         if phase == "Moving" or (phase == "Saving" and replaced):
             return _track_move(checkpoint, pod, lister, now)
-        other = lister.get(CHECKPOINTS, namespace, annotations_of(pod).get(RESTORE_FROM, ""))
+        other = lister.get(CHECKPOINTS, namespace, get_annotations(pod).get(RESTORE_FROM, ""))
         if other is not None and other["status"].get("phase") in ("Saving", "Moving"):
             return ReconcileResult(requeue_at=now + 1)
         return ReconcileResult(self._plan_checkpoint(checkpoint, pod, lister, now))
@@ -77,7 +77,7 @@ class CheckpointController(Controller):
     def _plan_checkpoint(
         self, checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float
     ) -> tuple[Action, ...]:
-        spec, digest = checkpoint["spec"], annotations_of(pod).get(WASM_SHA256, "")
+        spec, digest = checkpoint["spec"], get_annotations(pod).get(WASM_SHA256, "")
         if problem := _find_source_problem(spec, pod, lister):
             return _build_failure_actions(checkpoint, pod, problem, now)
         if blockers := find_blockers(pod, lister.get(BLOBS, "", digest)):
@@ -85,7 +85,7 @@ class CheckpointController(Controller):
                 checkpoint, pod, f"the pod cannot be {spec['action'].lower()}d", now, blockers
             )
         source = pod["spec"]["nodeName"]
-        facts = {"nodeName": source, "takenAt": rfc3339(now), "imageSha256": digest}
+        facts = {"nodeName": source, "takenAt": format_rfc3339(now), "imageSha256": digest}
         if spec["action"] == "Save":
             saving = build_status_patch(CHECKPOINTS, checkpoint, phase="Saving", **facts)
             saved = _build_event(checkpoint, pod, "Checkpointed", f"saved on node {source}")
@@ -94,7 +94,7 @@ class CheckpointController(Controller):
         if not target:
             return _build_failure_actions(checkpoint, pod, f"no node fits: {problem}", now)
         message = f"moving from node {source} to node {target}"
-        outcome = {"targetNode": target, "newPodName": name_of(pod), "message": message}
+        outcome = {"targetNode": target, "newPodName": get_name(pod), "message": message}
         return (
             build_status_patch(CHECKPOINTS, checkpoint, phase="Saving", **facts, **outcome),
             _build_recreate_action(checkpoint, pod, target, now, restore=True),
@@ -124,7 +124,7 @@ class CheckpointController(Controller):
 def _find_source_problem(spec: JsonObject, pod: JsonObject, lister: Lister) -> str:
     """Return the reason why the pod cannot be checkpointed on its current node, or "" if it can."""
     if not is_running(pod):
-        return f"pod {name_of(pod)} is not running"
+        return f"pod {get_name(pod)} is not running"
     names = [container["name"] for container in pod["spec"]["containers"]]
     if spec.get("containerName", names[0] if len(names) == 1 else "") not in names:
         return f"spec.containerName must be one of {', '.join(names)}"
@@ -133,7 +133,7 @@ def _find_source_problem(spec: JsonObject, pod: JsonObject, lister: Lister) -> s
 
 
 def _is_node_ready(name: str, lister: Lister) -> bool:
-    return get_condition_status(conditions_of(lister.get(NODES, "", name) or {}), "Ready") == "True"
+    return get_condition_status(get_conditions(lister.get(NODES, "", name) or {}), "Ready") == "True"
 
 
 def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float) -> ReconcileResult:
@@ -142,7 +142,7 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
     If the replacement terminates or does not start in time, the move fails. The pod is then recreated on its original
     node, or left to the scheduler if that node is not ready.
     """
-    if annotations_of(pod).get(RESTORE_FROM) != name_of(checkpoint) or is_terminating(pod):
+    if get_annotations(pod).get(RESTORE_FROM) != get_name(checkpoint) or is_terminating(pod):
         return ReconcileResult(
             _build_failure_actions(checkpoint, pod, "the pod was changed or deleted during the move", now)
         )
@@ -168,24 +168,24 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
 
 
 def _build_remove_restore_annotation_patch(pod: JsonObject) -> Patch:
-    return Patch(PODS, pod["metadata"]["namespace"], name_of(pod), {"metadata": {"annotations": {RESTORE_FROM: None}}})
+    return Patch(PODS, pod["metadata"]["namespace"], get_name(pod), {"metadata": {"annotations": {RESTORE_FROM: None}}})
 
 
 def _build_recreate_action(checkpoint: JsonObject, pod: JsonObject, node: str, now: float, *, restore: bool) -> Update:
     """Return the action that replaces a pod with a new one on `node`, or with an unbound one if `node` is ""."""
     metadata = {key: value for key, value in pod["metadata"].items() if key != "annotations"}
-    annotations = {key: value for key, value in annotations_of(pod).items() if key != RESTORE_FROM}
+    annotations = {key: value for key, value in get_annotations(pod).items() if key != RESTORE_FROM}
     if restore:
-        annotations[RESTORE_FROM] = name_of(checkpoint)
+        annotations[RESTORE_FROM] = get_name(checkpoint)
     if annotations:
         metadata["annotations"] = annotations
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
     status = {"phase": "Pending", "qosClass": pod["status"].get("qosClass", "BestEffort")}
     if node:
-        spec["nodeName"], status["conditions"] = node, [build_scheduled_condition(rfc3339(now))]
+        spec["nodeName"], status["conditions"] = node, [build_scheduled_condition(format_rfc3339(now))]
     outcome = f"moved the pod from {pod['spec']['nodeName']} to {node}" if restore else "failed and was rolled back"
-    text = f"Checkpoint {name_of(checkpoint)} {outcome}"
-    cause = Cause(COMPONENT, "Moved" if restore else "MoveFailed", text, object_ref("Checkpoint", checkpoint))
+    text = f"Checkpoint {get_name(checkpoint)} {outcome}"
+    cause = Cause(COMPONENT, "Moved" if restore else "MoveFailed", text, build_object_ref("Checkpoint", checkpoint))
     return Update(
         PODS, metadata["namespace"], {"metadata": metadata, "spec": spec, "status": status}, "recreate", cause
     )
@@ -204,9 +204,9 @@ def _build_failure_actions(
     if checkpoint["metadata"].get("labels", {}).get(TRIGGER_LABEL) != EVICTION or not _was_evicted(pod):
         return actions
     cause = Cause(
-        COMPONENT, "Evicted", "the pod was evicted and could not be moved", object_ref("Checkpoint", checkpoint)
+        COMPONENT, "Evicted", "the pod was evicted and could not be moved", build_object_ref("Checkpoint", checkpoint)
     )
-    return Delete(PODS, pod["metadata"]["namespace"], name_of(pod), pod["metadata"]["uid"], cause=cause), *actions
+    return Delete(PODS, pod["metadata"]["namespace"], get_name(pod), pod["metadata"]["uid"], cause=cause), *actions
 
 
 def _was_evicted(pod: JsonObject) -> bool:
@@ -214,13 +214,13 @@ def _was_evicted(pod: JsonObject) -> bool:
 
     This check prevents users who may only create Checkpoints from using them to delete pods.
     """
-    return not is_terminating(pod) and get_condition_status(conditions_of(pod), "DisruptionTarget") == "True"
+    return not is_terminating(pod) and get_condition_status(get_conditions(pod), "DisruptionTarget") == "True"
 
 
 def _build_final_status_patch(
     checkpoint: JsonObject, phase: str, message: str, now: float, blockers: Sequence[str] = ()
 ) -> Patch:
-    fields = {"phase": phase, "message": message, "finishedAt": rfc3339(now), "blockers": list(blockers) or None}
+    fields = {"phase": phase, "message": message, "finishedAt": format_rfc3339(now), "blockers": list(blockers) or None}
     return build_status_patch(CHECKPOINTS, checkpoint, **fields)
 
 
@@ -229,5 +229,5 @@ def _get_status_time(checkpoint: JsonObject, field: str) -> float:
 
 
 def _build_event(checkpoint: JsonObject, pod: JsonObject, reason: str, message: str) -> Emit:
-    kind, text = "Warning" if reason.endswith("Failed") else "Normal", f"Checkpoint {name_of(checkpoint)}: {message}"
+    kind, text = "Warning" if reason.endswith("Failed") else "Normal", f"Checkpoint {get_name(checkpoint)}: {message}"
     return Emit(object_reference("v1", "Pod", pod), kind, reason, text, COMPONENT)

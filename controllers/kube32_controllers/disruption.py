@@ -11,12 +11,12 @@ from typing import Any, NamedTuple
 
 from kube32_controllers.util.ownership import get_controller_of
 from kube32_controllers.util.pod_control import resolve_int_or_percent
-from kube32_sim.apimachinery.errors import qualified_resource
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.errors import qualify_resource
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM
@@ -94,7 +94,7 @@ def build_disrupted_pod_map(
     disrupted, due = {}, []
     for pod in pods:
         name = pod["metadata"]["name"]
-        if name not in recorded or is_terminating(pod) or RESTORE_FROM in annotations_of(pod):
+        if name not in recorded or is_terminating(pod) or RESTORE_FROM in get_annotations(pod):
             continue
         until = parse_time(recorded[name]) + DELETION_TIMEOUT
         if until > now:
@@ -175,7 +175,7 @@ def _update_conditions(
         "status": value,
         "reason": reason,
         "message": message,
-        "lastTransitionTime": since or rfc3339(now),
+        "lastTransitionTime": since or format_rfc3339(now),
     }
     if generation:
         changed["observedGeneration"] = generation
@@ -225,7 +225,7 @@ class DisruptionController(Controller):
         if resource_type is None:
             return f'no matches for kind "{owner["kind"]}" in version "{owner["apiVersion"]}"'
         if resource_type.subresource("scale") is None:
-            return f"{qualified_resource(group, resource_type.plural)} does not implement the scale subresource"
+            return f"{qualify_resource(group, resource_type.plural)} does not implement the scale subresource"
         controller = lister.get(Resource(group, version, resource_type.plural), namespace, owner["name"])
         if controller is None or controller["metadata"]["uid"] != owner["uid"]:
             return None

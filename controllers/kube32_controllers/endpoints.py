@@ -14,7 +14,7 @@ from kube32_controllers.topology_hints import (
     with_local_hints,
 )
 from kube32_controllers.util.ownership import controller_reference
-from kube32_sim.apimachinery.meta import annotations_of, labels_of
+from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.selectors import selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
@@ -65,7 +65,7 @@ class _ServiceEndpointCache:
     hint_states: dict[str, str] = field(default_factory=dict)
 
     def matches(self, pod: JsonObject) -> bool:
-        return selects_pods(self.service) and self.service["spec"]["selector"].items() <= labels_of(pod).items()
+        return selects_pods(self.service) and self.service["spec"]["selector"].items() <= get_labels(pod).items()
 
     def refresh(self, lister: Lister) -> list[PodEndpoint]:
         for name in self.changed:
@@ -122,8 +122,8 @@ class EndpointsController(Controller):
                     yield f"{namespace}/{service}"
         elif resource != SLICES:
             yield f"{namespace}/{name}"
-        elif labels_of(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
-            yield f"{namespace}/{labels_of(obj).get(SERVICE_LABEL, '')}"
+        elif get_labels(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
+            yield f"{namespace}/{get_labels(obj).get(SERVICE_LABEL, '')}"
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
@@ -134,7 +134,7 @@ class EndpointsController(Controller):
             if not selections:
                 self._selections.pop(namespace, None)
             if endpoints and (
-                existed or labels_of(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"
+                existed or get_labels(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"
             ):
                 return ReconcileResult(tuple(_plan_writes(ENDPOINTS, [endpoints], ())))
             return ReconcileResult()
@@ -172,7 +172,7 @@ class EndpointsController(Controller):
 
 
 def _owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonObject]:
-    return [obj for obj in lister.owned(SLICES, owner["metadata"]["uid"]) if labels_of(obj).get(MANAGED_BY) == manager]
+    return [obj for obj in lister.owned(SLICES, owner["metadata"]["uid"]) if get_labels(obj).get(MANAGED_BY) == manager]
 
 
 def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:
@@ -180,7 +180,7 @@ def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -
     ready = bool(service["spec"].get("publishNotReadyAddresses")) or (serving and not terminating)
     fields: JsonObject = {"conditions": {"ready": ready, "serving": serving, "terminating": terminating}}
     node = lister.get(NODES, "", pod["spec"].get("nodeName", ""))
-    if node is not None and (zone := labels_of(node).get(ZONE_LABEL)):
+    if node is not None and (zone := get_labels(node).get(ZONE_LABEL)):
         fields["zone"] = zone
     for entry in resolve_pod_endpoints(service, pod):
         yield replace(entry, serving=ready, endpoint=entry.endpoint | fields)
@@ -188,7 +188,7 @@ def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -
 
 def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: JsonObject | None) -> JsonObject:
     listed = [entry for entry in entries if entry.serving or not entry.endpoint["conditions"]["terminating"]]
-    annotations = {key: value for key, value in (annotations_of(old) if old else {}).items() if key != _OVER_CAPACITY}
+    annotations = {key: value for key, value in (get_annotations(old) if old else {}).items() if key != _OVER_CAPACITY}
     if len(listed) > MAX_ADDRESSES:
         listed = sorted(listed, key=lambda entry: (not entry.serving, entry.order))[:MAX_ADDRESSES]
         annotations[_OVER_CAPACITY] = "truncated"
@@ -222,7 +222,7 @@ def _build_mirrored_slices(endpoints: JsonObject) -> Iterator[JsonObject]:
 
     Yield nothing if the object has the skip-mirror label or is used for leader election.
     """
-    meta, labels, annotations = endpoints["metadata"], labels_of(endpoints), annotations_of(endpoints)
+    meta, labels, annotations = endpoints["metadata"], get_labels(endpoints), get_annotations(endpoints)
     if (
         labels.get("endpointslice.kubernetes.io/skip-mirror") == "true"
         or "control-plane.alpha.kubernetes.io/leader" in annotations

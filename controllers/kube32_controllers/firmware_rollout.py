@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.kube32.strategy import is_rollout_active
@@ -57,7 +57,7 @@ class FirmwareRolloutController(Controller):
         rollout, actions = active[0], list[Action]()
         for other in active[1:]:
             actions += _build_completion_actions(
-                other, "Failed", f"FirmwareRollout {name_of(rollout)} is already in progress"
+                other, "Failed", f"FirmwareRollout {get_name(rollout)} is already in progress"
             )
         if "phase" not in rollout["status"]:
             actions.append(
@@ -71,7 +71,7 @@ class FirmwareRolloutController(Controller):
         image = (lister.get(BLOBS, "", kube32.FIRMWARE_BLOB) or {}).get("status", {})
         staged = (image.get("phase"), image.get("sha256")) == ("Staged", digest)
         confirmed = {kube32.FIRMWARE_SHA256: digest, kube32.FIRMWARE_STATE: "Confirmed"}
-        remaining = [node for node in nodes if not confirmed.items() <= annotations_of(node).items()]
+        remaining = [node for node in nodes if not confirmed.items() <= get_annotations(node).items()]
         status: JsonObject = {"updatedNodes": len(nodes) - len(remaining), "totalNodes": len(nodes)}
         if staged:
             status["version"] = image.get("version")
@@ -79,8 +79,8 @@ class FirmwareRolloutController(Controller):
             return ReconcileResult(
                 _build_completion_actions(rollout, "Complete", f"updated {len(nodes)} node(s)", node="", **status)
             )
-        node = next((node for node in remaining if name_of(node) == current), remaining[0])
-        name, annotations, timeout = name_of(node), annotations_of(node), rollout["spec"]["nodeTimeoutSeconds"]
+        node = next((node for node in remaining if get_name(node) == current), remaining[0])
+        name, annotations, timeout = get_name(node), get_annotations(node), rollout["spec"]["nodeTimeoutSeconds"]
         attempt = rollout["metadata"]["uid"], name
         self._started_at = {attempt: self._started_at.get(attempt, now)}
         deadline, failed = self._started_at[attempt] + timeout, annotations.get(kube32.FIRMWARE_FAILED) == digest
@@ -112,17 +112,17 @@ def _digest_of(rollout: JsonObject) -> str:
 
 
 def _pending_target(node: JsonObject) -> str | None:
-    target: str | None = annotations_of(node).get(kube32.FIRMWARE_TARGET)
-    return None if target == annotations_of(node).get(kube32.FIRMWARE_SHA256) else target
+    target: str | None = get_annotations(node).get(kube32.FIRMWARE_TARGET)
+    return None if target == get_annotations(node).get(kube32.FIRMWARE_SHA256) else target
 
 
 def _build_firmware_target_patch(node: JsonObject, digest: str | None) -> Patch:
-    return Patch(NODES, "", name_of(node), {"metadata": {"annotations": {kube32.FIRMWARE_TARGET: digest}}})
+    return Patch(NODES, "", get_name(node), {"metadata": {"annotations": {kube32.FIRMWARE_TARGET: digest}}})
 
 
 def _describe_update(node: JsonObject) -> str:
     """Return ": <message>" for the node's firmware condition, or "" if it is absent or UpToDate."""
-    conditions = (item for item in conditions_of(node) if item["type"] == kube32.FIRMWARE_CONDITION)
+    conditions = (item for item in get_conditions(node) if item["type"] == kube32.FIRMWARE_CONDITION)
     return "".join(f": {item.get('message', '')}" for item in conditions if item.get("reason") != "UpToDate")
 
 

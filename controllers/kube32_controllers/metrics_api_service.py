@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_sim.apimachinery.meta import conditions_of, name_of
+from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
@@ -22,11 +22,11 @@ class MetricsApiServiceController(Controller):
     watches = (API_SERVICES,)
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (METRICS_API,) if name_of(obj) == METRICS_API else ()
+        return (METRICS_API,) if get_name(obj) == METRICS_API else ()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         service = lister.get(API_SERVICES, "", key)
-        if service is None or all(condition.get("reason") != "NotForwarded" for condition in conditions_of(service)):
+        if service is None or all(condition.get("reason") != "NotForwarded" for condition in get_conditions(service)):
             return ReconcileResult()
-        status = {"conditions": [_AVAILABLE | {"lastTransitionTime": rfc3339(now)}]}
+        status = {"conditions": [_AVAILABLE | {"lastTransitionTime": format_rfc3339(now)}]}
         return ReconcileResult((Patch(API_SERVICES, "", key, {"status": status}, "status"),))

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from kube32_controllers.util.source import AllResourcesSource, resource_of
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -54,7 +54,7 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
     if not content:
         return ReconcileResult((_build_finalize_update(namespace),))
     cause = Cause(
-        COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", object_ref("Namespace", namespace)
+        COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", build_object_ref("Namespace", namespace)
     )
     deletes: list[Action] = [
         Delete(resource_of(kind.resource_type), name, meta["name"], meta["uid"], continue_on_error=True, cause=cause)
@@ -122,7 +122,7 @@ def calculate_conditions(
 def _build_condition(
     old: JsonObject | None, kind: str, status: str, reason: str, message: str, now: float
 ) -> JsonObject:
-    since = rfc3339(now)
+    since = format_rfc3339(now)
     if old is not None and old["status"] == status:
         since = old.get("lastTransitionTime", since)
     return {"lastTransitionTime": since, "message": message, "reason": reason, "status": status, "type": kind}

@@ -13,7 +13,7 @@ from kube32_controllers.util.pod_conditions import build_disruption_condition, w
 from kube32_controllers.util.pod_control import creation_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Delete, Lister, Patch, ReconcileResult
@@ -57,7 +57,7 @@ def _is_force_deleted(pod: JsonObject) -> bool:
 
 def _build_failed_status_patch(pod: JsonObject, now: float) -> Patch:
     metadata = pod["metadata"]
-    target = build_disruption_condition(REASON, MESSAGE, rfc3339(now))
+    target = build_disruption_condition(REASON, MESSAGE, format_rfc3339(now))
     conditions = with_condition(pod.get("status") or {}, target)["conditions"]
     # The UID guards against a recreated pod of the same name.
     patch = {"metadata": {"uid": metadata["uid"]}, "status": {"phase": "Failed", "conditions": conditions}}

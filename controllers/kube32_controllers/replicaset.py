@@ -20,10 +20,10 @@ from kube32_controllers.util.pod_control import (
     pod_from_template,
 )
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating, ready_condition
 from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS
 from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, object_reference
@@ -90,7 +90,7 @@ class ReplicaSetController(AdoptingController):
     def _build_cause(self, owner: JsonObject, reason: str, active: int) -> Cause:
         name, desired = owner["metadata"]["name"], owner["spec"]["replicas"]
         message = f"{self.kind} {name} wants {desired} pod{'' if desired == 1 else 's'} and has {active}"
-        return Cause(self.component, reason, message, object_ref(self.kind, owner))
+        return Cause(self.component, reason, message, build_object_ref(self.kind, owner))
 
     def _list_related_pods(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
         """Return the active pods of all ReplicaSets that have the same controller as `owner`."""
@@ -119,7 +119,7 @@ class ReplicaSetController(AdoptingController):
         others = [condition for condition in conditions if condition["type"] != REPLICA_FAILURE]
         if others == conditions:
             failure = {"type": REPLICA_FAILURE, "status": "True", "reason": failure_reason, "message": "{error}"}
-            conditions = [*others, {**failure, "lastTransitionTime": rfc3339(now)}]
+            conditions = [*others, {**failure, "lastTransitionTime": format_rfc3339(now)}]
         return replace(
             build_status_patch(self.resource, owner, **counts, conditions=others or None),
             failure_patch=build_status_patch(self.resource, owner, **counts, conditions=conditions).patch,
@@ -171,7 +171,7 @@ def _max_restarts(statuses: Iterable[JsonObject]) -> int:
 
 def _deletion_cost(pod: JsonObject) -> int:
     with suppress(ValueError):
-        return int(annotations_of(pod).get(DELETION_COST, 0))
+        return int(get_annotations(pod).get(DELETION_COST, 0))
     return 0
 
 

@@ -14,8 +14,8 @@ from kube32_controllers.node_lifecycle.taint_eviction import UNBIND, build_unbou
 from kube32_controllers.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.volume_protection import CLAIMS, VOLUMES
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement, object_ref, record_placement
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement, build_object_ref, record_placement
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
@@ -276,7 +276,7 @@ class Scheduler(SweepingController):
         namespace, _, name = key.partition("/")
         pod = lister.get(PODS, namespace, name)
         if pod is not None and pod["spec"].get("nodeName") and self.framework.plugins.reclaims_pods:
-            return ReconcileResult(self._unbind_if_node_is_missing(pod, rfc3339(now)))
+            return ReconcileResult(self._unbind_if_node_is_missing(pod, format_rfc3339(now)))
         if record is None or pod is None or pod["metadata"].get("uid", "") != record.uid:
             return ReconcileResult()
         decision = self.framework.schedule(record)
@@ -289,7 +289,7 @@ class Scheduler(SweepingController):
         requeue_at = now + retry_period(tries, len(self.cache.waiting), self._retry_interval)
         if self._has_backlog and record.order == self._last_reported:
             requeue_at = now + self._interval
-        return ReconcileResult(self._handle_failure(pod, decision, lister, rfc3339(now)), requeue_at)
+        return ReconcileResult(self._handle_failure(pod, decision, lister, format_rfc3339(now)), requeue_at)
 
     def _reserve_volumes(self, namespace: str, decision: Decision) -> Iterator[Action]:
         """Reserve a volume for each unbound claim, or request one on the selected node."""
@@ -338,7 +338,7 @@ def _plan_preemption(victim: JsonObject, preemptor: JsonObject, node: str, now: 
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     preemptor_key = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
     text = f"the pod was preempted to make room on {node} for the higher-priority pod {preemptor_key}"
-    cause = Cause(COMPONENT, "Preempted", text, trigger=object_ref("Pod", preemptor))
+    cause = Cause(COMPONENT, "Preempted", text, trigger=build_object_ref("Pod", preemptor))
     return (
         replace(_build_status_update(victim, with_condition(status, target)), cause=cause),
         Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause),

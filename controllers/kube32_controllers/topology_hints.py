@@ -9,7 +9,7 @@ from math import ceil
 
 from kube32_controllers.node_lifecycle.controller import ready_condition
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.meta import annotations_of, labels_of
+from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.discovery.endpoints import PodEndpoint
@@ -24,7 +24,7 @@ class HintsUnavailableError(Exception):
 
 def is_topology_aware(service: JsonObject) -> bool:
     """Return whether an annotation enables Topology Aware Routing, which overrides `trafficDistribution`."""
-    annotations = annotations_of(service)
+    annotations = get_annotations(service)
     mode = annotations.get("service.kubernetes.io/topology-mode")
     return annotations.get("service.kubernetes.io/topology-aware-hints", mode) in ("Auto", "auto")
 
@@ -63,7 +63,7 @@ def _cpu_by_zone(nodes: Iterable[JsonObject]) -> Counter[str]:
     """Sum the ready worker nodes' allocatable CPU by zone. The result is empty if one of them has no zone or CPU."""
     totals = Counter[str]()
     for node in nodes:
-        labels = labels_of(node)
+        labels = get_labels(node)
         is_worker = labels.keys().isdisjoint((CONTROL_PLANE_LABEL, "node-role.kubernetes.io/master"))
         if is_worker and ready_condition(node).get("status") == "True":
             cpu = quantity.parse(node["status"].get("allocatable", {}).get("cpu", "0")).nanos

@@ -193,7 +193,7 @@ class UnionAuthorizer:
         )
 
 
-def forbidden_message(user: User, attributes: Attributes, reason: str = "") -> str:
+def format_forbidden_message(user: User, attributes: Attributes, reason: str = "") -> str:
     """Return upstream's explanation of a denied request: the text that follows `is forbidden:`."""
     if attributes.path:
         text = f"User {go_value(user.name)} cannot {attributes.verb} path {go_value(attributes.path)}"

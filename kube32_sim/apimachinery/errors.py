@@ -169,18 +169,18 @@ class ApiError(Exception):
         return body
 
 
-def qualified_resource(group: str, plural: str) -> str:
+def qualify_resource(group: str, plural: str) -> str:
     """Qualify a resource or kind with its group, as in `pods` or `deployments.apps`."""
     return f"{plural}.{group}" if group else plural
 
 
-def _status_details(group: str, kind: str, name: str) -> JsonObject:
+def _build_status_details(group: str, kind: str, name: str) -> JsonObject:
     return {key: value for key, value in (("name", name), ("group", group), ("kind", kind)) if value}
 
 
 def not_found(group: str, plural: str, name: str) -> ApiError:
-    message = f'{qualified_resource(group, plural)} "{name}" not found'
-    return ApiError(404, "NotFound", message, _status_details(group, plural, name))
+    message = f'{qualify_resource(group, plural)} "{name}" not found'
+    return ApiError(404, "NotFound", message, _build_status_details(group, plural, name))
 
 
 def path_not_found() -> ApiError:
@@ -188,13 +188,13 @@ def path_not_found() -> ApiError:
 
 
 def already_exists(group: str, plural: str, name: str) -> ApiError:
-    message = f'{qualified_resource(group, plural)} "{name}" already exists'
-    return ApiError(409, "AlreadyExists", message, _status_details(group, plural, name))
+    message = f'{qualify_resource(group, plural)} "{name}" already exists'
+    return ApiError(409, "AlreadyExists", message, _build_status_details(group, plural, name))
 
 
 def conflict(group: str, plural: str, name: str, reason: str) -> ApiError:
-    message = f'Operation cannot be fulfilled on {qualified_resource(group, plural)} "{name}": {reason}'
-    return ApiError(409, "Conflict", message, _status_details(group, plural, name))
+    message = f'Operation cannot be fulfilled on {qualify_resource(group, plural)} "{name}": {reason}'
+    return ApiError(409, "Conflict", message, _build_status_details(group, plural, name))
 
 
 OPTIMISTIC_LOCK_MSG = "the object has been modified; please apply your changes to the latest version and try again"
@@ -210,9 +210,9 @@ def format_aggregate(errors: Iterable[object]) -> str:
 
 def invalid(group: str, kind: str, name: str, errors: Sequence[FieldError]) -> ApiError:
     """Return a 422 for one or more field errors. `kind` is the object's kind, not its plural."""
-    details = _status_details(group, kind, name)
+    details = _build_status_details(group, kind, name)
     details["causes"] = [{"reason": e.reason, "message": e.message, "field": e.field} for e in errors]
-    message = f'{qualified_resource(group, kind)} "{name}" is invalid: {format_aggregate(errors)}'
+    message = f'{qualify_resource(group, kind)} "{name}" is invalid: {format_aggregate(errors)}'
     return ApiError(422, "Invalid", message, details)
 
 
@@ -226,9 +226,9 @@ def unauthorized() -> ApiError:
 
 def forbidden(group: str, plural: str, name: str, message: str) -> ApiError:
     """Return a 403. `message` is the text after `PLURAL "NAME" is forbidden: `."""
-    subject = f'{qualified_resource(group, plural)} "{name}"' if name else qualified_resource(group, plural)
+    subject = f'{qualify_resource(group, plural)} "{name}"' if name else qualify_resource(group, plural)
     text = f"{subject} is forbidden: {message}" if plural else message
-    return ApiError(403, "Forbidden", text, _status_details(group, plural, name))
+    return ApiError(403, "Forbidden", text, _build_status_details(group, plural, name))
 
 
 def method_not_allowed() -> ApiError:
@@ -237,20 +237,20 @@ def method_not_allowed() -> ApiError:
 
 def method_not_supported(group: str, plural: str, verb: str, reason: str = "") -> ApiError:
     """Return a 405 for a verb that a resource does not support, appending `reason` to upstream's message."""
-    message = f'{verb} is not supported on resources of kind "{qualified_resource(group, plural)}"'
+    message = f'{verb} is not supported on resources of kind "{qualify_resource(group, plural)}"'
     message = f"{message}: {reason}" if reason else message
-    return ApiError(405, "MethodNotAllowed", message, _status_details(group, plural, ""))
+    return ApiError(405, "MethodNotAllowed", message, _build_status_details(group, plural, ""))
 
 
 def crd_terminating(group: str, plural: str, reason: str) -> ApiError:
     """Return a 405 for creating a custom resource while its CRD is terminating."""
-    return ApiError(405, "MethodNotAllowed", reason, _status_details(group, plural, ""))
+    return ApiError(405, "MethodNotAllowed", reason, _build_status_details(group, plural, ""))
 
 
 def scale_missing(group: str, plural: str, name: str, path: str) -> ApiError:
     """Return a 404 for the Scale of a custom resource without a replicas field. Upstream returns a 500."""
     message = f'the spec replicas field "{path}" does not exist'
-    return ApiError(404, "NotFound", message, _status_details(group, plural, name))
+    return ApiError(404, "NotFound", message, _build_status_details(group, plural, name))
 
 
 def not_acceptable(message: str, details: JsonObject | None = None) -> ApiError:

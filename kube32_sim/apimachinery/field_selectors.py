@@ -122,7 +122,7 @@ _ALIASES = {
 """Version-specific field labels, mapped to the paths under which their values are stored."""
 
 
-def field_selector_for(text: str, resource_type: ResourceType) -> FieldSelector:
+def compile_field_selector(text: str, resource_type: ResourceType) -> FieldSelector:
     """Parse a field selector for a resource type and resolve aliases. Unsupported fields raise a 400."""
     selector = parse_field_selector(text)
     aliases = _ALIASES.get((resource_type.group, resource_type.version, resource_type.kind), {})
@@ -132,7 +132,7 @@ def field_selector_for(text: str, resource_type: ResourceType) -> FieldSelector:
         selectable = (resource_type.custom or resource_type).fields
         is_known = path == "metadata.name" or path in selectable or path in aliases
         if not is_known and not _is_namespace_field(path, resource_type):
-            raise _unknown_field_error(path, resource_type)
+            raise _build_unknown_field_error(path, resource_type)
     if not aliases:
         return selector
     return FieldSelector(r._replace(path=aliases.get(r.path, r.path)) for r in selector.requirements)
@@ -148,7 +148,7 @@ def _is_namespace_field(path: str, resource_type: ResourceType) -> bool:
     )
 
 
-def _unknown_field_error(path: str, resource_type: ResourceType) -> ApiError:
+def _build_unknown_field_error(path: str, resource_type: ResourceType) -> ApiError:
     if resource_type.kind == "Job" and resource_type.group == "batch":
         return bad_request(f"field label {go_value(path)} not supported for Job")
     if resource_type.kind == "ResourceSlice" and resource_type.group == "resource.k8s.io":

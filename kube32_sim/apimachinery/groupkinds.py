@@ -55,28 +55,28 @@ def is_registered(group: str, version: str, kind: str) -> bool:
     return in_schema or kind in _REMOVED_KINDS.get(f"{group}/{version}", "").split()
 
 
-def internal_type_name(group: str, kind: str) -> str:
+def get_internal_type_name(group: str, kind: str) -> str:
     """Return the name of a kind's internal Go type, such as `core.ConfigMap`."""
     package = _INTERNAL_PACKAGES.get(kind) or group.partition(".")[0] or "core"
     return f"{package}.{kind}"
 
 
-def kind_mismatch_message(api_version: str, kind: str, group: str, expected_kind: str) -> str | None:
+def describe_kind_mismatch(api_version: str, kind: str, group: str, expected_kind: str) -> str | None:
     """Explain why `kind` cannot be converted to `expected_kind`. Return None if upstream can convert it."""
     body_group, version = split_api_version(api_version)
     if not is_registered(body_group, version, kind):
-        return not_registered_message(api_version, kind)
-    internal = internal_type_name(group, expected_kind)
-    if internal_type_name(body_group, kind) == internal:
+        return format_not_registered_message(api_version, kind)
+    internal = get_internal_type_name(group, expected_kind)
+    if get_internal_type_name(body_group, kind) == internal:
         return None
     return f"converting ({version}.{kind}) to ({internal}): unknown conversion"
 
 
-def not_registered_message(api_version: str, kind: str) -> str:
+def format_not_registered_message(api_version: str, kind: str) -> str:
     return f'no kind "{kind}" is registered for version "{api_version}" in scheme "{_SCHEME}"'
 
 
-def version_mismatch_error(api_version: str, expected: str) -> ApiError:
+def build_version_mismatch_error(api_version: str, expected: str) -> ApiError:
     """Return a 400 for a body whose apiVersion differs from the request path."""
     return bad_request(
         f"the API version in the data ({api_version}) does not match the expected API version ({expected})"

@@ -60,7 +60,7 @@ def omits_probe_handler(container: JsonObject, kind: str) -> bool:
     )
 
 
-def size_limited_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
+def select_size_limited_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
     """Return the annotations that count toward the size limit.
 
     Lenient validation excludes an inline Wasm module, and the last-applied-configuration annotation if it contains such

@@ -75,33 +75,33 @@ def build_field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tu
                 value = value.get(part) if isinstance(value, dict) else None
             values.append(value if value.__class__ is str else zero if value is None else format_field_value(value))
         if source is not None:
-            values[source] = _event_source(obj)
+            values[source] = _get_event_source(obj)
         return tuple(values)
 
     return read
 
 
-def _event_source(event: JsonObject) -> str:
+def _get_event_source(event: JsonObject) -> str:
     return format_field_value(get_nested(event, "source.component")) or format_field_value(
         event.get("reportingComponent")
     )
 
 
-def conditions_of(obj: JsonObject) -> list[JsonObject]:
+def get_conditions(obj: JsonObject) -> list[JsonObject]:
     return (obj.get("status") or {}).get("conditions") or []
 
 
-def name_of(obj: JsonObject) -> str:
+def get_name(obj: JsonObject) -> str:
     name: str = obj["metadata"].get("name", "")
     return name
 
 
-def labels_of(obj: JsonObject) -> dict[str, str]:
+def get_labels(obj: JsonObject) -> dict[str, str]:
     """Return `metadata.labels`, or {} if there are none."""
     return obj["metadata"].get("labels") or {}
 
 
-def annotations_of(obj: JsonObject) -> JsonObject:
+def get_annotations(obj: JsonObject) -> JsonObject:
     return obj["metadata"].get("annotations") or {}
 
 
@@ -112,7 +112,7 @@ def without_managed_fields(obj: JsonObject) -> JsonObject:
     return {**obj, "metadata": metadata}
 
 
-def managed_fields_of(obj: JsonObject | None) -> Any:
+def get_managed_fields(obj: JsonObject | None) -> Any:
     return ((obj or {}).get("metadata") or {}).get("managedFields")
 
 

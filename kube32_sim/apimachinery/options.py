@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.errors import (
     required,
     too_long,
 )
-from kube32_sim.apimachinery.field_selectors import ALL_FIELDS, FieldRequirement, FieldSelector, field_selector_for
+from kube32_sim.apimachinery.field_selectors import ALL_FIELDS, FieldRequirement, FieldSelector, compile_field_selector
 from kube32_sim.apimachinery.gotime import TimeError, canonicalize
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.resources import ResourceType
@@ -111,7 +111,7 @@ DEFAULT_WRITE_OPTIONS = WriteOptions()
 DEFAULT_DELETE_OPTIONS = DeleteOptions()
 
 
-def _first_param(query: Query, key: str) -> str:
+def _get_first_param(query: Query, key: str) -> str:
     values = query.get(key)
     return values[0] if values else ""
 
@@ -139,14 +139,14 @@ def parse_resource_version(text: str) -> int | None:
     if not text:
         return None
     if not _UINT(text):
-        raise _invalid_version_error(text, "invalid syntax")
+        raise _build_invalid_version_error(text, "invalid syntax")
     value = parse_clamped(text)
     if value >= 2**64:
-        raise _invalid_version_error(text, "value out of range")
+        raise _build_invalid_version_error(text, "value out of range")
     return value
 
 
-def _invalid_version_error(text: str, reason: str) -> ApiError:
+def _build_invalid_version_error(text: str, reason: str) -> ApiError:
     quoted = go_value(text)
     detail = f"resourceVersion: Invalid value: {quoted}: strconv.ParseUint: parsing {quoted}: {reason}"
     return bad_request(f"invalid resource version: {detail}")
@@ -163,7 +163,7 @@ def parse_get_options(query: Query) -> int | None:
         return None
     if _parse_bool_param(query, "export"):
         raise bad_request("the export parameter, deprecated since v1.14, is no longer supported")
-    return parse_resource_version(_first_param(query, "resourceVersion"))
+    return parse_resource_version(_get_first_param(query, "resourceVersion"))
 
 
 def parse_list_options(
@@ -173,16 +173,16 @@ def parse_list_options(
     if not query and not name and not watch:
         return DEFAULT_LIST_OPTIONS
     limit, timeout = _parse_int_param(query, "limit"), _parse_int_param(query, "timeoutSeconds")
-    labels = parse_label_selector(_first_param(query, "labelSelector"))
+    labels = parse_label_selector(_get_first_param(query, "labelSelector"))
     version, match, continue_ = (
-        _first_param(query, key) for key in ("resourceVersion", "resourceVersionMatch", "continue")
+        _get_first_param(query, key) for key in ("resourceVersion", "resourceVersionMatch", "continue")
     )
     initial = _parse_bool_param(query, "sendInitialEvents")
     errors = (_validate_watch_options if watch or _parse_bool_param(query, "watch") else _validate_list_options)(
         match, version, continue_, initial
     )
     _raise_if_invalid("ListOptions", errors)
-    fields = field_selector_for(_first_param(query, "fieldSelector"), resource_type)
+    fields = compile_field_selector(_get_first_param(query, "fieldSelector"), resource_type)
     if name:
         fields = _restrict_to_name(fields, name)
     if continue_ and not watch and version not in ("", "0"):
@@ -260,7 +260,7 @@ def parse_patch_options(query: Query, *, apply: bool = False) -> WriteOptions:
     if not query and not apply:
         return DEFAULT_WRITE_OPTIONS
     errors = []
-    if apply and not _first_param(query, "fieldManager"):
+    if apply and not _get_first_param(query, "fieldManager"):
         errors.append(required("fieldManager", "is required for apply patch"))
     if not apply and "force" in query:
         errors.append(forbidden_field("force", "may not be specified for non-apply patch"))
@@ -268,13 +268,13 @@ def parse_patch_options(query: Query, *, apply: bool = False) -> WriteOptions:
 
 
 def _parse_write_options(kind: str, query: Query, errors: list[FieldError]) -> WriteOptions:
-    manager = _first_param(query, "fieldManager")
+    manager = _get_first_param(query, "fieldManager")
     if len(manager.encode("utf-8", "surrogatepass")) > _MAX_MANAGER_LENGTH:
         errors.append(too_long("fieldManager", _MAX_MANAGER_LENGTH))
     errors.extend(_validate_printable(manager))
     dry_run = query.get("dryRun", ())
     errors.extend(_validate_dry_run(dry_run))
-    validation = _first_param(query, "fieldValidation")
+    validation = _get_first_param(query, "fieldValidation")
     if validation not in _VALIDATIONS:
         errors.append(not_supported("fieldValidation", validation, _VALIDATIONS))
     _raise_if_invalid(kind, errors)
@@ -315,14 +315,14 @@ def parse_delete_options(query: Query, body: JsonObject | None = None) -> Delete
         _parse_int_param(query, "gracePeriodSeconds"),
         query["propagationPolicy"][0] if query.get("propagationPolicy") else None,
         _parse_bool_param(query, "orphanDependents"),
-        {key: _first_param(query, key) for key in ("uid", "resourceVersion") if key in query},
+        {key: _get_first_param(query, key) for key in ("uid", "resourceVersion") if key in query},
     )
 
 
 def parse_log_options(query: Query, name: str) -> LogOptions:
     """Parse and validate the options of a log request for the pod `name`."""
     tail, limit, since = (_parse_int_param(query, key) for key in ("tailLines", "limitBytes", "sinceSeconds"))
-    since_time = _parse_time_param(_first_param(query, "sinceTime"))
+    since_time = _parse_time_param(_get_first_param(query, "sinceTime"))
     errors = []
     if tail is not None and tail < 0:
         errors.append(invalid_value("tailLines", tail, NON_NEGATIVE_MSG))
@@ -337,7 +337,9 @@ def parse_log_options(query: Query, name: str) -> LogOptions:
     if errors:
         raise invalid("", "PodLogOptions", name, errors)
     previous, follow, timestamps = (parse_bool_param(query.get(key)) for key in ("previous", "follow", "timestamps"))
-    return LogOptions(_first_param(query, "container"), previous, follow, timestamps, tail, limit, since, since_time)
+    return LogOptions(
+        _get_first_param(query, "container"), previous, follow, timestamps, tail, limit, since, since_time
+    )
 
 
 def _parse_time_param(text: str) -> float | None:
@@ -364,11 +366,11 @@ def _parse_delete_body(body: JsonObject) -> tuple[list[str], int | None, str | N
         _check_type(body, field, expected, f"DeleteOptions.{field}", go_type)
     grace = body.get("gracePeriodSeconds")
     if grace is not None and not -(2**63) <= grace < 2**63:
-        raise _unmarshal_error(f"number {grace}", "DeleteOptions.gracePeriodSeconds", "int64")
+        raise _build_unmarshal_error(f"number {grace}", "DeleteOptions.gracePeriodSeconds", "int64")
     dry_run = body.get("dryRun") or []
     for value in dry_run:
         if not isinstance(value, str):
-            raise _unmarshal_error(_describe_json_type(value), "DeleteOptions.dryRun", "string")
+            raise _build_unmarshal_error(_describe_json_type(value), "DeleteOptions.dryRun", "string")
     preconditions = body.get("preconditions") or {}
     _check_type(preconditions, "uid", str, "Preconditions.preconditions.uid", "types.UID")
     _check_type(preconditions, "resourceVersion", str, "Preconditions.preconditions.resourceVersion", "string")
@@ -388,7 +390,7 @@ def _check_kind(body: JsonObject) -> None:
 def _check_type(parent: JsonObject, field: str, expected: type, path: str, go_type: str) -> None:
     value = parent.get(field)
     if value is not None and (not isinstance(value, expected) or (expected is int and isinstance(value, bool))):
-        raise _unmarshal_error(_describe_json_type(value), path, go_type)
+        raise _build_unmarshal_error(_describe_json_type(value), path, go_type)
 
 
 def _describe_json_type(value: Any) -> str:
@@ -399,7 +401,7 @@ def _describe_json_type(value: Any) -> str:
     return {str: "string", int: "number", list: "array", dict: "object"}.get(type(value), "null")
 
 
-def _unmarshal_error(json_type: str, path: str, go_type: str) -> ApiError:
+def _build_unmarshal_error(json_type: str, path: str, go_type: str) -> ApiError:
     return bad_request(f"json: cannot unmarshal {json_type} into Go struct field {path} of type {go_type}")
 
 

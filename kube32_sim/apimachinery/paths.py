@@ -142,13 +142,13 @@ def _parse_api_path(method: str, path: str, query: Query, group: str, parts: lis
     elif name or subresource:
         verb = _VERBS.get(method) or method.lower()
     else:
-        verb = _collection_verb(method, query)
+        verb = _get_collection_verb(method, query)
     return RequestInfo(
         "resource", verb, path, prefix, group, version, plural, namespace, name, subresource, rest, legacy_watch
     )
 
 
-def _collection_verb(method: str, query: Query) -> str:
+def _get_collection_verb(method: str, query: Query) -> str:
     if method == "GET":
         return "watch" if "watch" in query and parse_bool_param(query["watch"]) else "list"
     if method == "DELETE":

@@ -27,7 +27,7 @@ _VERSION = re.compile(r"v([0-9]+)(?:(alpha|beta)([0-9]+))?").fullmatch
 _STAGES = {None: 2, "beta": 1, "alpha": 0}
 
 
-def version_rank(version: str) -> tuple[int, int, int, str]:
+def compute_version_rank(version: str) -> tuple[int, int, int, str]:
     """Return a key that sorts API versions by priority: v2, v1, v1beta2, v1alpha1, then others by name."""
     match = _VERSION(version)
     if match is None:

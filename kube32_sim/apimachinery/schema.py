@@ -26,12 +26,12 @@ _providers: list[Callable[[], Mapping[str, JsonObject]]] = []
 def register(provider: Callable[[], Mapping[str, JsonObject]]) -> None:
     """Add the definitions of an API group. The provider is called when definitions are next needed."""
     _providers.append(provider)
-    all_definitions.cache_clear()
-    definition_keys_by_kind.cache_clear()
+    get_all_definitions.cache_clear()
+    get_definition_keys_by_kind.cache_clear()
 
 
 @cache
-def all_definitions() -> Mapping[str, JsonObject]:
+def get_all_definitions() -> Mapping[str, JsonObject]:
     """Return all definitions by key. The result is shared and must not be modified."""
     spec = find_spec("kubernetes_validate")
     if spec is None or not spec.submodule_search_locations:
@@ -45,29 +45,29 @@ def all_definitions() -> Mapping[str, JsonObject]:
 
 def definition(key: str) -> JsonObject:
     """Return a definition, raising KeyError if it does not exist."""
-    return all_definitions()[key]
+    return get_all_definitions()[key]
 
 
 @cache
-def definition_keys_by_kind() -> dict[tuple[str, str, str], str]:
+def get_definition_keys_by_kind() -> dict[tuple[str, str, str], str]:
     """Return the definition key of every known (group, version, kind)."""
     keys = {}
-    for key, entry in all_definitions().items():
+    for key, entry in get_all_definitions().items():
         for kind in entry.get(_GVK_EXTENSION, ()):
             keys[kind["group"], kind["version"], kind["kind"]] = key
     return keys
 
 
-def key_for(group: str, version: str, kind: str) -> str | None:
+def find_definition_key(group: str, version: str, kind: str) -> str | None:
     """Return the definition key of a kind, if any. Kinds such as DeleteOptions exist in every group."""
-    return definition_keys_by_kind().get((group, version, kind))
+    return get_definition_keys_by_kind().get((group, version, kind))
 
 
 def is_registered(group: str, version: str, kind: str) -> bool:
-    return (group, version, kind) in definition_keys_by_kind()
+    return (group, version, kind) in get_definition_keys_by_kind()
 
 
-def ref_key(schema: JsonObject) -> str | None:
+def get_ref_key(schema: JsonObject) -> str | None:
     """Return the definition key in a schema's `$ref`, if it has one."""
     ref: str | None = schema.get("$ref")
     return None if ref is None else ref[_REF_PREFIX_LENGTH:]
@@ -75,7 +75,7 @@ def ref_key(schema: JsonObject) -> str | None:
 
 def resolve_ref(schema: JsonObject) -> JsonObject:
     """Return the definition that a schema references, or the schema itself if it has no `$ref`."""
-    key = ref_key(schema)
+    key = get_ref_key(schema)
     return schema if key is None else definition(key)
 
 
@@ -102,18 +102,18 @@ def list_map_keys(schema: JsonObject) -> tuple[str, ...]:
     return tuple(schema.get("x-kubernetes-list-map-keys", ()))
 
 
-def patch_strategies(schema: JsonObject) -> frozenset[str]:
+def get_patch_strategies(schema: JsonObject) -> frozenset[str]:
     """Return a field's strategic merge patch strategies: any of `merge`, `replace` and `retainKeys`."""
     strategies: str = schema.get("x-kubernetes-patch-strategy", "")
     return frozenset(strategies.split(",")) if strategies else frozenset()
 
 
-def patch_merge_key(schema: JsonObject) -> str | None:
+def get_patch_merge_key(schema: JsonObject) -> str | None:
     """Return the field by which a strategic merge patch matches list items, or None if there is none."""
     key: str | None = schema.get("x-kubernetes-patch-merge-key")
     return key
 
 
-def go_type_name(key: str) -> str:
+def get_go_type_name(key: str) -> str:
     """Return the Go type name of a definition, such as `v1.Container`."""
     return ".".join(key.rsplit(".", 2)[-2:])

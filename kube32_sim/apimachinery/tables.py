@@ -107,7 +107,7 @@ def _format_age(seconds: float) -> bytes:
     return text
 
 
-def epoch_seconds(time: str) -> float | None:
+def to_epoch_seconds(time: str) -> float | None:
     """Convert a timestamp to Unix seconds. Return None if it is empty, invalid or Go's zero time."""
     try:
         seconds = parse_time(time)
@@ -126,7 +126,7 @@ def build_row_template(columns: Columns, obj: JsonObject) -> RowTemplate:
         if not isinstance(cell, Age):
             text += orjson.dumps(cell)
             continue
-        since = epoch_seconds(cell.since)
+        since = to_epoch_seconds(cell.since)
         if since is None:
             text += orjson.dumps(f"{cell.before}<unknown>{cell.after}")
             continue
@@ -218,7 +218,7 @@ def encode_table(
     Each row is a template and its encoded payload: the metadata if `include` is "Metadata", or the full object if it is
     "Object". The payload is ignored for "None".
     """
-    before, after = _row_affixes(include, version)
+    before, after = _build_row_affixes(include, version)
     pieces: list[bytes] = [
         _encode_header(columns.encoded, encode_list_meta(resource_version, continue_, remaining), version)
     ]
@@ -241,7 +241,7 @@ def encode_table(
     return b"".join(pieces)
 
 
-def _row_affixes(include: IncludePolicy, version: str) -> tuple[bytes, bytes]:
+def _build_row_affixes(include: IncludePolicy, version: str) -> tuple[bytes, bytes]:
     """Return the bytes that precede and follow a row's payload."""
     if include == "None":
         return b"null", b"}"
@@ -254,7 +254,7 @@ def encode_table_row(
     template: RowTemplate, payload: bytes, include: IncludePolicy, now: float, version: str = "v1"
 ) -> bytes:
     """Encode one TableRow. See `encode_table` for `payload`."""
-    before, after = _row_affixes(include, version)
+    before, after = _build_row_affixes(include, version)
     return render_row_prefix(template, now) + before + (payload if include != "None" else b"") + after
 
 

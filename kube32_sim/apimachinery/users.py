@@ -37,19 +37,19 @@ class User:
 SERVICE_ACCOUNT_PREFIX = "system:serviceaccount:"
 
 
-def service_account_groups(namespace: str) -> tuple[str, ...]:
+def get_service_account_groups(namespace: str) -> tuple[str, ...]:
     """Return the groups of a namespace's service accounts, excluding system:authenticated."""
     return ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")
 
 
-def service_account_user(
+def build_service_account_user(
     namespace: str, name: str, *, uid: str = "", extra: Mapping[str, Sequence[str]] | None = None
 ) -> User:
-    groups = (*service_account_groups(namespace), "system:authenticated")
+    groups = (*get_service_account_groups(namespace), "system:authenticated")
     return User(f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}", uid, groups, extra or {})
 
 
-def node_user(name: str) -> User:
+def build_node_user(name: str) -> User:
     """Return the identity of a node's kubelet."""
     return User(f"system:node:{name}", "", ("system:nodes", "system:authenticated"))
 

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.errors import (
     required,
     too_long,
 )
-from kube32_sim.apimachinery.meta import conditions_of
+from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
@@ -190,17 +190,17 @@ class CertificateSigningRequestStrategy(SpecStrategy):
         super().prepare_update(obj, old, context)
         obj["spec"] = old["spec"]
         if context.subresource == "approval":
-            timestamped = _populate_timestamps(conditions, conditions_of(old), context.now)
+            timestamped = _populate_timestamps(conditions, get_conditions(old), context.now)
             status = {**(old.get("status") or {}), "conditions": timestamped}
             obj["status"] = {field: value for field, value in status.items() if value}
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
-        if conditions := conditions_of(obj):
+        if conditions := get_conditions(obj):
             # Only `/approval` can modify a decision. Validation rejects one that is added or removed.
-            decisions = {item["type"]: item for item in conditions_of(old) if item["type"] in _DECISIONS}
+            decisions = {item["type"]: item for item in get_conditions(old) if item["type"] in _DECISIONS}
             conditions = [decisions.get(item.get("type"), item) for item in conditions]
-            timestamped = _populate_timestamps(conditions, conditions_of(old), context.now)
+            timestamped = _populate_timestamps(conditions, get_conditions(old), context.now)
             obj["status"] = {**obj["status"], "conditions": timestamped}
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:

@@ -199,7 +199,9 @@ _MAX_CONTROLLER_LENGTH = 250
 
 def validate_ingress_class(spec: JsonObject) -> list[FieldError]:
     controller, path = spec.get("controller", ""), "spec.controller"
-    errors = [too_long(path, _MAX_CONTROLLER_LENGTH)] if names.byte_length(controller) > _MAX_CONTROLLER_LENGTH else []
+    errors = (
+        [too_long(path, _MAX_CONTROLLER_LENGTH)] if names.count_utf8_bytes(controller) > _MAX_CONTROLLER_LENGTH else []
+    )
     errors += validate_domain_prefixed_path(controller, path)
     parameters = spec.get("parameters")
     return errors if parameters is None else errors + _validate_class_parameters(parameters, "spec.parameters")

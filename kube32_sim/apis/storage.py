@@ -33,7 +33,7 @@ _MAX_ERROR_LENGTH = 1024
 
 
 def _count_total_bytes(mapping: JsonObject) -> int:
-    return sum(names.byte_length(text) for item in mapping.items() for text in item)
+    return sum(names.count_utf8_bytes(text) for item in mapping.items() for text in item)
 
 
 def _validate_provisioner(name: str, path: str) -> list[FieldError]:
@@ -117,7 +117,7 @@ def validate_attachment_status(status: JsonObject) -> list[FieldError]:
         errors.append(too_long("status.attachmentMetadata", _MAX_BYTES))
     for field in ("attachError", "detachError"):
         error, path = status.get(field) or {}, f"status.{field}"
-        if names.byte_length(error.get("message", "")) > _MAX_ERROR_LENGTH:
+        if names.count_utf8_bytes(error.get("message", "")) > _MAX_ERROR_LENGTH:
             errors.append(too_long(f"{path}.message", _MAX_BYTES))
         code = error.get("errorCode")
         if code is not None and code < 0:
@@ -346,7 +346,7 @@ class CsiNodeStrategy(ConditionalUpdateStrategy):
             errors += validate_driver_name(name, f"{path}.name")
             if not node:
                 errors.append(required(f"{path}.nodeID"))
-            elif names.byte_length(node) > _MAX_NODE_ID_LENGTH:
+            elif names.count_utf8_bytes(node) > _MAX_NODE_ID_LENGTH:
                 errors.append(
                     invalid_value(f"{path}.nodeID", node, f"must be {_MAX_NODE_ID_LENGTH} characters or less")
                 )

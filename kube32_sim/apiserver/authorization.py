@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import Attributes, Authorizer, forbidden_message
+from kube32_sim.apimachinery.authorization import Attributes, Authorizer, format_forbidden_message
 from kube32_sim.apimachinery.field_selectors import parse_field_selector
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.users import User
@@ -49,7 +49,7 @@ def authorize(authorizer: Authorizer, user: User, attributes: Attributes) -> Non
     """Raise a 403 ApiError with upstream's message unless the user is allowed to perform the action."""
     decision = authorizer.decide(user, attributes)
     if not decision.allowed:
-        text = forbidden_message(user, attributes, decision.reason)
+        text = format_forbidden_message(user, attributes, decision.reason)
         if attributes.path:
             text = f"forbidden: {text}"
         raise errors.forbidden(attributes.group, attributes.resource, attributes.name, text)

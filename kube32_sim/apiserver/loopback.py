@@ -13,7 +13,7 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.field_selectors import field_selector_for
+from kube32_sim.apimachinery.field_selectors import compile_field_selector
 from kube32_sim.apimachinery.options import parse_delete_options, parse_resource_version
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import parse_label_selector
@@ -25,7 +25,7 @@ from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.request import UPDATE
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.registry import reviews, subresources
-from kube32_sim.apiserver.registry.deletion import success_status
+from kube32_sim.apiserver.registry.deletion import build_success_status
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.lists import WatchConverter, build_selection, convert_page, convert_stored, list_page
@@ -60,7 +60,7 @@ class AdmittedHeartbeatWriter:
 
 def _parse_selection(resource_type: ResourceType, namespace: str, labels: str, fields: str) -> Selection:
     return build_selection(
-        resource_type, namespace, parse_label_selector(labels), field_selector_for(fields, resource_type)
+        resource_type, namespace, parse_label_selector(labels), compile_field_selector(fields, resource_type)
     )
 
 
@@ -219,7 +219,7 @@ class LocalClient(HeartbeatClient):
         error_event: WatchEvent | None = None
         converter = None
         try:
-            queue.extend(self._initial_events(resource_type, selection, since))
+            queue.extend(self._list_initial_events(resource_type, selection, since))
             if resource_type.converter is not None:
                 converter = WatchConverter(self._registry.store, resource_type, selection, since)
         except CompactedError as error:
@@ -250,7 +250,7 @@ class LocalClient(HeartbeatClient):
         finally:
             watcher.stop()
 
-    def _initial_events(
+    def _list_initial_events(
         self, resource_type: ResourceType, selection: Selection, since: int | None
     ) -> Sequence[tuple[str, StoredObject]]:
         store = self._registry.store
@@ -350,5 +350,5 @@ class LocalClient(HeartbeatClient):
         backend = self._registry if resource_type.stored else self._registry.virtual
         result = await backend.delete(self._build_request(resource_type, namespace, name), delete_options)
         if result.removed and not resource_type.strategy.returns_deleted:
-            return success_status(resource_type, name, result.object())
+            return build_success_status(resource_type, name, result.object())
         return self._convert_write_result(resource_type, result)

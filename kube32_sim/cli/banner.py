@@ -6,8 +6,8 @@ import os
 from pathlib import Path
 
 from kube32_sim.apimachinery.util.hosts import (
-    client_host,
     format_url_host,
+    get_client_host,
     is_wildcard_address,
     local_addresses,
     parse_address,
@@ -24,7 +24,7 @@ def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) 
     lines = [
         f"kube32-sim is serving on {url}",
         f"kubectl: export KUBECONFIG={kubeconfig}  and then  kubectl get nodes",
-        f"Web UI:  {scheme}://{client_host(options.host)}:{port}/ui/  in a browser",
+        f"Web UI:  {scheme}://{get_client_host(options.host)}:{port}/ui/  in a browser",
     ]
     if is_wildcard_address(options.host):
         lines.append(_format_remote_access_hint(options, scheme, port))

@@ -18,7 +18,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.special_files import special_file_type
+from kube32_sim.apimachinery.util.special_files import describe_special_file
 from kube32_sim.client.exec_credentials import ExecPlugin
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError
 
@@ -98,7 +98,7 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     import yaml
 
     path = to_absolute_path(path)
-    if kind := special_file_type(path):
+    if kind := describe_special_file(path):
         raise KubeconfigError(f"the kubeconfig {path} is {kind}; specify a regular file with --kubeconfig")
     old_server = read_server_url(path)
     if old_server not in ("", access.server):

@@ -16,9 +16,9 @@ from kube32_controllers.scheduler import Scheduler
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource
-from kube32_sim.apimachinery.users import service_account_user
+from kube32_sim.apimachinery.users import build_service_account_user
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
-from kube32_sim.apimachinery.util.hosts import client_host, format_url_host
+from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
@@ -184,7 +184,7 @@ class Cluster:
         await self._start_server(external_broadcaster)
         await self._bootstrap()
         aggregation_client = self.client.with_identity(
-            AGGREGATION_MANAGER, service_account_user("kube-system", AGGREGATION_MANAGER)
+            AGGREGATION_MANAGER, build_service_account_user("kube-system", AGGREGATION_MANAGER)
         )
         self._aggregation = ClusterRoleAggregator(self.store, create_rules_writer(aggregation_client))
         if self.profile.controllers:
@@ -357,7 +357,7 @@ class Cluster:
         host = format_url_host(options.host)
         self.url = f"{scheme}://{host}:{self.port}"
         non_resource_handler.discovery.address = f"{host}:{self.port}"
-        self.access = Access(f"{scheme}://{client_host(options.host)}:{self.port}", self._token, ca)
+        self.access = Access(f"{scheme}://{get_client_host(options.host)}:{self.port}", self._token, ca)
 
     async def _start_crd_controller(self) -> None:
         self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)

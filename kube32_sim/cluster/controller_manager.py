@@ -18,7 +18,7 @@ from kube32_controllers.serviceaccount import ServiceAccountController, ServiceA
 from kube32_controllers.volume_protection import VolumeProtectionController
 
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.users import User, service_account_user
+from kube32_sim.apimachinery.users import User, build_service_account_user
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetrics, SchedulingMetrics, stopwatch
 from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey
@@ -77,7 +77,7 @@ def build_controller_user(controller_name: str) -> User:
     if controller_name == "scheduler":
         return _build_system_user(SCHEDULER)
     return (
-        service_account_user("kube-system", _SERVICE_ACCOUNTS[controller_name])
+        build_service_account_user("kube-system", _SERVICE_ACCOUNTS[controller_name])
         if controller_name in _SERVICE_ACCOUNTS
         else _build_system_user(CONTROLLER_MANAGER)
     )

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock
-from kube32_sim.apimachinery.util.hosts import certificate_hosts
+from kube32_sim.apimachinery.util.hosts import list_certificate_hosts
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
@@ -117,9 +117,11 @@ async def build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSL
         # Clients validate certificates against real time, so do not use the virtual clock.
         now = RealClock().now()
         authority = await ensure_ca(store, now)
-        context, ca = tls.self_signed_context(certificate_hosts(options.host, options.allowed_hosts), now, authority)
+        context, ca = tls.self_signed_context(
+            list_certificate_hosts(options.host, options.allowed_hosts), now, authority
+        )
     elif options.tls_cert is not None and options.tls_key is not None:
-        context, ca = tls.context_from_files(options.tls_cert, options.tls_key)
+        context, ca = tls.load_context_from_files(options.tls_cert, options.tls_key)
     if context is not None:
         configure_tls(context, options.client_ca_file)
     return context, ca

@@ -15,7 +15,7 @@ from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, TypeVar
 
 from kube32_sim.apimachinery.types import Work
-from kube32_sim.apimachinery.users import node_user
+from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim.annotations import RUNS_AS
@@ -105,7 +105,7 @@ class LocalKubelets:
             options, client = self._options, self._client
             nodes, node_types = local_nodes(options, self._store), self._profile.load_node_types()
             self._kubelets = KubeletGroup(
-                lambda name: client.with_identity(KUBELET, node_user(name), shared_results=True),
+                lambda name: client.with_identity(KUBELET, build_node_user(name), shared_results=True),
                 self._clock,
                 self._ids,
                 nodes,

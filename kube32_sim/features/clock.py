@@ -7,7 +7,13 @@ from collections.abc import Awaitable, Callable, Iterable
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import MAX_TIME, Clock, ClockNotVirtualError, rfc3339, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import (
+    MAX_TIME,
+    Clock,
+    ClockNotVirtualError,
+    format_rfc3339,
+    format_rfc3339_micro,
+)
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim import API_VERSION, GROUP, PROFILE_LABEL, SCHEDULER_LABEL
@@ -39,7 +45,7 @@ class ClockResource:
         yield {"metadata": dict(self._metadata), "status": self._build_status(self._clock.now())}
 
     def _build_status(self, now: float) -> JsonObject:
-        return {"mode": self._clock.mode, "now": rfc3339_micro(now)}
+        return {"mode": self._clock.mode, "now": format_rfc3339_micro(now)}
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Advance the clock. Concurrent advances run in sequence, and cancelling the request stops its advance."""
@@ -53,7 +59,7 @@ class ClockResource:
         return {
             "kind": "ClockAdvance",
             "apiVersion": API_VERSION,
-            "metadata": {"name": NAME, "creationTimestamp": rfc3339(now)},
+            "metadata": {"name": NAME, "creationTimestamp": format_rfc3339(now)},
             "spec": {"duration": obj["spec"]["duration"]},
             "status": self._build_status(now),
         }
@@ -83,7 +89,7 @@ class ClockResource:
             raise _build_out_of_range_error(f"{seconds:g}s") from None
         except asyncio.CancelledError:
             if self._stopped:
-                detail = f"the clock stopped at {rfc3339_micro(self._clock.now())}"
+                detail = f"the clock stopped at {format_rfc3339_micro(self._clock.now())}"
                 raise errors.unavailable(f"the server is stopping; {detail}") from None
             raise
         finally:
@@ -102,5 +108,5 @@ def _build_invalid_error(error: errors.FieldError) -> errors.ApiError:
 
 def _build_out_of_range_error(duration: str) -> errors.ApiError:
     return _build_invalid_error(
-        errors.invalid_value(DURATION_FIELD, duration, f"the clock cannot advance past {rfc3339(MAX_TIME)}")
+        errors.invalid_value(DURATION_FIELD, duration, f"the clock cannot advance past {format_rfc3339(MAX_TIME)}")
     )

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts, compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.kubelet.firewall import FirewallError, HardwareClaims, Unit, UnitAllocator, parse_amount, read_claims
@@ -166,7 +166,7 @@ class BoardLedger(ResourceLedger):
                     raise FirewallError(f"Insufficient {name}: requested {count}, available {self._free_amount(name)}")
             return Grant({**memory, **claims.totals()})
         allocator = UnitAllocator(self._node_type.name, chip, self._owners, running=running)
-        counts = allocator.allocate(claims, annotations_of(pod))
+        counts = allocator.allocate(claims, get_annotations(pod))
         owner = f"{metadata.get('namespace', 'default')}/{metadata.get('name', '')}"
         return Grant({**memory, **counts}, tuple(allocator.units), owner)
 
@@ -205,7 +205,7 @@ def board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -
 def check_image(pod: JsonObject) -> Rejection | None:
     """Return a rejection unless the pod has an inline module or its first container has a `wasm://` image."""
     image = pod["spec"]["containers"][0].get("image", "")
-    if image.startswith("wasm://") or annotations_of(pod).keys() & ("kube32.io/wasm-sha256", "kube32.io/wasm-base64"):
+    if image.startswith("wasm://") or get_annotations(pod).keys() & ("kube32.io/wasm-sha256", "kube32.io/wasm-base64"):
         return None
     remedy = "use a wasm:// image or the annotation kube32.io/wasm-base64"
     return Rejection(IMAGE_ERROR, f"image {image}: not found, because boards cannot pull from a registry; {remedy}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import annotations_of, get_nested, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, get_installation_name
 from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
@@ -45,7 +45,7 @@ async def _is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool
     """Return whether a pod starts without a Secret, because a simulated container would have written it."""
     namespace = pod["metadata"]["namespace"]
     try:
-        annotations = annotations_of(await client.get(NAMESPACES, "", namespace))
+        annotations = get_annotations(await client.get(NAMESPACES, "", namespace))
         if ASSUME_SECRETS in annotations:
             return bool(annotations[ASSUME_SECRETS] == "true")
         if installations := annotations.get(ASSUME_SECRETS_FOR):
@@ -69,7 +69,7 @@ async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
     for volume in (volume for volume in spec.get("volumes") or () if volume["name"] in used):
         ephemeral = "ephemeral" in volume
         claim = (
-            f"{name_of(pod)}-{volume['name']}" if ephemeral else get_nested(volume, "persistentVolumeClaim.claimName")
+            f"{get_name(pod)}-{volume['name']}" if ephemeral else get_nested(volume, "persistentVolumeClaim.claimName")
         )
         if claim and (problem := await _check_claim(client, pod, claim, ephemeral=ephemeral)):
             message = f"Unable to attach or mount volumes: error processing PVC {namespace}/{claim}"
@@ -96,7 +96,7 @@ async def _check_claim(client: Client, pod: JsonObject, name: str, *, ephemeral:
         return "PVC is being deleted"
     owners = claim["metadata"].get("ownerReferences") or ()
     if ephemeral and not any(owner.get("controller") and owner["uid"] == pod["metadata"]["uid"] for owner in owners):
-        return f"PVC {namespace}/{name} was not created for pod {namespace}/{name_of(pod)} (pod is not owner)"
+        return f"PVC {namespace}/{name} was not created for pod {namespace}/{get_name(pod)} (pod is not owner)"
     return "" if (claim.get("status") or {}).get("phase") == "Bound" else "PVC is not bound"
 
 

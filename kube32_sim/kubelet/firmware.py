@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import annotations_of, conditions_of
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis import kube32
@@ -47,7 +47,7 @@ class FirmwareUpdater:
 
     @property
     def _condition(self) -> JsonObject:
-        conditions = conditions_of(self._node.node or {})
+        conditions = get_conditions(self._node.node or {})
         return next((item for item in conditions if item.get("type") == kube32.FIRMWARE_CONDITION), {})
 
     def on_reset(self) -> None:
@@ -57,7 +57,7 @@ class FirmwareUpdater:
     async def sync(self) -> None:
         """Perform the next step of a firmware update if it is due. Call this only while the board is running."""
         self.due = self._clock.now() + RETRY_SECONDS  # remains set if a request fails
-        due = await self._advance(annotations_of(self._node.node)) if self._node.node else None
+        due = await self._advance(get_annotations(self._node.node)) if self._node.node else None
         # Limit the rate of steps, because a webhook that reverts them must not stall the virtual clock.
         self.due = None if due is None else max(due, self._clock.now() + MIN_STEP_SECONDS)
 

@@ -8,7 +8,7 @@ from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet import addresses
@@ -155,7 +155,7 @@ def build_heartbeat_patch(
                 "status": status,
                 "reason": reason,
                 "message": message,
-                "lastHeartbeatTime": rfc3339(now),
+                "lastHeartbeatTime": format_rfc3339(now),
                 "lastTransitionTime": _transition_time(before.get(kind), status, now),
             }
             for kind, status, reason, message in heartbeat_conditions(node_type, free)
@@ -198,7 +198,7 @@ def last_report_time(node: JsonObject, node_type: NodeType, free: Mapping[str, i
 def _transition_time(before: JsonObject | None, status: str, now: float) -> str:
     if before is not None and before.get("status") == status and before.get("lastTransitionTime"):
         return str(before["lastTransitionTime"])
-    return rfc3339(now)
+    return format_rfc3339(now)
 
 
 def _format_resources(node_type: NodeType, values: Mapping[str, int]) -> dict[str, str]:
@@ -250,7 +250,7 @@ def _preserve_boot_id(info: JsonObject, node: JsonObject | None) -> JsonObject:
 
 def boot_id(name: str, now: float) -> str:
     """Derive a boot ID from the node name and boot time."""
-    return _format_uuid(hashlib.sha256(f"{name} booted {rfc3339_micro(now)}".encode()).hexdigest())
+    return _format_uuid(hashlib.sha256(f"{name} booted {format_rfc3339_micro(now)}".encode()).hexdigest())
 
 
 def _format_uuid(identity: str) -> str:
@@ -270,4 +270,4 @@ def build_lease(node: JsonObject, seconds: int, now: float) -> JsonObject:
 
 
 def build_lease_spec(name: str, seconds: int, now: float) -> JsonObject:
-    return {"holderIdentity": name, "leaseDurationSeconds": seconds, "renewTime": rfc3339_micro(now)}
+    return {"holderIdentity": name, "leaseDurationSeconds": seconds, "renewTime": format_rfc3339_micro(now)}

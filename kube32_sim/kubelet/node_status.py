@@ -8,9 +8,9 @@ from contextlib import suppress
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, already_exists
-from kube32_sim.apimachinery.meta import annotations_of, without_managed_fields
+from kube32_sim.apimachinery.meta import get_annotations, without_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, parse_time, rfc3339, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.kube32 import FIRMWARE_TARGET
 from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, NodeFault, parse_fault, validate_sim_annotations
@@ -155,14 +155,14 @@ class NodeStatusManager:
         if self.fault.kind == "slow":
             return False
         writer = self._lease_heartbeat
-        return writer is not None and writer.beat(rfc3339_micro(self._clock.now()))
+        return writer is not None and writer.beat(format_rfc3339_micro(self._clock.now()))
 
     def report_nowait(self) -> bool:
         """Try to refresh the Node's heartbeat times synchronously. Return False if `report` must be used instead."""
         writer = self._node_heartbeat
         if writer is None or self.silent or self.fault.kind == "slow" or self.reported is None:
             return False
-        return writer.beat(rfc3339(self._clock.now()))
+        return writer.beat(format_rfc3339(self._clock.now()))
 
     @property
     def silent(self) -> bool:
@@ -292,7 +292,7 @@ class NodeStatusManager:
             self.reported, self._capacity_changes = None, self._capacity_changes | changes
             self._on_change()
         fault = self.fault
-        if annotations_of(node).get(FIRMWARE_TARGET) != annotations_of(self.node or node).get(FIRMWARE_TARGET):
+        if get_annotations(node).get(FIRMWARE_TARGET) != get_annotations(self.node or node).get(FIRMWARE_TARGET):
             self._on_change()
         self._set_node(node)
         if not same_node:

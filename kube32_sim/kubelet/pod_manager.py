@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.pod.requests import Amounts
@@ -202,7 +202,7 @@ class PodManager:
             self._set_grant(entry, None)
         elif entry.grant is not None and not self._on_board and entry.pod["spec"] != pod["spec"]:
             self._set_grant(entry, self._ledger.restore(pod))  # The pod may have been resized.
-        if entry.state is not None and annotations_of(entry.pod) != annotations_of(pod):
+        if entry.state is not None and get_annotations(entry.pod) != get_annotations(pod):
             self._advance(entry, entry.state)  # The old annotations apply up to now.
         entry.cached, entry.due = cached, 0.0
 

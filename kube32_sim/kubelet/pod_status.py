@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.kubelet.admission import CAPABILITY_FAILURE, FAILED_MOUNT, IMAGE_ERROR, RETRY_SECONDS, Rejection
 from kube32_sim.kubelet.behavior import PodBehavior, parse_behavior
 from kube32_sim.kubelet.pod_lifecycle import (
@@ -41,7 +41,7 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
     behavior = parse_behavior(pod)
     spec, old = pod["spec"], pod.get("status") or {}
     specs = spec.get("initContainers") or ()
-    status: JsonObject = {**old, "phase": _compute_phase(state), "startTime": rfc3339(state.started)}
+    status: JsonObject = {**old, "phase": _compute_phase(state), "startTime": format_rfc3339(state.started)}
     if state.failure is not None:
         status |= {"reason": state.failure.reason, "message": state.failure.message}
     rejection = state.blocked or (state.failure if state.on_board else None)
@@ -251,7 +251,7 @@ def _build_container_status(
 
 def _build_container_state(pod: JsonObject, state: PodState, container: ContainerState, attempt: int) -> JsonObject:
     if container.running_since is not None:
-        return {"running": {"startedAt": rfc3339(container.running_since)}}
+        return {"running": {"startedAt": format_rfc3339(container.running_since)}}
     if container.terminated is not None:
         return {"terminated": _build_terminated_status(pod, state, container.name, container.terminated, attempt)}
     return {"waiting": {"reason": "CrashLoopBackOff", "message": backoff_message(pod, container)}}
@@ -264,8 +264,8 @@ def _build_terminated_status(
         "exitCode": terminated.code,
         "reason": terminated.reason or ("Completed" if terminated.code == 0 else "Error"),
         **({"message": terminated.message} if terminated.message else {}),
-        "startedAt": rfc3339(terminated.started),
-        "finishedAt": rfc3339(terminated.finished),
+        "startedAt": format_rfc3339(terminated.started),
+        "finishedAt": format_rfc3339(terminated.finished),
         "containerID": _container_id(pod, state, name, attempt),
     }
 
@@ -333,7 +333,7 @@ def _build_condition(old: JsonObject | None, desired: Condition, generation: Any
     condition: JsonObject = {
         "type": desired.type,
         "status": status,
-        "lastTransitionTime": old["lastTransitionTime"] if old is not None and same else rfc3339(now),
+        "lastTransitionTime": old["lastTransitionTime"] if old is not None and same else format_rfc3339(now),
     }
     if generation:
         condition["observedGeneration"] = generation

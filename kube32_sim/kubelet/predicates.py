@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from kube32_sim.apimachinery.meta import get_nested, name_of
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.admission import (
     IGNORED_RESOURCES,
@@ -73,7 +73,7 @@ def _matches_node(pod: JsonObject, node: JsonObject) -> bool:
     if not (spec.get("nodeSelector") or {}).items() <= labels.items():
         return False
     terms = _read_constraints(pod).required_nodes if "affinity" in spec else None
-    return terms is None or any(term.matches(name_of(node), labels) for term in terms)
+    return terms is None or any(term.matches(get_name(node), labels) for term in terms)
 
 
 def _ports_conflict(first: HostPort, second: HostPort) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.meta import annotations_of, conditions_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, RUNS_AS, is_non_negative_quantity
@@ -23,16 +23,16 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
         return _simulate_pod_usage(obj) if node is not None and _is_reporting(node.object()) else {}
     if not _is_reporting(obj):
         return {}
-    pods = store.by_field(_PODS, "spec.nodeName", name_of(obj))
+    pods = store.by_field(_PODS, "spec.nodeName", get_name(obj))
     containers = [usage for pod in pods for usage in _simulate_pod_usage(pod.object()).values()]
     return {
-        name_of(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _parse_overrides(obj)
+        get_name(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _parse_overrides(obj)
     }
 
 
 def _is_reporting(node: JsonObject) -> bool:
-    ready = any(item["type"] == "Ready" and item["status"] == "True" for item in conditions_of(node))
-    return ready and bool(get_simulated_node_type(node) or RUNS_AS in annotations_of(node))
+    ready = any(item["type"] == "Ready" and item["status"] == "True" for item in get_conditions(node))
+    return ready and bool(get_simulated_node_type(node) or RUNS_AS in get_annotations(node))
 
 
 def _simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
@@ -53,7 +53,7 @@ def _simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
 
 
 def _parse_overrides(obj: JsonObject) -> dict[str, int]:
-    values = annotations_of(obj)
+    values = get_annotations(obj)
     return {
         name: _parse_amount(name, values[key])
         for name, key in _ANNOTATIONS.items()

@@ -79,7 +79,7 @@ def decode_path(data: bytes) -> object:
 
 def decode_accept(data: bytes) -> object:
     negotiation.negotiate(to_text(data), POD, collection=True)
-    return negotiation.body_encoding(to_text(data))
+    return negotiation.get_body_encoding(to_text(data))
 
 
 DECODERS: dict[str, Callable[[bytes], object]] = {

@@ -66,7 +66,7 @@ def _struct(draw: st.DrawFn, key: str, lists: bool, depth: int) -> JsonObject:
 def _value(draw: st.DrawFn, definition: JsonObject, key: str, name: str, lists: bool, depth: int) -> Any:
     if depth > MAX_DEPTH:
         return None
-    inner = schema.ref_key(definition)
+    inner = schema.get_ref_key(definition)
     if inner is not None:
         return (
             _struct(draw, inner, lists, depth) if "properties" in schema.definition(inner) else draw(_SCALARS["string"])

@@ -6,7 +6,7 @@ from itertools import count
 
 from kube32_controllers.util.pod_control import template_hash
 
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 
 NOW = 1_767_225_600.0
 _numbers = count(1)
@@ -23,7 +23,7 @@ def make_pod(owner, kind, *, ready=False, phase=None, age=100.0, name=None, labe
     """Build a pod of `owner` that was created, and became ready if `ready`, `age` seconds ago."""
     name = name or f"{owner['metadata']['name']}-{next(_numbers):05d}"
     api_version = "batch/v1" if kind == "Job" else "apps/v1"
-    since = rfc3339(NOW - age)
+    since = format_rfc3339(NOW - age)
     pod = {
         "metadata": {
             "name": name,
@@ -49,7 +49,7 @@ def make_pod(owner, kind, *, ready=False, phase=None, age=100.0, name=None, labe
     if ready:
         pod["status"]["conditions"] = [{"type": "Ready", "status": "True", "lastTransitionTime": since}]
     if deleting:
-        pod["metadata"]["deletionTimestamp"] = rfc3339(NOW + 30)
+        pod["metadata"]["deletionTimestamp"] = format_rfc3339(NOW + 30)
         pod["metadata"]["deletionGracePeriodSeconds"] = 30
     return pod
 
@@ -63,7 +63,7 @@ def make_deployment(replicas=3, *, image="app:1", **spec):
             "uid": "uid-web",
             "resourceVersion": "5",
             "generation": 1,
-            "creationTimestamp": rfc3339(NOW - 1000),
+            "creationTimestamp": format_rfc3339(NOW - 1000),
         },
         "spec": {
             "replicas": replicas,
@@ -130,7 +130,7 @@ def make_daemonset(*, image="app:1", update="RollingUpdate", max_unavailable=1, 
             "uid": "uid-web",
             "resourceVersion": "5",
             "generation": 3,
-            "creationTimestamp": rfc3339(NOW - 10_000),
+            "creationTimestamp": format_rfc3339(NOW - 10_000),
         },
         "spec": {
             "selector": {"matchLabels": {"app": "web"}},

@@ -10,13 +10,13 @@ from kube32_controllers.autoscaler.replicas import MetricError, PodUsage, Propos
 from kube32_controllers.util.pod_conditions import with_condition
 from kube32_controllers.util.source import resource_of
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.errors import ApiError, qualified_resource
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.errors import ApiError, qualify_resource
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.selectors import LabelSelector, parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
 from kube32_sim.client import AUTOSCALERS, PODS, Resource
@@ -75,7 +75,7 @@ class Evaluation:
     def set_condition(self, kind: str, value: bool, reason: str, detail: object = "") -> None:
         message = _MESSAGES.get(reason, _METRIC_ERROR_MSG).format(detail)
         condition = {"type": kind, "status": str(value), "reason": reason, "message": message}
-        self.status = with_condition(self.status, {**condition, "lastTransitionTime": rfc3339(self.now)})
+        self.status = with_condition(self.status, {**condition, "lastTransitionTime": format_rfc3339(self.now)})
 
     def emit(self, event_type: str, reason: str, message: str) -> None:
         reference = object_reference("autoscaling/v2", KIND, self.autoscaler)
@@ -94,7 +94,7 @@ class AutoscalerController(Controller):
         self._latest: dict[str, Evaluation] = {}
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (f"{obj['metadata']['namespace']}/{name_of(obj)}",)
+        return (f"{obj['metadata']['namespace']}/{get_name(obj)}",)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         autoscaler = lister.get(AUTOSCALERS, *key.split("/"))
@@ -141,12 +141,12 @@ class AutoscalerController(Controller):
         if desired != current:
             message = f"{KIND} {metadata['name']} wants {desired} instead of {current} replicas ({reason})"
             message += _USAGE_HINT if desired > current >= spec["minReplicas"] else ""
-            cause = Cause(COMPONENT, "Rescaled", message, object_ref(KIND, run.autoscaler))
+            cause = Cause(COMPONENT, "Rescaled", message, build_object_ref(KIND, run.autoscaler))
             patch = {"spec": {"replicas": desired}}
-            run.actions.append(Patch(resource, metadata["namespace"], name_of(scale), patch, "scale", cause=cause))
+            run.actions.append(Patch(resource, metadata["namespace"], get_name(scale), patch, "scale", cause=cause))
             run.emit("Normal", "SuccessfulRescale", f"New size: {desired}; reason: {reason}")
             run.set_condition("AbleToScale", True, "SucceededRescale", desired)
-            run.status["lastScaleTime"] = rfc3339(run.now)
+            run.status["lastScaleTime"] = format_rfc3339(run.now)
             run.history.changes.append((run.now, desired - current))
 
     def _get_scale(self, target: JsonObject, namespace: str, lister: Lister) -> tuple[Resource, JsonObject]:
@@ -159,7 +159,7 @@ class AutoscalerController(Controller):
         elif resource_type.subresource("scale") is None:
             detail = "the server could not find the requested resource"
         elif (obj := lister.get(resource_of(resource_type), namespace, target["name"])) is None:
-            detail = f'{qualified_resource(group, resource_type.plural)} "{target["name"]}" not found'
+            detail = f'{qualify_resource(group, resource_type.plural)} "{target["name"]}" not found'
         else:
             try:
                 return resource_of(resource_type), to_scale(resource_type, obj)

@@ -8,7 +8,7 @@ from math import ceil
 from typing import NamedTuple
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.meta import conditions_of, name_of
+from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
@@ -70,7 +70,7 @@ class ReplicaCalculator:
     def _calculate_resource_replicas(self, source: JsonObject, *, relative: bool) -> tuple[int, JsonObject]:
         pods = [pod for pod in self.pods if not is_terminating(pod) and pod["status"].get("phase") != "Failed"]
         usage, unready, missing = self._group_pods(pods, source)
-        requests = {name_of(pod): _sum_requests(pod, source) for pod in pods} if relative else {}
+        requests = {get_name(pod): _sum_requests(pod, source) for pod in pods} if relative else {}
         if relative and not any(requests[name] for name in usage):
             raise MetricError("no metrics returned matched known pods")
         target = (
@@ -118,11 +118,11 @@ class ReplicaCalculator:
             ]
             sampled |= bool(samples)
             if pod["status"].get("phase") == "Pending" or (samples and resource == "cpu" and self._is_starting(pod)):
-                unready.append(name_of(pod))
+                unready.append(get_name(pod))
             elif samples:
-                usage[name_of(pod)] = sum(samples)
+                usage[get_name(pod)] = sum(samples)
             else:
-                missing.append(name_of(pod))
+                missing.append(get_name(pod))
         if not sampled:
             raise MetricError(
                 f"unable to get metrics for resource {resource}: no metrics returned from resource metrics API"
@@ -133,7 +133,7 @@ class ReplicaCalculator:
 
     def _is_starting(self, pod: JsonObject) -> bool:
         """Return whether the pod's CPU sample may include its startup."""
-        ready = next((condition for condition in conditions_of(pod) if condition["type"] == "Ready"), {})
+        ready = next((condition for condition in get_conditions(pod) if condition["type"] == "Ready"), {})
         if not ready.get("lastTransitionTime") or not pod["status"].get("startTime"):
             return True
         started, changed = parse_time(pod["status"]["startTime"]), parse_time(ready["lastTransitionTime"])
@@ -152,7 +152,7 @@ def _sum_requests(pod: JsonObject, source: JsonObject) -> int:
             request = container.get("resources", {}).get("requests", {}).get(resource)
             if request is None:
                 raise MetricError(
-                    f"missing request for {resource} in container {container['name']} of Pod {name_of(pod)}"
+                    f"missing request for {resource} in container {container['name']} of Pod {get_name(pod)}"
                 )
             total += _parse_milli_value(request)
     return total

@@ -12,10 +12,10 @@ from kube32_controllers.job.controller import finished_condition
 from kube32_controllers.util.ownership import controller_reference, get_controller_of
 from kube32_controllers.util.pod_control import filter_owned_pods, is_namespace_terminating
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import CRON_JOBS, JOBS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -46,7 +46,7 @@ class CronJobController(Controller):
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         namespace, owner = obj["metadata"]["namespace"], get_controller_of(obj)
         if resource == CRON_JOBS:
-            return (f"{namespace}/{name_of(obj)}",)
+            return (f"{namespace}/{get_name(obj)}",)
         return (f"{namespace}/{owner['name']}",) if owner and owner["kind"] == "CronJob" else ()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -68,7 +68,7 @@ class CronJobController(Controller):
             if job["metadata"]["uid"] in uids:
                 active.append(job)
             elif not _get_job_outcome(job):
-                message = f"Saw a job that the controller did not create or forgot: {name_of(job)}"
+                message = f"Saw a job that the controller did not create or forgot: {get_name(job)}"
                 actions.append(_build_event(cron_job, "UnexpectedJob", message, "Warning"))
         if spec.get("suspend") or "deletionTimestamp" in metadata:
             return ReconcileResult(tuple(actions))
@@ -87,9 +87,9 @@ def _plan_status_update(cron_job: JsonObject, jobs: Sequence[JsonObject], due: f
     references = {reference.get("uid"): reference for reference in status.get("active", ())}
     scheduled = status.get("lastScheduleTime")
     for uid, job in by_uid.items():
-        if due is not None and name_of(job) == _job_name(cron_job, due):
+        if due is not None and get_name(job) == _job_name(cron_job, due):
             references.setdefault(uid, object_reference("batch/v1", "Job", job))
-            scheduled = rfc3339(due)
+            scheduled = format_rfc3339(due)
     active, events = [], []
     for uid, reference in references.items():
         name = reference.get("name", "")
@@ -112,7 +112,7 @@ def _plan_history_cleanup(cron_job: JsonObject, jobs: Sequence[JsonObject]) -> I
         finished = [
             job for job in jobs if _get_job_outcome(job) == outcome and "deletionTimestamp" not in job["metadata"]
         ]
-        finished.sort(key=lambda job: (job["status"].get("startTime", ""), name_of(job)), reverse=True)
+        finished.sort(key=lambda job: (job["status"].get("startTime", ""), get_name(job)), reverse=True)
         limit = cron_job["spec"][field]
         for job in finished[limit:]:
             yield _build_job_deletion(cron_job, job, "HistoryLimit", f"has a {field} of {limit}")
@@ -156,7 +156,7 @@ def _build_job_deletion(cron_job: JsonObject, job: JsonObject, reason: str, mess
 
 
 def _job_name(cron_job: JsonObject, due: float) -> str:
-    return f"{name_of(cron_job)}-{int(due // 60)}"
+    return f"{get_name(cron_job)}-{int(due // 60)}"
 
 
 def _get_job_outcome(job: JsonObject) -> str:
@@ -164,7 +164,7 @@ def _get_job_outcome(job: JsonObject) -> str:
 
 
 def _build_cause(cron_job: JsonObject, reason: str, message: str) -> Cause:
-    return Cause(COMPONENT, reason, f"CronJob {name_of(cron_job)} {message}", object_ref("CronJob", cron_job))
+    return Cause(COMPONENT, reason, f"CronJob {get_name(cron_job)} {message}", build_object_ref("CronJob", cron_job))
 
 
 def _build_event(cron_job: JsonObject, reason: str, message: str, event_type: str = "Normal") -> Emit:

@@ -30,9 +30,9 @@ from kube32_controllers.util.pod_control import (
     template_hash,
 )
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import object_ref
+from kube32_sim.apimachinery.util.causes import build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Create, Emit, Lister, Patch, ReconcileResult, object_reference
@@ -92,10 +92,10 @@ class _DaemonSetSync:
         self._daemonset, self._now, self._hash, self._backoff = daemonset, now, revision_hash, backoff
         self._reference = object_reference("apps/v1", "DaemonSet", daemonset)
         self._labels = revision_labels(daemonset, revision_hash).items()
-        self._nodes, self._matching = set(map(name_of, nodes)), match_nodes(daemonset, nodes)
+        self._nodes, self._matching = set(map(get_name, nodes)), match_nodes(daemonset, nodes)
         self._desired = [node for node, should_run in self._matching.items() if should_run]
         self._pods: dict[str, list[JsonObject]] = {node: [] for node in self._desired}
-        for pod in sorted(pods, key=lambda pod: ("nodeName" not in pod["spec"], creation_time(pod), name_of(pod))):
+        for pod in sorted(pods, key=lambda pod: ("nodeName" not in pod["spec"], creation_time(pod), get_name(pod))):
             if not (is_terminating(pod) and is_finished(pod)):
                 self._pods.setdefault(target_node(pod), []).append(pod)
         strategy = daemonset["spec"].get("updateStrategy", {})
@@ -175,7 +175,7 @@ class _DaemonSetSync:
         )
 
     def _build_pod_actions(self) -> list[Action]:
-        owner, actions = object_ref("DaemonSet", self._daemonset), list[Action]()
+        owner, actions = build_object_ref("DaemonSet", self._daemonset), list[Action]()
         for node in self._to_create[:BURST]:
             self._backoff.creations[node] += 1
             if self._backoff.creations[node] > MAX_CREATIONS:
@@ -187,7 +187,7 @@ class _DaemonSetSync:
             if reason == "Finished":
                 phase = pod["status"]["phase"]
                 event_type, verb = ("Warning", "kill") if phase == "Failed" else ("Normal", "delete")
-                location = f"{owner.namespace}/{name_of(pod)} on node {target_node(pod)}"
+                location = f"{owner.namespace}/{get_name(pod)} on node {target_node(pod)}"
                 message = f"Found {phase.lower()} daemon pod {location}, will try to {verb} it"
                 actions.append(Emit(self._reference, event_type, f"{phase}DaemonPod", message, COMPONENT))
             actions += build_pod_deletion_with_event(

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from kube32_controllers.node_lifecycle.taint_eviction import tolerates
 from kube32_controllers.util.daemons import HASH_LABEL
 from kube32_controllers.util.pod_control import pod_from_template
-from kube32_sim.apimachinery.meta import annotations_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import object_reference
 from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector
@@ -32,8 +32,8 @@ def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str,
     selector, terms = spec.get("nodeSelector", {}).items(), parse_node_selector(_required_affinity(spec))
     tolerations = _build_tolerations(spec)
     matching = {}
-    for node in sorted(nodes, key=name_of):
-        name, labels = name_of(node), node["metadata"].get("labels") or {}
+    for node in sorted(nodes, key=get_name):
+        name, labels = get_name(node), node["metadata"].get("labels") or {}
         if (spec.get("nodeName") or name) != name or not selector <= labels.items():
             continue
         effects = {
@@ -51,14 +51,14 @@ def revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str, str]
 
     A pod that matches either label is up to date.
     """
-    generation = annotations_of(daemonset).get("deprecated.daemonset.template.generation")
+    generation = get_annotations(daemonset).get("deprecated.daemonset.template.generation")
     return {HASH_LABEL: revision_hash} | ({"pod-template-generation": generation} if generation else {})
 
 
 def build_daemon_pod(daemonset: JsonObject, node: str, revision_hash: str) -> JsonObject:
     """Build a DaemonSet pod that is pinned to `node` by replacing the template's required node affinity."""
     reference, labels = object_reference("apps/v1", "DaemonSet", daemonset), revision_labels(daemonset, revision_hash)
-    pod = pod_from_template(daemonset["spec"]["template"], reference, f"{name_of(daemonset)}-"[:253], labels)
+    pod = pod_from_template(daemonset["spec"]["template"], reference, f"{get_name(daemonset)}-"[:253], labels)
     spec, term = pod["spec"], {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
     spec["tolerations"] = _build_tolerations(spec)
     spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})[REQUIRED] = {"nodeSelectorTerms": [term]}

@@ -30,9 +30,9 @@ from kube32_controllers.util.pod_control import (
     get_workload,
 )
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import annotations_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DEPLOYMENTS, REPLICA_SETS
 from kube32_sim.client.runtime.controller import (
@@ -73,7 +73,7 @@ class _DeploymentSync:
     def __init__(self, deployment: JsonObject, replica_sets: Iterable[JsonObject], now: float) -> None:
         self._deployment, self._now = deployment, now
         self._namespace: str = deployment["metadata"]["namespace"]
-        self._all = sorted(replica_sets, key=lambda item: (creation_time(item), revision_of(item), name_of(item)))
+        self._all = sorted(replica_sets, key=lambda item: (creation_time(item), revision_of(item), get_name(item)))
         template = without_hash_label(deployment["spec"]["template"])
         self._new = next((item for item in self._all if without_hash_label(item["spec"]["template"]) == template), None)
         self._old = [item for item in self._all if item is not self._new]
@@ -88,7 +88,7 @@ class _DeploymentSync:
             return ReconcileResult((update,))
         status.observe_pause()
         if new and status.reason is None:
-            status.set_progressing("True", "FoundNewReplicaSet", f'Found new replica set "{name_of(new)}"')
+            status.set_progressing("True", "FoundNewReplicaSet", f'Found new replica set "{get_name(new)}"')
         paused = deployment["spec"].get("paused")
         if paused or scaling.was_scaled(deployment, self._all):
             status.count_replicas(new, self._all)
@@ -117,27 +117,27 @@ class _DeploymentSync:
         patch = create_merge_patch({"status": deployment.get("status", {})}, {"status": status.build()})
         if new and revision_of(new) != revision_of(deployment):
             patch["metadata"] = {"uid": deployment["metadata"]["uid"], "annotations": {REVISION: str(revision_of(new))}}
-        return Patch(DEPLOYMENTS, self._namespace, name_of(deployment), patch, "status")
+        return Patch(DEPLOYMENTS, self._namespace, get_name(deployment), patch, "status")
 
     def _build_new_replica_set_patch(self, new: JsonObject) -> Patch | None:
         annotations = revision_annotations(self._deployment, new, self._old)
         min_ready = self._deployment["spec"].get("minReadySeconds", 0)
         if min_ready == new["spec"].get("minReadySeconds", 0):
-            return None if annotations == annotations_of(new) else self._build_replica_set_patch(new, annotations, {})
-        cause = self._build_cause("Changed", f"set minReadySeconds of ReplicaSet {name_of(new)} to {min_ready}")
+            return None if annotations == get_annotations(new) else self._build_replica_set_patch(new, annotations, {})
+        cause = self._build_cause("Changed", f"set minReadySeconds of ReplicaSet {get_name(new)} to {min_ready}")
         return self._build_replica_set_patch(new, annotations, {"minReadySeconds": min_ready or None}, cause)
 
     def _build_replica_set_patch(
         self, replica_set: JsonObject, annotations: dict[str, str], spec: JsonObject, cause: Cause | None = None
     ) -> Patch:
         patch = {"metadata": {"uid": replica_set["metadata"]["uid"], "annotations": annotations}, "spec": spec}
-        return Patch(REPLICA_SETS, self._namespace, name_of(replica_set), patch, cause=cause)
+        return Patch(REPLICA_SETS, self._namespace, get_name(replica_set), patch, cause=cause)
 
     def _plan_new_replica_set(self, lister: Lister) -> ReconcileResult:
         deployment, status = self._deployment, self._status
         size = scaling.compute_new_replica_set_size(deployment, 0, self._old)
         new = build_replica_set(deployment, size, self._old)
-        name = name_of(new)
+        name = get_name(new)
         if existing := lister.get(REPLICA_SETS, self._namespace, name):
             if self._now < (retry_at := creation_time(existing) + MIN_AGE):
                 return ReconcileResult(requeue_at=retry_at)
@@ -157,7 +157,7 @@ class _DeploymentSync:
         return ReconcileResult((create, patch))
 
     def _plan_scaling(self, sizes: scaling.Sizes, *, rollout: bool) -> Iterator[Action]:
-        annotations, by_name = build_size_annotations(self._deployment), {name_of(item): item for item in self._all}
+        annotations, by_name = build_size_annotations(self._deployment), {get_name(item): item for item in self._all}
         for name, size in sizes.items():
             replica_set = by_name[name]
             if size != (before := desired_replicas(replica_set)):
@@ -166,7 +166,7 @@ class _DeploymentSync:
                 cause = self._build_cause(up if size > before else down, message)
                 yield self._build_replica_set_patch(replica_set, annotations, {"replicas": size}, cause)
                 yield self._build_scaling_event(name, before, size)
-            elif not annotations.items() <= annotations_of(replica_set).items():
+            elif not annotations.items() <= get_annotations(replica_set).items():
                 yield self._build_replica_set_patch(replica_set, annotations, {})
 
     def _plan_history_cleanup(self) -> list[Action]:
@@ -174,7 +174,7 @@ class _DeploymentSync:
         excess = max(0, len(history) - self._deployment["spec"].get("revisionHistoryLimit", 10))
         cause = self._build_cause("Cleared", "has more old ReplicaSets than its revisionHistoryLimit")
         return [
-            Delete(REPLICA_SETS, self._namespace, name_of(item), item["metadata"]["uid"], cause=cause)
+            Delete(REPLICA_SETS, self._namespace, get_name(item), item["metadata"]["uid"], cause=cause)
             for item in filter(is_scaled_to_zero, history[:excess])
         ]
 
@@ -186,5 +186,5 @@ class _DeploymentSync:
         return Emit(object_reference("apps/v1", "Deployment", self._deployment), event_type, reason, message, COMPONENT)
 
     def _build_cause(self, reason: str, predicate: str) -> Cause:
-        message = f"Deployment {name_of(self._deployment)} {predicate}"
-        return Cause(COMPONENT, reason, message, object_ref("Deployment", self._deployment))
+        message = f"Deployment {get_name(self._deployment)} {predicate}"
+        return Cause(COMPONENT, reason, message, build_object_ref("Deployment", self._deployment))

@@ -7,7 +7,7 @@ from copy import deepcopy
 
 from kube32_controllers.util.ownership import controller_reference
 from kube32_controllers.util.pod_control import resolve_int_or_percent, template_hash
-from kube32_sim.apimachinery.meta import annotations_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 
 HASH_LABEL = "pod-template-hash"
@@ -34,7 +34,7 @@ def sum_status_field(counter: str, *objects: JsonObject) -> int:
 
 def parse_int_annotation(obj: JsonObject, key: str) -> int | None:
     """Parse an annotation as a number. Return None if it is missing or malformed."""
-    text = annotations_of(obj).get(key, "")
+    text = get_annotations(obj).get(key, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else None
 
 
@@ -101,8 +101,8 @@ def revision_annotations(deployment: JsonObject, new: JsonObject, old: Iterable[
     The revision is raised above that of every old ReplicaSet. After a rollback, the previous revision is appended to
     the revision history.
     """
-    copied = {key: value for key, value in annotations_of(deployment).items() if key not in _NOT_COPIED}
-    annotations = {**annotations_of(new), **copied}
+    copied = {key: value for key, value in get_annotations(deployment).items() if key not in _NOT_COPIED}
+    annotations = {**get_annotations(new), **copied}
     previous, revision = revision_of(new), max(map(revision_of, old), default=0) + 1
     if previous < revision:
         annotations[REVISION] = str(revision)
@@ -122,7 +122,7 @@ def build_replica_set(deployment: JsonObject, replicas: int, old: Iterable[JsonO
     labels = spec["template"].setdefault("metadata", {}).setdefault("labels", {})
     labels[HASH_LABEL] = spec["selector"].setdefault("matchLabels", {})[HASH_LABEL] = pod_hash
     metadata = {
-        "name": f"{name_of(deployment)[: 252 - len(pod_hash)]}-{pod_hash}",
+        "name": f"{get_name(deployment)[: 252 - len(pod_hash)]}-{pod_hash}",
         "namespace": deployment["metadata"]["namespace"],
         "labels": dict(labels),
         "annotations": build_size_annotations(deployment) | revision_annotations(deployment, {"metadata": {}}, old),

@@ -18,7 +18,7 @@ from kube32_controllers.deployment.replica_sets import (
     sum_status_field,
     uses_recreate_strategy,
 )
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 
 Sizes = dict[str, int]  # replicas by ReplicaSet name
@@ -44,17 +44,17 @@ def compute_new_replica_set_size(deployment: JsonObject, size: int, old: Sequenc
 def compute_rollout_sizes(deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonObject]) -> Sizes:
     """Return the new replica counts of the ReplicaSets that the next rollout step resizes, by name."""
     if new is None or waits_for_old_pods(deployment, old):
-        return {name_of(item): 0 for item in old if desired_replicas(item)}
+        return {get_name(item): 0 for item in old if desired_replicas(item)}
     if (size := compute_new_replica_set_size(deployment, desired_replicas(new), old)) != desired_replicas(new):
-        return {name_of(new): size}
+        return {get_name(new): size}
     budget = max(0, desired_replicas(*old) + _count_available_pods(new) - min_available(deployment))
-    sizes = {name_of(item): desired_replicas(item) for item in old}
+    sizes = {get_name(item): desired_replicas(item) for item in old}
     for unavailable_only in (True, False):
         for item in old:
-            removed = min(budget, sizes[name_of(item)] - (_count_available_pods(item) if unavailable_only else 0))
-            sizes[name_of(item)] -= removed
+            removed = min(budget, sizes[get_name(item)] - (_count_available_pods(item) if unavailable_only else 0))
+            sizes[get_name(item)] -= removed
             budget -= removed
-    return {name_of(item): sizes[name_of(item)] for item in old if sizes[name_of(item)] != desired_replicas(item)}
+    return {get_name(item): sizes[get_name(item)] for item in old if sizes[get_name(item)] != desired_replicas(item)}
 
 
 def _count_available_pods(replica_set: JsonObject) -> int:
@@ -69,13 +69,13 @@ def compute_scaled_sizes(deployment: JsonObject, new: JsonObject | None, replica
     """
     replicas, active = desired_replicas(deployment), [item for item in replica_sets if desired_replicas(item)]
     if len(active) <= 1:
-        return {name_of(item): replicas for item in active or ([new] if new else replica_sets[-1:])}
+        return {get_name(item): replicas for item in active or ([new] if new else replica_sets[-1:])}
     if new and replicas == desired_replicas(new) == _count_available_pods(new) == parse_int_annotation(
         new, DESIRED_REPLICAS
     ):
-        return {name_of(item): 0 for item in active if item is not new}
+        return {get_name(item): 0 for item in active if item is not new}
     if uses_recreate_strategy(deployment):
-        return {name_of(item): desired_replicas(item) for item in active}
+        return {get_name(item): desired_replicas(item) for item in active}
     return _scale_proportionally(deployment, active)
 
 
@@ -94,7 +94,7 @@ def _scale_proportionally(deployment: JsonObject, active: Sequence[JsonObject]) 
         )
         share = int(desired_replicas(item) * total / previous_total + 0.5) - desired_replicas(item) if remaining else 0
         change = min(share, remaining) if growing else max(share, remaining)
-        sizes[name_of(item)] = desired_replicas(item) + change
+        sizes[get_name(item)] = desired_replicas(item) + change
         remaining -= change
-    largest = name_of(ordered[0])
+    largest = get_name(ordered[0])
     return sizes | {largest: max(0, sizes[largest] + remaining)}

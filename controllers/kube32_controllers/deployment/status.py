@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from kube32_controllers.deployment.replica_sets import desired_replicas, min_available, sum_status_field
 from kube32_controllers.replicaset import REPLICA_FAILURE
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 
 NO_DEADLINE = 2**31 - 1  # this progressDeadlineSeconds disables the deadline
@@ -86,7 +86,7 @@ class StatusBuilder:
 
     def observe_rollout(self, new: JsonObject | None, old: Sequence[JsonObject]) -> None:
         """Update the Progressing condition, and copy the ReplicaFailure condition from the ReplicaSets."""
-        subject = f'ReplicaSet "{name_of(new)}"' if new else f'Deployment "{name_of(self._deployment)}"'
+        subject = f'ReplicaSet "{get_name(new)}"' if new else f'Deployment "{get_name(self._deployment)}"'
         if self.reason != COMPLETE or _count_old_replicas(self._status):
             if self.complete:
                 self.set_progressing("True", COMPLETE, f"{subject} has successfully progressed.")
@@ -110,7 +110,7 @@ class StatusBuilder:
     def _set_condition(
         self, condition_type: str, value: str, reason: str, message: str, *, refresh: bool = False
     ) -> None:
-        current, timestamp = self._conditions.get(condition_type, {}), rfc3339(self._now)
+        current, timestamp = self._conditions.get(condition_type, {}), format_rfc3339(self._now)
         same_value = current.get("status") == value
         if same_value and current.get("reason", "") == reason and not refresh:
             return

@@ -10,10 +10,10 @@ from kube32_controllers.device.discovery import DISCOVERED_LABEL, iter_detected_
 from kube32_controllers.device.objects import HASH_ANNOTATION, build_pod, build_service
 from kube32_controllers.util.pod_control import get_controller_ref, is_namespace_terminating
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import annotations_of, conditions_of, get_nested, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339_micro
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_optional_time
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_pending_or_waiting, is_terminating
 from kube32_sim.apis.kube32 import API_VERSION
 from kube32_sim.apis.kube32.strategy import validate_device_spec
@@ -70,10 +70,10 @@ class DeviceController(Controller):
         self._subscribers: dict[str, set[str]] = {}  # Device key -> names of pods that may subscribe to it
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        name, namespace = name_of(obj), obj["metadata"].get("namespace")
+        name, namespace = get_name(obj), obj["metadata"].get("namespace")
         if resource == NODES:
             devices = (device for device in lister.list(DEVICES) if device["spec"].get("nodeName", name) == name)
-            return [f"{device['metadata']['namespace']}/{name_of(device)}" for device in devices]
+            return [f"{device['metadata']['namespace']}/{get_name(device)}" for device in devices]
         if resource != PODS:
             return (f"{namespace}/{name}",)
         keys = [f"{namespace}/{device}" for device in _list_subscriptions(obj)]
@@ -99,7 +99,7 @@ class DeviceController(Controller):
         state = self._states.setdefault(key, _DeviceState())
         if state.subscribed and not subscribed:  # The idle period starts when the last subscriber stops.
             state.subscribed = False
-            return ReconcileResult((build_status_patch(DEVICES, device, lastUsedAt=rfc3339_micro(now)),), now)
+            return ReconcileResult((build_status_patch(DEVICES, device, lastUsedAt=format_rfc3339_micro(now)),), now)
         state.subscribed = subscribed
 
         node = _select_node(device, lister)
@@ -116,7 +116,7 @@ class DeviceController(Controller):
             actions.append(Create(SERVICES, namespace, build_service(device)))
         elif _owner_uid(service, name) != uid:
             result.message = f"Service {name} already exists and is not owned by this Device"
-        observed = {"nodeName": node and name_of(node), "podName": pod and name_of(pod), "chip": chip}
+        observed = {"nodeName": node and get_name(node), "podName": pod and get_name(pod), "chip": chip}
         patch = build_status_patch(DEVICES, device, phase=result.phase, message=result.message, **observed)
         patch = replace(patch, failure_patch={"status": {"phase": "Pending", "message": "{error}"}})
         actions += (*result.actions, patch, *_build_phase_events(device, result))
@@ -125,13 +125,13 @@ class DeviceController(Controller):
     def _has_subscribers(self, key: str, lister: Lister) -> bool:
         namespace, _, name = key.partition("/")
         pods = (lister.get(PODS, namespace, pod) for pod in self._subscribers.pop(key, ()))
-        if names := {name_of(pod) for pod in pods if pod and is_active(pod) and name in _list_subscriptions(pod)}:
+        if names := {get_name(pod) for pod in pods if pod and is_active(pod) and name in _list_subscriptions(pod)}:
             self._subscribers[key] = names
         return bool(names)
 
 
 def _list_subscriptions(pod: JsonObject) -> list[str]:
-    topics = annotations_of(pod).get("kube32.io/event-topics", "").replace(",", " ").split()
+    topics = get_annotations(pod).get("kube32.io/event-topics", "").replace(",", " ").split()
     return [topic.removeprefix("device.") for topic in topics if topic.startswith("device.")]
 
 
@@ -162,7 +162,7 @@ def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
     current = lister.get(NODES, "", device["status"].get("nodeName", ""))
     if current is not None and matches(current):
         return current
-    ready = (node for node in lister.list(NODES) if get_condition_status(conditions_of(node), "Ready") == "True")
+    ready = (node for node in lister.list(NODES) if get_condition_status(get_conditions(node), "Ready") == "True")
     return min(
         filter(matches, ready),
         key=lambda node: "kube32.io/simulator" in node["metadata"].get("labels", ()),
@@ -201,7 +201,7 @@ def _reconcile_driver_pod(
         return _DriverResult("Pending", actions=(Create(PODS, namespace, desired, created, cause=cause),))
     if is_terminating(pod):
         return _DriverResult("Pending", "the previous driver pod is terminating")
-    outdated = annotations_of(pod).get(HASH_ANNOTATION) != annotations_of(desired)[HASH_ANNOTATION]
+    outdated = get_annotations(pod).get(HASH_ANNOTATION) != get_annotations(desired)[HASH_ANNOTATION]
     if is_finished(pod) and not outdated:
         uid = pod["metadata"]["uid"]
         if uid not in state.replace_at:
@@ -215,7 +215,7 @@ def _reconcile_driver_pod(
         )
     labels, current = desired["metadata"]["labels"], pod["metadata"].get("labels", {})
     patch = {} if labels == current else {"metadata": {"labels": dict.fromkeys(current) | labels}}
-    relabel = (Patch(PODS, namespace, name_of(pod), patch),)
+    relabel = (Patch(PODS, namespace, get_name(pod), patch),)
     if is_pending_or_waiting(pod["status"]):
         return _DriverResult("Pending", _describe_problem(pod), relabel)
     state.backoff = INITIAL_BACKOFF
@@ -224,7 +224,7 @@ def _reconcile_driver_pod(
 
 def _describe_problem(pod: JsonObject) -> str:
     waiting = (get_nested(container, "state.waiting") or {} for container in pod["status"].get("containerStatuses", ()))
-    for source in (pod["status"], *waiting, *conditions_of(pod)):
+    for source in (pod["status"], *waiting, *get_conditions(pod)):
         if "reason" in source:
             return ": ".join(filter(None, (source["reason"], source.get("message"))))
     return ""
@@ -250,7 +250,7 @@ def _build_event(device: JsonObject, reason: str, message: str) -> Emit:
 
 
 def _build_cause(device: JsonObject, reason: str, predicate: str) -> Cause:
-    return Cause(COMPONENT, reason, f"Device {name_of(device)} {predicate}", object_ref("Device", device))
+    return Cause(COMPONENT, reason, f"Device {get_name(device)} {predicate}", build_object_ref("Device", device))
 
 
 def _plan_deletion(resource: Resource, obj: JsonObject, cause: Cause) -> tuple[Action, ...]:

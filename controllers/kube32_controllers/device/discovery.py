@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import orjson
 
-from kube32_sim.apimachinery.meta import annotations_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.apis.kube32.strategy import DRIVERS, validate_device_spec
@@ -36,7 +36,7 @@ def iter_detected_chips(node: JsonObject) -> Iterator[DetectedChip]:
     parsed.
     """
     try:
-        entries = list(orjson.loads(annotations_of(node)[I2C_DEVICES]))
+        entries = list(orjson.loads(get_annotations(node)[I2C_DEVICES]))
     except (KeyError, TypeError, ValueError):
         entries = list(_parse_i2c_labels(node["metadata"].get("labels", {})))
     for entry in entries:
@@ -44,7 +44,7 @@ def iter_detected_chips(node: JsonObject) -> Iterator[DetectedChip]:
             i2c: JsonObject = {"bus": int(entry["bus"]), "address": f"0x{int(entry['address'], 16):02x}"}
             if entry.get("mux"):
                 i2c["mux"] = {"address": f"0x{int(entry['mux'], 16):02x}", "channel": int(entry["channel"])}
-            if not any(validate_device_spec({"driver": entry["driver"], "nodeName": name_of(node), "i2c": i2c})):
+            if not any(validate_device_spec({"driver": entry["driver"], "nodeName": get_name(node), "i2c": i2c})):
                 yield DetectedChip(entry["driver"], str(entry.get("chip") or DRIVERS[entry["driver"]].chip), i2c)
 
 
@@ -81,7 +81,7 @@ class DeviceDiscoveryController(Controller):
     watches = (NODES, DEVICES)
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (name_of(obj) if resource == NODES else _node_of(obj),)
+        return (get_name(obj) if resource == NODES else _node_of(obj),)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
@@ -89,5 +89,5 @@ class DeviceDiscoveryController(Controller):
             return ReconcileResult()
         claimed = [device["spec"].get("i2c") for device in lister.list(DEVICES) if _node_of(device) == key]
         devices = (_build_device(key, chip) for chip in chips if chip.i2c not in claimed)
-        missing = (device for device in devices if lister.get(DEVICES, "default", name_of(device)) is None)
+        missing = (device for device in devices if lister.get(DEVICES, "default", get_name(device)) is None)
         return ReconcileResult(tuple(Create(DEVICES, "default", device) for device in missing))

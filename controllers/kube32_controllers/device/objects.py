@@ -8,7 +8,7 @@ from hashlib import sha256
 import orjson
 
 from kube32_controllers.device.discovery import DRIVER_LABEL
-from kube32_sim.apimachinery.meta import get_nested, name_of
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import API_VERSION
 from kube32_sim.apis.kube32.strategy import DRIVERS
@@ -18,17 +18,17 @@ HASH_ANNOTATION = "kube32.io/device-hash"
 
 
 def _build_metadata(device: JsonObject, name: str, labels: dict[str, str]) -> JsonObject:
-    owner = {"apiVersion": API_VERSION, "kind": "Device", "name": name_of(device), "uid": device["metadata"]["uid"]}
+    owner = {"apiVersion": API_VERSION, "kind": "Device", "name": get_name(device), "uid": device["metadata"]["uid"]}
     return {
         "name": name,
-        "labels": {**labels, DEVICE_LABEL: name_of(device), DRIVER_LABEL: device["spec"]["driver"]},
+        "labels": {**labels, DEVICE_LABEL: get_name(device), DRIVER_LABEL: device["spec"]["driver"]},
         "ownerReferences": [{**owner, "controller": True, "blockOwnerDeletion": True}],
     }
 
 
 def build_service(device: JsonObject) -> JsonObject:
-    spec = {"selector": {DEVICE_LABEL: name_of(device)}, "ports": [{"name": "http", "port": 80, "targetPort": "http"}]}
-    return {"metadata": _build_metadata(device, name_of(device), {}), "spec": spec}
+    spec = {"selector": {DEVICE_LABEL: get_name(device)}, "ports": [{"name": "http", "port": 80, "targetPort": "http"}]}
+    return {"metadata": _build_metadata(device, get_name(device), {}), "spec": spec}
 
 
 def build_pod(device: JsonObject, node: JsonObject) -> JsonObject:
@@ -55,20 +55,20 @@ def build_pod(device: JsonObject, node: JsonObject) -> JsonObject:
         "resources": {"requests": resources, "limits": resources},
         "securityContext": {"capabilities": {"add": ["CHANNEL_IPC"]}},
     }
-    selector = {"kubernetes.io/hostname": name_of(node)}
+    selector = {"kubernetes.io/hostname": get_name(node)}
     pod_spec = {"containers": [container], "nodeSelector": selector, "enableServiceLinks": False}
     annotations[HASH_ANNOTATION] = sha256(orjson.dumps([annotations, pod_spec])).hexdigest()[:10]
-    metadata = _build_metadata(device, f"{name_of(device)}-driver", device["metadata"].get("labels", {}))
+    metadata = _build_metadata(device, f"{get_name(device)}-driver", device["metadata"].get("labels", {}))
     return {"metadata": {**metadata, "annotations": annotations}, "spec": pod_spec}
 
 
 def _build_environment(device: JsonObject, interval_ms: int) -> list[JsonObject]:
     spec = device["spec"]
     values = {
-        "DEVICE_NAME": name_of(device),
+        "DEVICE_NAME": get_name(device),
         "DEVICE_NAMESPACE": device["metadata"]["namespace"],
         "DEVICE_DRIVER": spec["driver"],
-        "DEVICE_TOPIC": f"device.{name_of(device)}",
+        "DEVICE_TOPIC": f"device.{get_name(device)}",
         "DEVICE_INTERVAL_MS": interval_ms,
     }
     if i2c := spec.get("i2c"):

@@ -58,8 +58,8 @@ from kube32_controllers.util.pod_control import (
     owner_key,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import (
@@ -216,7 +216,7 @@ def _plan_pod_actions(
 
 
 def _build_job_cause(job: JsonObject, reason: str, message: str) -> Cause:
-    return Cause(COMPONENT, reason, message, object_ref("Job", job))
+    return Cause(COMPONENT, reason, message, build_object_ref("Job", job))
 
 
 def _build_pods(
@@ -275,11 +275,11 @@ def _calculate_status(
         conditions = ensure_condition(conditions, final, "True", outcome.reason, outcome.message, now)
         events.append(_build_finished_event(reference, outcome))
         if final == "Complete":
-            status["completionTime"] = rfc3339(now)
+            status["completionTime"] = format_rfc3339(now)
     if conditions:
         status["conditions"] = conditions
     if outcome is not None or not job["spec"].get("suspend"):
-        status["startTime"] = old.get("startTime", rfc3339(now))
+        status["startTime"] = old.get("startTime", format_rfc3339(now))
     return status, events
 
 
@@ -293,7 +293,7 @@ def ensure_condition(
     current = next((condition for condition in conditions if condition["type"] == kind), None)
     if current is not None and current["status"] == value:
         return conditions
-    timestamp = rfc3339(now)
+    timestamp = format_rfc3339(now)
     added = {
         "type": kind,
         "status": value,

@@ -25,8 +25,8 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
     eviction_time,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -130,7 +130,7 @@ def _build_conditions_update(node: JsonObject, conditions: Sequence[JsonObject],
 
 
 def build_node_cause(node: JsonObject, reason: str, message: str) -> Cause:
-    return Cause(COMPONENT, reason, message, object_ref("Node", node))
+    return Cause(COMPONENT, reason, message, build_object_ref("Node", node))
 
 
 def _build_taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: Cause) -> tuple[Patch, ...]:
@@ -169,13 +169,13 @@ def build_unknown_status_update(
     """
     node, expired = observed.node, observed.expires
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
-    unknown["lastTransitionTime"] = rfc3339(now)
+    unknown["lastTransitionTime"] = format_rfc3339(now)
     conditions = [old | unknown if old.get("type") in affected else old for old in _get_conditions(node)]
     if not ready_condition(node):
         missing = {**unknown, **(missing_fields or {}), "message": "Kubelet never posted node status."}
         present = {condition.get("type") for condition in conditions}
         conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
-    when = f" at {rfc3339(expired)}" if expired > 0 else ""
+    when = f" at {format_rfc3339(expired)}" if expired > 0 else ""
     message = f"the lease of node {node['metadata']['name']} expired{when} and was not renewed"
     return _build_conditions_update(node, conditions, build_node_cause(node, "LeaseExpired", message))
 
@@ -191,7 +191,7 @@ def _desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, Js
     if added is not None and added <= now:
         taints[NO_EXECUTE] = unreachable_taint(node, NO_EXECUTE) or {}
     elif execute or added is not None:
-        taints[NO_EXECUTE] = {"key": UNREACHABLE, "effect": NO_EXECUTE, "timeAdded": rfc3339(now)}
+        taints[NO_EXECUTE] = {"key": UNREACHABLE, "effect": NO_EXECUTE, "timeAdded": format_rfc3339(now)}
     return taints
 
 

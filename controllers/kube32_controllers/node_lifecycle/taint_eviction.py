@@ -11,7 +11,7 @@ from math import inf
 from kube32_controllers.util.pod_conditions import build_disruption_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, object_reference
@@ -113,6 +113,6 @@ def build_eviction_actions(pod: JsonObject, node: str, reason: str, now: float) 
     message = f"Node {node} is unreachable and the pod does not tolerate {UNREACHABLE}:{NO_EXECUTE} any longer"
     cause = Cause(COMPONENT, "Evicted", message, node_ref)
     return (
-        Update(PODS, namespace, build_evicted_pod(pod, reason, message, rfc3339(now)), UNBIND, cause),
+        Update(PODS, namespace, build_evicted_pod(pod, reason, message, format_rfc3339(now)), UNBIND, cause),
         Emit(object_reference("v1", "Pod", pod), "Warning", "Evicted", message, COMPONENT),
     )

@@ -31,10 +31,10 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
 from kube32_controllers.node_lifecycle.zones import ZoneRateLimiter
 from kube32_controllers.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.util.pod_control import build_pod_deletion
-from kube32_sim.apimachinery.meta import conditions_of, name_of
+from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.apis.core.pod import state as pod_state
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
@@ -140,7 +140,9 @@ def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float)
     for pod in pods:
         old = pod_state.ready_condition(pod)
         if old is not None and (parse_optional_time(old.get("lastTransitionTime")) or 0) <= lost_at:
-            yield _build_pod_condition_update(pod, {**old, "status": "False", "lastTransitionTime": rfc3339(now)})
+            yield _build_pod_condition_update(
+                pod, {**old, "status": "False", "lastTransitionTime": format_rfc3339(now)}
+            )
             yield Emit(object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT)
 
 
@@ -160,16 +162,16 @@ class NodeTaintController(Controller):
         self._zones = ZoneRateLimiter(max(timeouts.interval, _scale_period(TAINT_INTERVAL, timeouts)))
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        name, any_ready = name_of(obj), self._zones.any_ready
+        name, any_ready = get_name(obj), self._zones.any_ready
         node = lister.get(NODES, "", name)
         self._zones.observe(name, node, ready=_is_ready(node or {}))
-        return (name,) if any_ready == self._zones.any_ready else map(name_of, lister.list(NODES))
+        return (name,) if any_ready == self._zones.any_ready else map(get_name, lister.list(NODES))
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
         if node is None:
             return ReconcileResult()
-        states = {(condition.get("type"), condition.get("status")) for condition in conditions_of(node)}
+        states = {(condition.get("type"), condition.get("status")) for condition in get_conditions(node)}
         desired = [(taint, NO_SCHEDULE) for state, taint in _CONDITION_TAINTS.items() if state in states]
         if (node.get("spec") or {}).get("unschedulable"):
             desired.append((UNSCHEDULABLE, NO_SCHEDULE))
@@ -185,7 +187,7 @@ class NodeTaintController(Controller):
                 desired.append((failure, NO_EXECUTE))
         new = {pair: taint for pair, taint in old.items() if pair not in _MANAGED_TAINTS or pair in desired}
         for name, effect in desired:
-            new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": rfc3339(now)})
+            new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": format_rfc3339(now)})
         if new == old:
             return ReconcileResult((), requeue_at)
         added = " and ".join(":".join(pair) for pair in new if pair not in old)
@@ -261,7 +263,7 @@ def _node_failure_taint_time(taint: JsonObject) -> float | None:
 
 
 def _binding_time(pod: JsonObject) -> float:
-    scheduled = next((entry for entry in conditions_of(pod) if entry.get("type") == "PodScheduled"), {})
+    scheduled = next((entry for entry in get_conditions(pod) if entry.get("type") == "PodScheduled"), {})
     return parse_optional_time(scheduled.get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")) or 0.0
 
 
@@ -271,7 +273,7 @@ def _plan_force_deletion(pod: JsonObject, node: JsonObject) -> Iterator[Action]:
     if not pod_state.is_finished(pod):
         yield Update(PODS, meta["namespace"], {**pod, "status": {**pod.get("status", {}), "phase": "Failed"}}, "status")
     if meta.get("deletionGracePeriodSeconds") != 0:
-        message = f"the pod was terminating, and node {name_of(node)} is out of service"
+        message = f"the pod was terminating, and node {get_name(node)} is out of service"
         yield replace(
             build_pod_deletion(pod, build_node_cause(node, "NodeUnreachable", message)), grace_period_seconds=0
         )
@@ -286,10 +288,10 @@ def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float
     namespace, name, uid = (pod["metadata"][field] for field in ("namespace", "name", "uid"))
     message = f"the pod does not tolerate {taint_key}:{NO_EXECUTE} on node {node['metadata']['name']} any longer"
     reason = "Evicted" if taint_key == UNREACHABLE else "TaintManagerEviction"
-    cause = Cause(EVICTION_COMPONENT, reason, message, object_ref("Node", node))
+    cause = Cause(EVICTION_COMPONENT, reason, message, build_object_ref("Node", node))
     event = _build_eviction_event(object_reference("v1", "Pod", pod), "Marking for deletion")
     target = build_disruption_condition(
-        "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", rfc3339(now)
+        "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", format_rfc3339(now)
     )
     yield _build_pod_condition_update(pod, target | {"observedGeneration": pod["metadata"].get("generation")})
     yield Delete(PODS, namespace, name, uid, continue_on_error=True, succeeded=event, cause=cause)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from math import inf
 
-from kube32_sim.apimachinery.meta import labels_of
+from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.types import JsonObject
 
 UNHEALTHY_FRACTION, UNHEALTHY_MIN_NODES = 0.55, 3
@@ -34,7 +34,7 @@ class ZoneRateLimiter:
         if name in self._nodes:
             self._counts[self._nodes.pop(name)] -= 1
         if node is not None:
-            zone = "/".join(labels_of(node).get(f"topology.kubernetes.io/{key}", "") for key in ("region", "zone"))
+            zone = "/".join(get_labels(node).get(f"topology.kubernetes.io/{key}", "") for key in ("region", "zone"))
             self._nodes[name] = zone, ready
             self._counts[zone, ready] += 1
 

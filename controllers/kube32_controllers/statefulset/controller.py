@@ -33,7 +33,7 @@ from kube32_controllers.util.pod_control import (
 from kube32_controllers.util.status import build_status_patch
 from kube32_controllers.volume_protection import CLAIMS
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.runtime.controller import (
@@ -248,7 +248,9 @@ class _StatefulSetSync:
         )
 
     def _build_cause(self, reason: str, message: str) -> Cause:
-        return Cause(COMPONENT, reason, f"StatefulSet {self._name} {message}", object_ref("StatefulSet", self._owner))
+        return Cause(
+            COMPONENT, reason, f"StatefulSet {self._name} {message}", build_object_ref("StatefulSet", self._owner)
+        )
 
     def _build_events(self, verb: str, subject: str, success: str = "successful") -> tuple[Emit, Emit]:
         about = object_reference("apps/v1", "StatefulSet", self._owner)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from kube32_controllers.util.pod_control import BURST, creation_time, owned_pods_query
-from kube32_sim.apimachinery.meta import labels_of
+from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.selectors import LabelSelector, label_selector, selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.client import PODS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch
 
@@ -71,7 +71,7 @@ class AdoptingController(Controller):
             if not orphans:
                 del self._orphans[namespace]
             return ()
-        if orphans.get(name) == (labels := labels_of(current)):
+        if orphans.get(name) == (labels := get_labels(current)):
             return ()
         orphans[name] = labels
         owners = lister.list(self.resource, namespace)
@@ -93,7 +93,7 @@ class AdoptingController(Controller):
         matches, namespace = self._selector(owner).matches, owner["metadata"]["namespace"]
         names = sorted(name for name, labels in self._orphans.get(namespace, {}).items() if matches(labels))
         orphans = [obj for name in names if (obj := lister.get(self.dependents, namespace, name))]
-        return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(labels_of(obj))]
+        return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(get_labels(obj))]
 
     def build_pod_ownership_patches(
         self, owner: JsonObject, orphans: list[JsonObject], mismatched: list[JsonObject], now: float
@@ -113,7 +113,7 @@ class AdoptingController(Controller):
             reason, message = "Released", f"released by {title}, whose selector no longer matches its labels"
         preconditions = {key: metadata[key] for key in ("uid", "resourceVersion") if key in metadata}
         patch = {"metadata": {**preconditions, "ownerReferences": references or None}}
-        cause = Cause(self.component, reason, message, object_ref(self.kind, owner))
+        cause = Cause(self.component, reason, message, build_object_ref(self.kind, owner))
         return Patch(self.dependents, metadata["namespace"], metadata["name"], patch, cause=cause)
 
     def _selector(self, owner: JsonObject) -> LabelSelector:

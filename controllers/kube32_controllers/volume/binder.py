@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from kube32_controllers.util.status import build_status_patch
 from kube32_controllers.volume.provisioner import PROVISIONED_BY, plan_provisioning
 from kube32_controllers.volume_protection import CLAIMS, VOLUMES, PodsByClaim, pod_claim_names
-from kube32_sim.apimachinery.meta import annotations_of, labels_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.default_classes import (
@@ -77,7 +77,7 @@ class PersistentVolumeBinder(Controller):
             return ReconcileResult()
         if not namespace:
             actions = _sync_volume(obj, lister)
-        elif BIND_COMPLETED in annotations_of(obj):
+        elif BIND_COMPLETED in get_annotations(obj):
             actions = _sync_bound_claim(obj, lister)
         elif obj["spec"].get("volumeName"):
             actions = _sync_prebound_claim(obj, lister)
@@ -110,17 +110,17 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
         return super().keys(resource, obj, lister)
 
     def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
-        pods = self._pods.iter_pods(claim["metadata"]["namespace"], name_of(claim), lister)
+        pods = self._pods.iter_pods(claim["metadata"]["namespace"], get_name(claim), lister)
         return next(filter(None, (lister.get(NODES, "", pod["spec"].get("nodeName", "")) for pod in pods)), None)
 
 
 def _is_accessible(volume: JsonObject, node: JsonObject) -> bool:
     terms = parse_node_selector(volume["spec"].get("nodeAffinity", {}).get("required"))
-    return terms is None or any(term.matches(name_of(node), labels_of(node)) for term in terms)
+    return terms is None or any(term.matches(get_name(node), get_labels(node)) for term in terms)
 
 
 def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | None) -> Iterator[Action]:
-    class_name, annotations = get_storage_class(claim), annotations_of(claim)
+    class_name, annotations = get_storage_class(claim), get_annotations(claim)
     storage_class = lister.get(STORAGE_CLASSES, "", class_name) or {}
     delayed = storage_class.get("volumeBindingMode") == "WaitForFirstConsumer"
     volumes = [
@@ -135,7 +135,7 @@ def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | No
     elif classless and (default := find_default_class(lister.list(STORAGE_CLASSES), DEFAULT_STORAGE_CLASS_KEYS)):
         yield _build_patch(CLAIMS, claim, {}, storageClassName=default)
     elif delayed and SELECTED_NODE not in annotations and node:
-        yield _build_patch(CLAIMS, claim, {SELECTED_NODE: name_of(node)})
+        yield _build_patch(CLAIMS, claim, {SELECTED_NODE: get_name(node)})
     elif delayed and SELECTED_NODE not in annotations:
         yield _build_event(
             claim, "Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding"
@@ -155,7 +155,7 @@ def _request_volume(claim: JsonObject, storage_class: JsonObject, lister: Lister
     provisioner = storage_class["provisioner"]
     if provisioner.startswith("kubernetes.io/"):
         yield _build_event(claim, "Warning", "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
-    elif annotations_of(claim).get(_PROVISIONER_KEYS[0]) != provisioner:
+    elif get_annotations(claim).get(_PROVISIONER_KEYS[0]) != provisioner:
         yield _build_patch(CLAIMS, claim, dict.fromkeys(_PROVISIONER_KEYS, provisioner))
     elif provisioner == LOCAL_PROVISIONER:
         yield from plan_provisioning(claim, storage_class, lister)
@@ -202,7 +202,7 @@ def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
         reference = object_reference("v1", "PersistentVolumeClaim", claim)
         yield _build_patch(VOLUMES, volume, {} if spec.get("claimRef") else chosen, claimRef=reference)
     yield build_status_patch(VOLUMES, volume, phase="Bound", message=None)
-    if BIND_COMPLETED not in annotations_of(claim):
+    if BIND_COMPLETED not in get_annotations(claim):
         annotations = {BIND_COMPLETED: "yes", **({} if claim["spec"].get("volumeName") else chosen)}
         yield _build_patch(CLAIMS, claim, annotations, volumeName=volume["metadata"]["name"])
     if _phase(claim) != "Bound":
@@ -229,14 +229,14 @@ def _sync_volume(volume: JsonObject, lister: Lister) -> Iterator[Action]:
         policy = volume["spec"].get("persistentVolumeReclaimPolicy")
         yield from (
             _reclaim_volume(volume)
-            if PROVISIONED_BY in annotations_of(volume) and policy == "Delete"
+            if PROVISIONED_BY in get_annotations(volume) and policy == "Delete"
             else [_build_unbind_patch(volume)]
         )
 
 
 def _reclaim_volume(volume: JsonObject) -> Iterator[Action]:
     spec, metadata = volume["spec"], volume["metadata"]
-    policy, provisioner = spec.get("persistentVolumeReclaimPolicy"), annotations_of(volume).get(PROVISIONED_BY)
+    policy, provisioner = spec.get("persistentVolumeReclaimPolicy"), get_annotations(volume).get(PROVISIONED_BY)
     if _phase(volume) not in ("Released", "Failed"):
         yield build_status_patch(VOLUMES, volume, phase="Released")
     elif policy == "Recycle":
@@ -265,7 +265,7 @@ def _build_unbind_patch(volume: JsonObject) -> Patch:
 
     A volume that a user pre-bound stays reserved for a claim of the same name.
     """
-    reference = None if BOUND_BY_CONTROLLER in annotations_of(volume) else {"uid": None}
+    reference = None if BOUND_BY_CONTROLLER in get_annotations(volume) else {"uid": None}
     return _build_patch(VOLUMES, volume, {BOUND_BY_CONTROLLER: None}, claimRef=reference)
 
 

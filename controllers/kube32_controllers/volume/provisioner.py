@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kube32_controllers.volume_protection import VOLUMES
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER
@@ -43,7 +43,7 @@ def plan_provisioning(claim: JsonObject, storage_class: JsonObject, lister: List
         "persistentVolumeReclaimPolicy": storage_class.get("reclaimPolicy", "Delete"),
         "storageClassName": class_name,
     }
-    node = lister.get(NODES, "", annotations_of(claim).get(SELECTED_NODE, ""))
+    node = lister.get(NODES, "", get_annotations(claim).get(SELECTED_NODE, ""))
     if node and (hostname := node["metadata"].get("labels", {}).get(_HOSTNAME)):
         term = {"matchExpressions": [{"key": _HOSTNAME, "operator": "In", "values": [hostname]}]}
         spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}

@@ -36,7 +36,7 @@ from kube32_controllers.workloads.common import (
     sorted_owned_pods,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import object_ref
+from kube32_sim.apimachinery.util.causes import build_object_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Lister, ReconcileResult, object_reference
@@ -101,7 +101,7 @@ def reconcile_daemonset(
     to_delete += (
         (pod, "OldTemplate") for pod in _select_pods_to_replace(daemonset["spec"], stale, len(eligible), ready)
     )
-    reference, owner = object_reference("apps/v1", "DaemonSet", daemonset), object_ref("DaemonSet", daemonset)
+    reference, owner = object_reference("apps/v1", "DaemonSet", daemonset), build_object_ref("DaemonSet", daemonset)
     actions: list[Action] = []
     for node in sorted(eligible.difference(map(_target_node, owned)))[:BURST]:
         pod = build_pod(daemonset, reference, node)

@@ -31,8 +31,8 @@ from kube32_controllers.workloads.common import (
     sorted_owned_pods,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
@@ -82,7 +82,7 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
 
 def _build_scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:
     """Explain why missing pods are created or surplus pods are deleted."""
-    owner, desired = object_ref("Deployment", deployment), deployment["spec"].get("replicas", 1)
+    owner, desired = build_object_ref("Deployment", deployment), deployment["spec"].get("replicas", 1)
     status = deployment.get("status", {})
     message = f"Deployment {owner.name} wants {pluralize(desired, 'pod')} and has {active}"
     if active > desired:
@@ -119,7 +119,7 @@ def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], upda
     }
 
     def condition(kind: str, value: str, reason: str, message: str) -> JsonObject:
-        since = transitions.get((kind, value, reason)) or rfc3339(now)
+        since = transitions.get((kind, value, reason)) or format_rfc3339(now)
         times = {"lastUpdateTime": since, "lastTransitionTime": since}
         return {"type": kind, "status": value, "reason": reason, "message": message, **times}
 

@@ -17,8 +17,8 @@ from kube32_controllers.util.pod_control import (
 )
 from kube32_controllers.workloads.common import build_status_patches, drop_zero_counts, is_running_and_ready
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, object_ref
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import JOBS
@@ -49,7 +49,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     active = list(filter(is_active, owned))
     phases = [pod.get("status", {}).get("phase") for pod in owned if not is_terminating(pod)]
     succeeded, failed = phases.count("Succeeded"), phases.count("Failed")
-    reference, owner = object_reference("batch/v1", "Job", job), object_ref("Job", job)
+    reference, owner = object_reference("batch/v1", "Job", job), build_object_ref("Job", job)
     status = {
         key: value for key, value in job.get("status", {}).items() if key not in ("active", "succeeded", "failed")
     }
@@ -82,10 +82,10 @@ def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed:
     condition if the failures exceed `backoffLimit`.
     """
     reference, conditions = object_reference("batch/v1", "Job", job), status.get("conditions", [])
-    status.setdefault("startTime", rfc3339(now))
+    status.setdefault("startTime", format_rfc3339(now))
     if succeeded >= _completions(job):
         status["conditions"] = ensure_condition(conditions, "Complete", "True", *COMPLETIONS_REACHED, now)
-        status["completionTime"] = rfc3339(now)
+        status["completionTime"] = format_rfc3339(now)
         return [Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)]
     if failed > job["spec"].get("backoffLimit", 6):
         status["conditions"] = ensure_condition(conditions, "Failed", "True", *BACKOFF_LIMIT_EXCEEDED, now)

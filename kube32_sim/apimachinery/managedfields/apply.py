@@ -12,19 +12,19 @@ from typing import Any
 
 from kube32_sim.apimachinery.errors import MAX_FIELD_ERRORS, ApiError
 from kube32_sim.apimachinery.managedfields.compare import (
-    child_shape,
-    effective_kind,
+    build_path_element,
+    get_child_shape,
+    get_effective_kind,
     include_struct_members,
     index_items,
-    path_element,
     to_field_set,
 )
 from kube32_sim.apimachinery.managedfields.entries import APPLY, ManagedFields, Manager, VersionedSet
 from kube32_sim.apimachinery.managedfields.fieldset import (
     MEMBER,
     FieldSet,
+    build_field_element,
     difference,
-    field_element,
     format_path,
     from_path,
     intersection,
@@ -48,8 +48,8 @@ def merge_values(shape: Shape, live: Any, config: Any) -> Any:
     Null leaves a non-empty granular map or list unchanged, and replaces any other value.
     """
     if config is None:
-        return live if live and effective_kind(shape, live) != LEAF else None
-    kinds = {effective_kind(shape, value) for value in (live, config) if value is not None}
+        return live if live and get_effective_kind(shape, live) != LEAF else None
+    kinds = {get_effective_kind(shape, value) for value in (live, config) if value is not None}
     if len(kinds) != 1 or LEAF in kinds or not (live or config):
         return config
     if MAP in kinds:
@@ -60,7 +60,7 @@ def merge_values(shape: Shape, live: Any, config: Any) -> Any:
 def _merge_maps(shape: Shape, live: JsonObject, config: JsonObject) -> JsonObject:
     merged = dict(live)
     for name, value in config.items():
-        merged[name] = merge_values(child_shape(shape, name), live[name], value) if name in live else value
+        merged[name] = merge_values(get_child_shape(shape, name), live[name], value) if name in live else value
     return merged
 
 
@@ -70,7 +70,7 @@ def _merge_lists(shape: Shape, live: Sequence[Any], config: Sequence[Any]) -> li
     If the live list has duplicates of an applied item, the applied item replaces all of them.
     """
     live_items = index_items(shape, live)
-    config_keys, live_keys = ([path_element(shape, item) for item in values] for values in (config, live))
+    config_keys, live_keys = ([build_path_element(shape, item) for item in values] for values in (config, live))
     applied, done = set(config_keys), set[str | None]()
     shared = [live_key for live_key in reversed(config_keys) if live_key in live_items]
     merged: list[Any] = []
@@ -103,7 +103,7 @@ def remove_fields(shape: Shape, value: Any, fields: FieldSet) -> Any:
 
     Scalars and empty values are returned unchanged. A non-empty atomic map or list is removed as a whole.
     """
-    kind = effective_kind(shape, value)
+    kind = get_effective_kind(shape, value)
     if not value:
         return value
     if kind == MAP:
@@ -120,18 +120,18 @@ def _is_member(node: FieldSet) -> bool:
 def _remove_from_map(shape: Shape, value: JsonObject, fields: FieldSet) -> JsonObject:
     result = {}
     for name, item in value.items():
-        node = fields.get(field_element(name))
+        node = fields.get(build_field_element(name))
         if node is None:
             result[name] = item
         elif not _is_member(node):
-            result[name] = remove_fields(child_shape(shape, name), item, node)
+            result[name] = remove_fields(get_child_shape(shape, name), item, node)
     return result
 
 
 def _remove_from_list(shape: Shape, value: Sequence[Any], fields: FieldSet) -> list[Any]:
     result = []
     for item in value:
-        node = fields.get(path_element(shape, item) or "")
+        node = fields.get(build_path_element(shape, item) or "")
         if node is None:
             result.append(item)
         elif not _is_member(node):
@@ -139,7 +139,7 @@ def _remove_from_list(shape: Shape, value: Sequence[Any], fields: FieldSet) -> l
     return result
 
 
-_NAME = from_path((field_element("metadata"), field_element("name")))
+_NAME = from_path((build_field_element("metadata"), build_field_element("name")))
 """Treated as owned while pruning, so that releasing the last metadata field does not remove `metadata`."""
 
 
@@ -219,7 +219,7 @@ def _add_back_fields(shape: Shape, merged: JsonObject, pruned: JsonObject, field
     return remove_fields(shape, merged, difference(all_fields, retained)) or {}
 
 
-def conflict_error(conflicts: Conflicts) -> ApiError:
+def build_conflict_error(conflicts: Conflicts) -> ApiError:
     """Return a 409 with one cause per conflicting field, up to `MAX_FIELD_ERRORS`."""
     managers = sorted(conflicts, key=Manager.identifier)
     fields = ((manager, path) for manager in managers for path in iter_paths(conflicts[manager]))

@@ -13,9 +13,9 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     EMPTY_SET,
     MEMBER,
     FieldSet,
-    field_element,
-    key_element,
-    value_element,
+    build_field_element,
+    build_key_element,
+    build_value_element,
 )
 from kube32_sim.apimachinery.managedfields.shapes import FREE, FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
 from kube32_sim.apimachinery.types import JsonObject
@@ -27,10 +27,10 @@ _ABSENT = object()
 _NO_FIELDS: dict[str, tuple[str, Shape]] = {}
 
 
-def path_element(shape: Shape, item: Any) -> str | None:
+def build_path_element(shape: Shape, item: Any) -> str | None:
     """Return the path element that identifies a list item, or None if the item has no keys."""
     if shape.kind == SET:
-        return value_element(item)
+        return build_value_element(item)
     if not isinstance(item, dict):
         return None
     names = shape.keys
@@ -52,14 +52,14 @@ def _compute_path_element(shape: Shape, item: JsonObject) -> str | None:
     keys = {name: item[name] for name in shape.keys if name in item}
     for name, default in shape.defaults.items():
         keys.setdefault(name, default)
-    return key_element(keys) if keys else None
+    return build_key_element(keys) if keys else None
 
 
 def index_items(shape: Shape, values: Any) -> ItemIndex:
     """Group the items of a list by path element. Duplicates share an entry."""
     index: ItemIndex = {}
     for item in values or ():
-        element = path_element(shape, item)
+        element = build_path_element(shape, item)
         if element is not None:
             index.setdefault(element, []).append(item)
     return index
@@ -69,21 +69,21 @@ def _index_unique_items(shape: Shape, values: Any) -> dict[str, Any] | None:
     """Index the items of a list by path element, or return None if a key is missing or duplicated."""
     index: dict[str, Any] = {}
     for item in values or ():
-        element = path_element(shape, item)
+        element = build_path_element(shape, item)
         if element is None or element in index:
             return None
         index[element] = item
     return index
 
 
-def effective_kind(shape: Shape, value: Any) -> int:
+def get_effective_kind(shape: Shape, value: Any) -> int:
     """Return the shape kind to use when traversing `value`. A value of the wrong type is a LEAF."""
     if isinstance(value, dict):
         return MAP if shape.kind in (FREE, MAP) else LEAF
     return shape.kind if isinstance(value, list) and shape.kind in (KEYED, SET) else LEAF
 
 
-def child_shape(shape: Shape, name: str) -> Shape:
+def get_child_shape(shape: Shape, name: str) -> Shape:
     """Return the shape of a map entry, or `FREE_SHAPE` if the schema does not declare it."""
     return (shape.child(name) if shape.kind == MAP else None) or FREE_SHAPE
 
@@ -92,7 +92,7 @@ def collect_fields(shape: Shape, value: Any) -> FieldSet:
     """Return the field set node for an added or removed value, including all of its children."""
     if not value:
         return EMPTY_SET
-    kind = effective_kind(shape, value)
+    kind = get_effective_kind(shape, value)
     if kind == LEAF:
         return EMPTY_SET
     result: FieldSet = {MEMBER: EMPTY_SET}
@@ -103,7 +103,7 @@ def collect_fields(shape: Shape, value: Any) -> FieldSet:
         for name, item in value.items():
             entry = fields.get(name)
             if entry is None:
-                result[field_element(name)] = collect_fields(shape.item or FREE_SHAPE, item)
+                result[build_field_element(name)] = collect_fields(shape.item or FREE_SHAPE, item)
             elif entry[1].kind == LEAF:
                 result[entry[0]] = EMPTY_SET
             else:
@@ -131,7 +131,7 @@ def _compare_maps(shape: Shape, old: JsonObject, new: JsonObject, changed: Field
         before = old.get(name, _ABSENT)
         if before is value or before == value:
             continue
-        element, child = fields.get(name) or ("f:" + name, child_shape(shape, name))
+        element, child = fields.get(name) or ("f:" + name, get_child_shape(shape, name))
         if child.kind == LEAF:
             changed[element] = EMPTY_SET
         elif before is _ABSENT:
@@ -139,7 +139,7 @@ def _compare_maps(shape: Shape, old: JsonObject, new: JsonObject, changed: Field
         else:
             _record_differences(child, element, before, value, changed, removed)
     for name in filterfalse(new.__contains__, old):
-        element, child = fields.get(name) or (field_element(name), child_shape(shape, name))
+        element, child = fields.get(name) or (build_field_element(name), get_child_shape(shape, name))
         removed[element] = collect_fields(child, old[name])
 
 
@@ -187,8 +187,8 @@ def _compare_lists_with_duplicates(
 def _record_differences(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
     """Record the differences between two unequal values in `changed` and `removed`."""
     # A null has the kind of the other value.
-    old_kind = effective_kind(shape, new if old is None else old)
-    new_kind = old_kind if new is None else effective_kind(shape, new)
+    old_kind = get_effective_kind(shape, new if old is None else old)
+    new_kind = old_kind if new is None else get_effective_kind(shape, new)
     if old_kind != new_kind or new_kind == LEAF or not (old or new):
         changed[element] = EMPTY_SET
         if old_kind != new_kind:
@@ -203,9 +203,9 @@ def _record_differences(shape: Shape, element: str, old: Any, new: Any, changed:
 
 def _record_type_change(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
     """Record a map's children as added or removed when a value changes type to or from a map."""
-    if effective_kind(shape, new) == MAP:
+    if get_effective_kind(shape, new) == MAP:
         changed[element] = collect_fields(shape, new)
-    elif effective_kind(shape, old) == MAP and old:
+    elif get_effective_kind(shape, old) == MAP and old:
         removed[element] = {name: node for name, node in collect_fields(shape, old).items() if name != MEMBER}
 
 
@@ -215,18 +215,20 @@ def to_field_set(shape: Shape, value: Any) -> FieldSet:
     if isinstance(value, dict):
         for name, item in value.items():
             named = shape.kind == MAP and name in shape.fields
-            node = _child_field_set(child_shape(shape, name), item, member=item is None or item == {} or not named)
+            node = _build_child_field_set(
+                get_child_shape(shape, name), item, member=item is None or item == {} or not named
+            )
             if node is not None:
-                result[field_element(name)] = node
+                result[build_field_element(name)] = node
         return result
     for element, items in index_items(shape, value).items():
-        node = _child_field_set(shape.item or FREE_SHAPE, items[0], member=True) if len(items) == 1 else None
+        node = _build_child_field_set(shape.item or FREE_SHAPE, items[0], member=True) if len(items) == 1 else None
         result[element] = EMPTY_SET if node is None else node
     return result
 
 
-def _child_field_set(shape: Shape, value: Any, *, member: bool) -> FieldSet | None:
-    if effective_kind(shape, value) == LEAF:
+def _build_child_field_set(shape: Shape, value: Any, *, member: bool) -> FieldSet | None:
+    if get_effective_kind(shape, value) == LEAF:
         return EMPTY_SET
     node = to_field_set(shape, value)
     if not node:
@@ -244,7 +246,7 @@ def include_struct_members(shape: Shape, fields: FieldSet) -> FieldSet:
         inner, named = FREE_SHAPE, False
         if element[:2] == "f:":
             name = element[2:]
-            inner, named = child_shape(shape, name), shape.kind == MAP and name in shape.fields
+            inner, named = get_child_shape(shape, name), shape.kind == MAP and name in shape.fields
         elif shape.kind == KEYED and shape.item is not None:
             inner = shape.item
         result[element] = {MEMBER: EMPTY_SET} if named else {}

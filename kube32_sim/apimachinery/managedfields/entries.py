@@ -53,13 +53,13 @@ class VersionedSet(NamedTuple):
 ManagedFields = dict[Manager, VersionedSet]
 
 
-def manager_name(field_manager: str, user_agent: str) -> str:
+def resolve_manager_name(field_manager: str, user_agent: str) -> str:
     """Return `field_manager` if it is set, or else the program name from the User-Agent header."""
-    return field_manager or _program_name(user_agent)
+    return field_manager or _parse_program_name(user_agent)
 
 
 @memoize_short_strings
-def _program_name(user_agent: str) -> str:
+def _parse_program_name(user_agent: str) -> str:
     name = "".join(filter(str.isprintable, user_agent.partition("/")[0]))
     return name.encode("utf-8", "ignore")[:MAX_MANAGER_LENGTH].decode("utf-8", "ignore")
 

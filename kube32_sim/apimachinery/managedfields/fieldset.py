@@ -32,15 +32,15 @@ _HTML = re.compile("[<>&\u2028\u2029]")
 SORT_CACHE_SIZE = 4096
 
 
-def field_element(name: str) -> str:
+def build_field_element(name: str) -> str:
     return "f:" + name
 
 
-def value_element(value: Any) -> str:
+def build_value_element(value: Any) -> str:
     return "v:" + _encode_json(_normalize_number(value))
 
 
-def key_element(keys: dict[str, Any]) -> str:
+def build_key_element(keys: dict[str, Any]) -> str:
     for value in keys.values():
         if value.__class__ is float:
             return "k:" + _encode_json({name: _normalize_number(key_value) for name, key_value in keys.items()})
@@ -186,21 +186,21 @@ def _sort_elements(fields: FieldSet) -> list[str]:
     """Sort path elements: `.` first, then fields, then list items by key, by value and by index."""
     elements = sorted(fields)
     if len(elements) > 1 and elements[-1][0] != "f":
-        elements.sort(key=_element_sort_key)
+        elements.sort(key=_build_element_sort_key)
     return elements
 
 
 @lru_cache(maxsize=SORT_CACHE_SIZE)
-def _element_sort_key(element: str) -> tuple[Any, ...]:
+def _build_element_sort_key(element: str) -> tuple[Any, ...]:
     kind, value = element[0], element[2:]
     if kind == "k":
         keys = _loads(value)
         if len(keys) == 1:
             ((name, key_value),) = keys.items()
-            return (2, ((name, _value_sort_key(key_value)),))
-        return (2, tuple((name, _value_sort_key(key_value)) for name, key_value in sorted(keys.items())))
+            return (2, ((name, _build_value_sort_key(key_value)),))
+        return (2, tuple((name, _build_value_sort_key(key_value)) for name, key_value in sorted(keys.items())))
     if kind == "v":
-        return (3, _value_sort_key(json.loads(value)))
+        return (3, _build_value_sort_key(json.loads(value)))
     if kind == "i":
         return (4, int(value))
     return (int(kind == "f"), value)
@@ -213,7 +213,7 @@ def _loads(text: str) -> Any:
         return json.loads(text)
 
 
-def _value_sort_key(value: Any) -> tuple[int, Any]:
+def _build_value_sort_key(value: Any) -> tuple[int, Any]:
     """Return a key that orders JSON values by type: number, string, boolean, list, map, null."""
     if isinstance(value, bool):
         return (2, value)
@@ -298,12 +298,12 @@ def _normalize_element(text: str) -> str | None:
     if kind == "f:":
         return text
     if kind == "v:":
-        return value_element(orjson.loads(value))
+        return build_value_element(orjson.loads(value))
     if kind == "k:":
         keys = orjson.loads(value)
         if not isinstance(keys, dict):
             raise ValueError("the FieldsV1 prefix 'k:' must be followed by a JSON object")
-        return key_element(keys)
+        return build_key_element(keys)
     if kind == "i:":
         if not _INDEX.fullmatch(value):
             raise ValueError("the FieldsV1 prefix 'i:' must be followed by an integer")

@@ -19,7 +19,7 @@ from functools import cache
 from typing import Any
 
 from kube32_sim.apimachinery import leniency, schema
-from kube32_sim.apimachinery.managedfields.fieldset import field_element
+from kube32_sim.apimachinery.managedfields.fieldset import build_field_element
 from kube32_sim.apimachinery.types import JsonObject
 
 LEAF, MAP, KEYED, SET, FREE = range(5)
@@ -71,7 +71,9 @@ class Shape:
         """The path element and shape of each struct field, by name."""
         fields = self._fields
         if fields is None:
-            fields = {name: (field_element(name), shape_of(schema)) for name, schema in self._properties.items()}
+            fields = {
+                name: (build_field_element(name), compile_shape(schema)) for name, schema in self._properties.items()
+            }
             self._fields = fields
         return fields
 
@@ -87,21 +89,21 @@ _LEAVES = {name: Shape(LEAF, expects=name) for name in ("string", "number", "boo
 _LEAF_TYPES = {"string": "string", "integer": "number", "number": "number", "boolean": "boolean"}
 
 
-def shape_of(field_schema: JsonObject) -> Shape:
+def compile_shape(field_schema: JsonObject) -> Shape:
     """Compile the shape of an OpenAPI schema, resolving references."""
-    key = schema.ref_key(field_schema)
+    key = schema.get_ref_key(field_schema)
     for part in field_schema.get("allOf", ()):
-        key = key or schema.ref_key(part)
+        key = key or schema.get_ref_key(part)
     map_type = field_schema.get("x-kubernetes-map-type")
     if key is None:
         return _build_inline_shape(field_schema, map_type)
     if map_type is None:
-        return shape_of_definition(key)
+        return get_definition_shape(key)
     return _build_inline_shape(schema.definition(key), map_type)
 
 
 @cache
-def shape_of_definition(key: str) -> Shape:
+def get_definition_shape(key: str) -> Shape:
     """Return the shape of a definition such as `io.k8s.api.core.v1.Pod`. Raise KeyError if it is unknown."""
     if key in _SCALARS:
         return _LEAVES["scalar"]
@@ -132,7 +134,7 @@ def _build_inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape
 
 def _build_map_shape(field_schema: JsonObject) -> Shape:
     properties, additional = field_schema.get("properties"), field_schema.get("additionalProperties")
-    item = shape_of(additional) if isinstance(additional, dict) and additional else None
+    item = compile_shape(additional) if isinstance(additional, dict) and additional else None
     if item is None and (additional is not None or field_schema.get("x-kubernetes-preserve-unknown-fields")):
         item = FREE_SHAPE
     if not properties and (item is None or (item is FREE_SHAPE and schema.json_type(field_schema) is None)):
@@ -143,21 +145,21 @@ def _build_map_shape(field_schema: JsonObject) -> Shape:
 def _build_list_shape(field_schema: JsonObject) -> Shape:
     kind, item = schema.list_type(field_schema), field_schema.get("items") or {}
     if kind == "set":
-        return Shape(SET, item=shape_of(item))
+        return Shape(SET, item=compile_shape(item))
     if kind != "map":
-        return Shape(LEAF, expects="list", item=shape_of(item))
+        return Shape(LEAF, expects="list", item=compile_shape(item))
     keys, properties = schema.list_map_keys(field_schema), schema.resolve_ref(item).get("properties", {})
     defaults = {}
     for name in keys:
         if "default" in properties.get(name, {}):
             defaults[name] = properties[name]["default"]
-        elif (schema.ref_key(item) or "", name) in _KEY_DEFAULTS:
-            defaults[name] = _KEY_DEFAULTS[schema.ref_key(item) or "", name]
-    return Shape(KEYED, item=shape_of(item), keys=keys, defaults=defaults)
+        elif (schema.get_ref_key(item) or "", name) in _KEY_DEFAULTS:
+            defaults[name] = _KEY_DEFAULTS[schema.get_ref_key(item) or "", name]
+    return Shape(KEYED, item=compile_shape(item), keys=keys, defaults=defaults)
 
 
 @cache
-def schemaless_resource_shape() -> Shape:
+def get_schemaless_resource_shape() -> Shape:
     """Return the shape of a schemaless custom resource: typed metadata and free-form content."""
     meta = {"$ref": f"#/$defs/{_PREFIX}apis.meta.v1.ObjectMeta"}
     text = {"type": "string"}

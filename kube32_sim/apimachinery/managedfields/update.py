@@ -18,8 +18,8 @@ from kube32_sim.apimachinery.managedfields.entries import (
 from kube32_sim.apimachinery.managedfields.fieldset import (
     EMPTY_SET,
     FieldSet,
+    build_field_element,
     difference,
-    field_element,
     intersection,
     recursive_difference,
     sort_field_set,
@@ -44,31 +44,37 @@ SERVER_SET_METADATA = (
     "resourceVersion",
 )
 STRIPPED_FIELDS: FieldSet = {
-    field_element("apiVersion"): {},
-    field_element("kind"): {},
-    field_element("metadata"): {field_element(name): {} for name in SERVER_SET_METADATA},
+    build_field_element("apiVersion"): {},
+    build_field_element("kind"): {},
+    build_field_element("metadata"): {build_field_element(name): {} for name in SERVER_SET_METADATA},
 }
 
 
-_STATUS: FieldSet = {field_element("status"): {}}
-_SPEC: FieldSet = {field_element("spec"): {}}
-_SPEC_AND_METADATA: FieldSet = {**_SPEC, field_element("metadata"): {}}
+_STATUS: FieldSet = {build_field_element("status"): {}}
+_SPEC: FieldSet = {build_field_element("spec"): {}}
+_SPEC_AND_METADATA: FieldSet = {**_SPEC, build_field_element("metadata"): {}}
 
 _RESET_FIELDS: dict[tuple[tuple[str, str], str], FieldSet] = {
     (("", "pods"), "status"): {
         **_SPEC,
-        field_element("metadata"): {field_element("deletionTimestamp"): {}, field_element("ownerReferences"): {}},
+        build_field_element("metadata"): {
+            build_field_element("deletionTimestamp"): {},
+            build_field_element("ownerReferences"): {},
+        },
     },
     (("", "namespaces"), "finalize"): _STATUS,
-    (("apps", "deployments"), "status"): {**_SPEC, field_element("metadata"): {field_element("labels"): {}}},
+    (("apps", "deployments"), "status"): {
+        **_SPEC,
+        build_field_element("metadata"): {build_field_element("labels"): {}},
+    },
     (("certificates.k8s.io", "certificatesigningrequests"), ""): {**_SPEC, **_STATUS},
     (("certificates.k8s.io", "certificatesigningrequests"), "status"): {
         **_SPEC,
-        field_element("status"): {field_element("conditions"): {}},
+        build_field_element("status"): {build_field_element("conditions"): {}},
     },
     (("certificates.k8s.io", "certificatesigningrequests"), "approval"): {
         **_SPEC,
-        field_element("status"): {field_element("certificate"): {}},
+        build_field_element("status"): {build_field_element("certificate"): {}},
     },
     (("admissionregistration.k8s.io", "validatingadmissionpolicies"), "status"): _SPEC_AND_METADATA,
     (("apiextensions.k8s.io", "customresourcedefinitions"), "status"): _SPEC_AND_METADATA,
@@ -96,7 +102,7 @@ class FieldFilter(NamedTuple):
 _CUSTOM_STATUS_FILTER = FieldFilter(union(STRIPPED_FIELDS, _SPEC_AND_METADATA))
 
 
-def field_filter_for(resource_type: ResourceType, subresource: str) -> FieldFilter:
+def get_field_filter(resource_type: ResourceType, subresource: str) -> FieldFilter:
     """Return the filter for writes to a resource or one of its subresources."""
     if subresource == "status" and resource_type.unstructured:
         return _CUSTOM_STATUS_FILTER
@@ -124,12 +130,12 @@ def reconcile_with_schema(shape: Shape, fields: FieldSet) -> FieldSet:
         return fields
     result: FieldSet = {}
     for element, node in fields.items():
-        inner = _element_shape(shape, element)
+        inner = _get_element_shape(shape, element)
         result[element] = node if inner is None or not node else _reconcile_node(inner, node)
     return fields if all(result[element] is node for element, node in fields.items()) else result
 
 
-def _element_shape(shape: Shape, element: str) -> Shape | None:
+def _get_element_shape(shape: Shape, element: str) -> Shape | None:
     if element[:2] == "f:":
         return shape.child(element[2:]) if shape.kind == MAP else None
     return shape.item if shape.kind in (KEYED, SET) else None

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.managedfields import gotext
-from kube32_sim.apimachinery.managedfields.compare import path_element
+from kube32_sim.apimachinery.managedfields.compare import build_path_element
 from kube32_sim.apimachinery.managedfields.fieldset import format_path
 from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, KEYED, MAP, SET, Shape
 
@@ -69,9 +69,12 @@ def _validate_list(shape: Shape, values: Any, path: str) -> list[str]:
     seen: set[str] = set()
     for index, value in enumerate(values):
         reason = _find_item_type_error(shape, value)
-        element = path_element(shape, value) if reason is None else None
+        element = build_path_element(shape, value) if reason is None else None
         if element is None:
-            return [*errors, _prefix_with_path(path, f"element {index}: {reason or _missing_keys_message(shape)}")]
+            return [
+                *errors,
+                _prefix_with_path(path, f"element {index}: {reason or _format_missing_keys_message(shape)}"),
+            ]
         key = format_path((element,))
         if element in seen:
             errors.append(_prefix_with_path(path, f"duplicate entries for key {key}"))
@@ -97,7 +100,7 @@ def _find_item_type_error(shape: Shape, value: Any) -> str | None:
     return "associative list without keys has an element that's an explicit null" if value is None else None
 
 
-def _missing_keys_message(shape: Shape) -> str:
+def _format_missing_keys_message(shape: Shape) -> str:
     keys = " ".join(f'"{name}"' for name in shape.keys)
     element = f"an element that omits all key fields [{keys}]"
     return f"associative list with keys has {element} (and doesn't have default values for any key fields)"

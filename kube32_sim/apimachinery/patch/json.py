@@ -253,14 +253,14 @@ def check_operations(operations: Any) -> None:
         return
     if not isinstance(operations, list):
         raise bad_request(
-            f"error decoding patch: {_unmarshal_message(operations)} into Go value of type []handlers.jsonPatchOp"
+            f"error decoding patch: {_format_type_error(operations)} into Go value of type []handlers.jsonPatchOp"
         )
     if len(operations) > MAX_OPERATIONS:
         detail = f"The allowed maximum operations in a JSON patch is {MAX_OPERATIONS}, got {len(operations)}"
         raise too_large(f"Request entity too large: {detail}")
     for operation in operations:
         if operation is not None and not isinstance(operation, dict):
-            detail = f"{_unmarshal_message(operation)} into Go value of type handlers.jsonPatchOp"
+            detail = f"{_format_type_error(operation)} into Go value of type handlers.jsonPatchOp"
             raise bad_request(f"error decoding patch: {detail}")
 
 
@@ -279,10 +279,10 @@ def find_unknown_members(operations: Any) -> list[str]:
             if name not in _MEMBERS:
                 paths.append(f"[{index}].{name}")
             elif name != "value" and value is not None and not isinstance(value, str):
-                detail = f"{_unmarshal_message(value)} into Go struct field jsonPatchOp.{name} of type string"
+                detail = f"{_format_type_error(value)} into Go struct field jsonPatchOp.{name} of type string"
                 raise bad_request(f"error decoding patch: {detail}")
     return paths
 
 
-def _unmarshal_message(value: Any) -> str:
+def _format_type_error(value: Any) -> str:
     return f"json: cannot unmarshal {json_type_name(value)}"

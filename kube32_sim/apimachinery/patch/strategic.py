@@ -28,9 +28,12 @@ def normalize_order(
     Items in the patch follow `patch_order`, and the others keep their `original` order. The two groups are interleaved
     by original position, with new items first.
     """
-    patch_index, original_index = _first_positions(patch_order, merge_key), _first_positions(original, merge_key)
+    patch_index, original_index = (
+        _find_first_positions(patch_order, merge_key),
+        _find_first_positions(original, merge_key),
+    )
     # Compute each key only once, because a key can be as large as its item.
-    keyed = [(item_key(item, merge_key), item) for item in merged]
+    keyed = [(get_item_key(item, merge_key), item) for item in merged]
     patched = [(patch_index[key], original_index.get(key), item) for key, item in keyed if key in patch_index]
     others = [(original_index.get(key, len(original)), item) for key, item in keyed if key not in patch_index]
     patched.sort(key=itemgetter(0))
@@ -38,20 +41,20 @@ def normalize_order(
     return _interleave(others, [(position, item) for _, position, item in patched])
 
 
-def item_key(item: Any, merge_key: str) -> Hashable:
+def get_item_key(item: Any, merge_key: str) -> Hashable:
     """Return a list item's identity: its merge key value, or the item itself if there is no merge key."""
-    return hashable_key(item.get(merge_key) if merge_key and item.__class__ is dict else item)
+    return to_hashable_key(item.get(merge_key) if merge_key and item.__class__ is dict else item)
 
 
-def hashable_key(value: Any) -> Hashable:
+def to_hashable_key(value: Any) -> Hashable:
     """Convert any JSON value to a dict key that distinguishes booleans from numbers."""
     return value if value.__class__ is str else (value.__class__, repr(value))
 
 
-def _first_positions(items: Sequence[Any], merge_key: str) -> dict[Hashable, int]:
+def _find_first_positions(items: Sequence[Any], merge_key: str) -> dict[Hashable, int]:
     positions: dict[Hashable, int] = {}
     for index, item in enumerate(items):
-        positions.setdefault(item_key(item, merge_key), index)
+        positions.setdefault(get_item_key(item, merge_key), index)
     return positions
 
 
@@ -100,18 +103,18 @@ _UNKNOWN = PatchMeta()
 @cache
 def lookup_patch_meta(key: str) -> Mapping[str, PatchMeta]:
     """Return the patch strategy of each field of an OpenAPI definition."""
-    properties = schema.all_definitions().get(key, {}).get("properties", {})
+    properties = schema.get_all_definitions().get(key, {}).get("properties", {})
     return {name: _parse_patch_meta(entry) for name, entry in properties.items()}
 
 
 def _parse_patch_meta(field_schema: JsonObject) -> PatchMeta:
-    strategies = schema.patch_strategies(field_schema)
+    strategies = schema.get_patch_strategies(field_schema)
     value_schema = field_schema.get("items") or field_schema.get("additionalProperties") or field_schema
     return PatchMeta(
-        key=schema.ref_key(value_schema) or "",
+        key=schema.get_ref_key(value_schema) or "",
         merge="merge" in strategies,
         replace="replace" in strategies,
-        merge_key=schema.patch_merge_key(field_schema) or "",
+        merge_key=schema.get_patch_merge_key(field_schema) or "",
     )
 
 
@@ -156,10 +159,10 @@ def _apply_map_directive(patch: JsonObject) -> JsonObject:
         return {name: value for name, value in patch.items() if name != DIRECTIVE}
     if directive == "delete":
         return {}
-    raise _invalid_directive_error(directive, patch)
+    raise _build_invalid_directive_error(directive, patch)
 
 
-def _invalid_directive_error(directive: Any, patch: JsonObject) -> ApiError:
+def _build_invalid_directive_error(directive: Any, patch: JsonObject) -> ApiError:
     return bad_request(f"unknown patch type [{format_value(directive)}] in map [{format_value(patch)}]")
 
 
@@ -192,9 +195,9 @@ def _apply_delete_from_list(result: JsonObject, name: str, value: Any) -> None:
         return
     if not isinstance(current, list) or any(isinstance(item, dict | list) for item in [*current, *value]):
         raise bad_request(BAD_DELETE_LIST)
-    deleted = {hashable_key(item) for item in value}
+    deleted = {to_hashable_key(item) for item in value}
     result[list_name] = normalize_order(
-        [item for item in current if hashable_key(item) not in deleted], value, current, ""
+        [item for item in current if to_hashable_key(item) not in deleted], value, current, ""
     )
 
 
@@ -278,16 +281,16 @@ def _apply_list_directives(current: list[Any], patch: list[Any], merge_key: str)
             value = get_merge_key_value(item, merge_key)
             if not deleted:
                 _require_merge_keys(current, merge_key)
-            deleted.add(hashable_key(value))
+            deleted.add(to_hashable_key(value))
         elif directive == "replace":
             replace = True
         elif directive == "merge":
             raise bad_request("merging lists cannot yet be specified in the patch")
         else:
-            raise _invalid_directive_error(directive, item)
+            raise _build_invalid_directive_error(directive, item)
     if replace:
         return plain, []
-    return [item for item in current if hashable_key(item[merge_key]) not in deleted] if deleted else current, plain
+    return [item for item in current if to_hashable_key(item[merge_key]) not in deleted] if deleted else current, plain
 
 
 def _require_merge_keys(items: list[Any], merge_key: str) -> None:
@@ -304,7 +307,7 @@ def _merge_items(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[
     result = current[:]
     positions, keyless = _index_positions(result, meta.merge_key)
     for item in patch:
-        key = hashable_key(get_merge_key_value(item, meta.merge_key))
+        key = to_hashable_key(get_merge_key_value(item, meta.merge_key))
         index = positions.get(key, len(result))
         if keyless is not None and keyless <= index:
             raise PatchNotApplicableError
@@ -324,7 +327,7 @@ def _index_positions(items: list[Any], merge_key: str) -> tuple[dict[Hashable, i
     keyless: int | None = None
     for index, item in enumerate(items):
         if merge_key in item:
-            positions.setdefault(hashable_key(item[merge_key]), index)
+            positions.setdefault(to_hashable_key(item[merge_key]), index)
         elif keyless is None:
             keyless = index
     return positions, keyless

@@ -118,7 +118,7 @@ def _accepts_any_media_type(accept: str, produced: tuple[str, ...]) -> bool:
     return "*/*" in media_types or not media_types.isdisjoint(produced)
 
 
-def _not_acceptable_error(*media_types: str) -> ApiError:
+def _build_not_acceptable_error(*media_types: str) -> ApiError:
     return not_acceptable(f"only the following media types are accepted: {', '.join(media_types)}")
 
 
@@ -196,9 +196,11 @@ def negotiate(
 
 def supports_protobuf(resource_type: ResourceType) -> bool:
     """Return whether a resource type has a protobuf encoding. Only built-in Kubernetes types do."""
-    from kube32_sim.apimachinery.serializer.protobuf.messages import message_for
+    from kube32_sim.apimachinery.serializer.protobuf.messages import find_message_name
 
-    return not resource_type.unstructured and message_for(resource_type.api_version, resource_type.kind) is not None
+    return (
+        not resource_type.unstructured and find_message_name(resource_type.api_version, resource_type.kind) is not None
+    )
 
 
 @lru_cache(maxsize=512)
@@ -207,9 +209,9 @@ def _negotiate(accept: str, protobuf: bool, table: bool, watch: bool, streams: b
         check_route_accept(accept, *(_ROUTE_STREAMS if streams else _ROUTE_MEDIA_TYPES))
     accepted = _select_format(accept, partial(_select_meta_transform, protobuf, table), "v1")
     if accepted is None:
-        raise _not_acceptable_error(*_ROUTE_MEDIA_TYPES)
+        raise _build_not_acceptable_error(*_ROUTE_MEDIA_TYPES)
     if watch and accepted.encoding == "yaml":
-        raise _not_acceptable_error(f"{JSON}{STREAM}", f"{PROTOBUF}{STREAM}")
+        raise _build_not_acceptable_error(f"{JSON}{STREAM}", f"{PROTOBUF}{STREAM}")
     return accepted
 
 
@@ -224,7 +226,7 @@ def check_log_accept(accept: str) -> None:
     check_route_accept(accept, "text/plain", *_ROUTE_MEDIA_TYPES)
 
 
-def watch_content_type(accepted: NegotiatedFormat) -> str:
+def get_watch_content_type(accepted: NegotiatedFormat) -> str:
     """Return the Content-Type of a watch response."""
     return f"{PROTOBUF}{STREAM}" if accepted.encoding == "protobuf" else JSON
 
@@ -264,7 +266,7 @@ def negotiate_discovery(accept: str, *, aggregated: bool, routed: bool = True) -
         check_route_accept(accept, *_ROUTE_MEDIA_TYPES)
     accepted = _select_format(accept, _select_discovery_transform if aggregated else _select_no_transform)
     if accepted is None:
-        raise _not_acceptable_error(*_ROUTE_MEDIA_TYPES)
+        raise _build_not_acceptable_error(*_ROUTE_MEDIA_TYPES)
     if accepted.form == "discovery":
         suffix = f";g=apidiscovery.k8s.io;v={accepted.version};as=APIGroupDiscoveryList"
         return accepted._replace(content_type=f"{accepted.content_type}{suffix}")
@@ -302,7 +304,7 @@ _MEDIA_TYPE = re.compile(
 
 
 @lru_cache(maxsize=128)
-def body_encoding(content_type: str, *, protobuf: bool = True) -> str:
+def get_body_encoding(content_type: str, *, protobuf: bool = True) -> str:
     """Map a request's Content-Type to `json`, `yaml` or `protobuf`, raising a 415 if it is unsupported.
 
     Pass `protobuf=False` for types without a protobuf encoding, such as custom resources.

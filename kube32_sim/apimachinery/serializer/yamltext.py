@@ -67,7 +67,7 @@ def loads(data: bytes) -> tuple[Any, list[str]]:
     """Return the first document (None if empty) and up to `MAX_STRICT_ERRORS` duplicate key messages."""
     import yaml
 
-    state, handlers = _ParserState(), _event_handlers()
+    state, handlers = _ParserState(), _get_event_handlers()
     try:
         for event in _parse_events(data):
             handler = handlers.get(event.__class__)
@@ -81,7 +81,7 @@ def loads(data: bytes) -> tuple[Any, list[str]]:
 
 
 @cache
-def _event_handlers() -> dict[type, Callable[[_ParserState, Any], None]]:
+def _get_event_handlers() -> dict[type, Callable[[_ParserState, Any], None]]:
     import yaml
 
     return {

@@ -25,7 +25,7 @@ class ObjectRef(NamedTuple):
     revision: int = 0
 
 
-def object_ref(kind: str, obj: JsonObject) -> ObjectRef:
+def build_object_ref(kind: str, obj: JsonObject) -> ObjectRef:
     """Return a reference to a stored object at its current revision."""
     metadata = obj["metadata"]
     revision = metadata.get("resourceVersion", "")

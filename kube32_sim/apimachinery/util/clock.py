@@ -88,7 +88,7 @@ WAKEUPS_PER_YIELD = 64  # yield periodically, so that a long advance does not st
 IDLE_POLL_SECONDS = 0.02  # interval for polling a condition on a real clock
 
 
-def rfc3339(seconds: float) -> str:
+def format_rfc3339(seconds: float) -> str:
     """Format Unix seconds as a metav1.Time, such as `2026-01-01T00:00:00Z`."""
     return _format_seconds(int(seconds))
 
@@ -104,7 +104,7 @@ def _format_minute(minutes: int) -> str:
 
 
 @lru_cache(maxsize=16)
-def rfc3339_micro(seconds: float) -> str:
+def format_rfc3339_micro(seconds: float) -> str:
     """Format Unix seconds as a metav1.MicroTime, such as `2026-01-01T00:00:00.000000Z`."""
     micros = int(seconds * 1e6 + 0.5)
     whole = micros // 1_000_000
@@ -415,7 +415,7 @@ class VirtualClock(Clock):
         async with self._advance_lock:
             until = round_to_micros(self._now + seconds)
             if until > MAX_TIME:
-                raise ValueError(f"cannot advance the clock beyond {rfc3339(MAX_TIME)}")
+                raise ValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
             await self.task_counter.wait_until_settled()
             while self._fire_next_timer(until):
                 if self.task_counter.busy or self._woken % WAKEUPS_PER_YIELD == 0:

@@ -116,13 +116,13 @@ def _list_interface_addresses() -> Iterator[str]:
                 yield socket.inet_ntoa(fcntl.ioctl(sock, _SIOCGIFADDR, request)[20:24])
 
 
-def certificate_hosts(host: str, allowed_hosts: Sequence[str]) -> list[str]:
+def list_certificate_hosts(host: str, allowed_hosts: Sequence[str]) -> list[str]:
     """Return the names and addresses for the self-signed certificate of a server that listens on `host`."""
     machine = [local_hostname(), *local_addresses()] if is_wildcard_address(host) else []
     return [host, *allowed_hosts, *filter(None, machine)]
 
 
-def client_host(host: str) -> str:
+def get_client_host(host: str) -> str:
     """Return the URL host at which local clients reach a server that listens on `host`."""
     if is_wildcard_address(host):
         host = "::1" if ":" in host else "127.0.0.1"

@@ -27,7 +27,7 @@ _KINDS = (
 )
 
 
-def special_file_type(path: Path) -> str:
+def describe_special_file(path: Path) -> str:
     """Describe a special file, such as "a pipe", following symlinks. Return "" for a regular or missing file.
 
     A descriptor path such as `/dev/stdout` that refers to a regular file is described as "an open file".

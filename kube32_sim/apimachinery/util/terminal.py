@@ -28,16 +28,16 @@ def pluralize(number: int, noun: str) -> str:
 def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
     """Return one line per row in kubectl's layout, with unprintable characters escaped."""
     cells = [[escape_unprintable(cell) for cell in row] for row in rows]
-    widths = [max(map(_display_width, column)) for column in zip(*cells, strict=True)]
+    widths = [max(map(_compute_display_width, column)) for column in zip(*cells, strict=True)]
     return [
         "".join(
-            cell + " " * (width - _display_width(cell) + 3) for cell, width in zip(row, widths, strict=True)
+            cell + " " * (width - _compute_display_width(cell) + 3) for cell, width in zip(row, widths, strict=True)
         ).rstrip()
         for row in cells
     ]
 
 
-def _display_width(text: str) -> int:
+def _compute_display_width(text: str) -> int:
     """Return the display width: wide characters take two columns and combining characters none."""
     if text.isascii():
         return len(text)

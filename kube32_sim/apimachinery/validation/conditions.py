@@ -56,8 +56,8 @@ def _validate_reason(reason: str, message: str, path: str) -> list[FieldError]:
         errors.append(required(f"{path}.reason"))
     elif not _is_reason(reason):
         errors.append(invalid_value(f"{path}.reason", reason, _REASON_MSG))
-    if names.byte_length(reason) > _MAX_REASON_LENGTH:
+    if names.count_utf8_bytes(reason) > _MAX_REASON_LENGTH:
         errors.append(too_long(f"{path}.reason", _MAX_REASON_LENGTH))
-    if names.byte_length(message) > _MAX_MESSAGE_LENGTH:
+    if names.count_utf8_bytes(message) > _MAX_MESSAGE_LENGTH:
         errors.append(too_long(f"{path}.message", _MAX_MESSAGE_LENGTH))
     return errors

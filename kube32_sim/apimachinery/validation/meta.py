@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import (
-    byte_length,
+    count_utf8_bytes,
     validate_dns1123_label,
     validate_label_value,
     validate_path_segment,
@@ -173,7 +173,9 @@ def validate_annotations(annotations: Mapping[str, str], path: str) -> list[Fiel
         size += len(key) + len(annotations[key])
     if size > MAX_ANNOTATIONS_SIZE // 4:  # a character takes at most four bytes
         size = sum(
-            byte_length(text) for item in leniency.size_limited_annotations(annotations).items() for text in item
+            count_utf8_bytes(text)
+            for item in leniency.select_size_limited_annotations(annotations).items()
+            for text in item
         )
         if size > MAX_ANNOTATIONS_SIZE:
             errors.append(too_long(path, MAX_ANNOTATIONS_SIZE))
@@ -247,7 +249,7 @@ def validate_finalizer_names(finalizers: Sequence[str], resource_type: ResourceI
     ]
 
 
-def finalizer_warnings(new: JsonObject, old: JsonObject) -> list[str]:
+def collect_finalizer_warnings(new: JsonObject, old: JsonObject) -> list[str]:
     """Warn about finalizers added to the metadata that are neither standard nor domain-qualified."""
     added = set(new.get("finalizers") or ()).difference(old.get("finalizers") or (), _STANDARD_FINALIZERS)
     return [

@@ -61,7 +61,7 @@ def range_error(low: int, high: int) -> str:
     return f"must be between {low} and {high}, inclusive"
 
 
-def byte_length(value: str) -> int:
+def count_utf8_bytes(value: str) -> int:
     """Return the length in UTF-8 bytes, like Go's `len`."""
     return len(value) if value.isascii() else len(value.encode("utf-8", "surrogatepass"))
 
@@ -131,7 +131,7 @@ _ENV_NAME_MSG = "a valid environment variable name must consist only of printabl
 
 def validate_dns1123_label(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
-    errors = [max_len_error(63)] if byte_length(value) > 63 else NO_ERRORS
+    errors = [max_len_error(63)] if count_utf8_bytes(value) > 63 else NO_ERRORS
     if not _is_label(value):
         errors = [*errors, "must not contain dots" if _is_subdomain(value) else _LABEL_MSG]
     return errors
@@ -139,13 +139,13 @@ def validate_dns1123_label(value: str, *, prefix: bool = False) -> list[str]:
 
 def validate_dns1123_subdomain(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
-    errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
+    errors = [max_len_error(253)] if count_utf8_bytes(value) > 253 else NO_ERRORS
     return errors if _is_subdomain(value) else [*errors, _SUBDOMAIN_MSG]
 
 
 def validate_dns1035_label(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
-    errors = [max_len_error(63)] if byte_length(value) > 63 else NO_ERRORS
+    errors = [max_len_error(63)] if count_utf8_bytes(value) > 63 else NO_ERRORS
     return errors if _is_dns1035(value) else [*errors, _DNS1035_MSG]
 
 
@@ -157,7 +157,7 @@ def validate_path_segment(value: str, *, prefix: bool = False) -> list[str]:
 
 
 def validate_wildcard_subdomain(value: str) -> list[str]:
-    errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
+    errors = [max_len_error(253)] if count_utf8_bytes(value) > 253 else NO_ERRORS
     return errors if _is_wildcard(value) else [*errors, _WILDCARD_MSG]
 
 
@@ -178,7 +178,7 @@ def validate_qualified_name(value: str) -> list[str]:
         errors.extend(f"prefix part {reason}" for reason in validate_dns1123_subdomain(head))
     if not name:
         errors.append(f"name part {EMPTY_MSG}")
-    elif byte_length(name) > 63:
+    elif count_utf8_bytes(name) > 63:
         errors.append(f"name part {max_bytes_error(63)}")
     if not _is_key_name(name):
         errors.append(_KEY_NAME_MSG)
@@ -186,14 +186,14 @@ def validate_qualified_name(value: str) -> list[str]:
 
 
 def validate_label_value(value: str) -> list[str]:
-    errors = [max_bytes_error(63)] if byte_length(value) > 63 else NO_ERRORS
+    errors = [max_bytes_error(63)] if count_utf8_bytes(value) > 63 else NO_ERRORS
     return errors if _is_label_value(value) else [*errors, _LABEL_VALUE_MSG]
 
 
 def validate_port_name(value: str) -> list[str]:
     """Validate an IANA service name: at most 15 characters of `[-a-z0-9]`, including a letter."""
     errors = []
-    if byte_length(value) > 15:
+    if count_utf8_bytes(value) > 15:
         errors.append(max_len_error(15))
     if not _is_port_name(value):
         errors.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
@@ -212,7 +212,7 @@ def validate_port_number(value: int) -> list[str]:
 
 @memoize_short_strings
 def validate_config_map_key(value: str) -> list[str]:
-    errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
+    errors = [max_len_error(253)] if count_utf8_bytes(value) > 253 else NO_ERRORS
     if not _is_config_key(value):
         errors = [*errors, _CONFIG_KEY_MSG]
     return [*errors, *validate_no_chdir_prefix(value)]

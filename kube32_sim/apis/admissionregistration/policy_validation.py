@@ -194,7 +194,7 @@ def _validate_audit_annotations(
         errors += validate_format(full_key, names.validate_qualified_name, f"{item_path}.key")
         errors += _require_expression(annotation, item_path, "valueExpression")
         value = annotation.get("valueExpression", "")
-        if names.byte_length(value.strip()) > _MAX_VALUE_LENGTH:
+        if names.count_utf8_bytes(value.strip()) > _MAX_VALUE_LENGTH:
             errors.append(
                 required(f"{item_path}.valueExpression", f"must not exceed {_MAX_VALUE_LENGTH} bytes in length")
             )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import bad_request, invalid, invalid_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
-from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value, undecodable_body_error
+from kube32_sim.apimachinery.serializer.decode import DecodeError, build_undecodable_body_error, decode_value
 from kube32_sim.apimachinery.types import JsonObject
 
 
@@ -16,7 +16,7 @@ def decode_custom_resource(
     try:
         return coerce_custom_resource(value, kind, resource_type, keep_nulls=keep_nulls)
     except DecodeError as error:
-        raise undecodable_body_error(
+        raise build_undecodable_body_error(
             resource_type.kind, resource_type.version, resource_type.kind, str(error)
         ) from None
 

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.errors import format_aggregate
-from kube32_sim.apimachinery.meta import conditions_of
+from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 
 CRD_RESOURCE = ("apiextensions.k8s.io", "customresourcedefinitions")
@@ -55,7 +55,7 @@ def _list_kind_names(names: JsonObject) -> list[str]:
 
 
 def is_condition_true(crd: JsonObject, kind: str) -> bool:
-    return any(condition["type"] == kind and condition["status"] == "True" for condition in conditions_of(crd))
+    return any(condition["type"] == kind and condition["status"] == "True" for condition in get_conditions(crd))
 
 
 def get_effective_names(crd: JsonObject) -> JsonObject:
@@ -80,7 +80,7 @@ def compute_status(crd: JsonObject, taken: UsedNames, now: str) -> JsonObject:
         else:
             desired.append(("Established", "False", "NotAccepted", "not all names are accepted"))
     desired += _build_approval_conditions(crd)
-    conditions = conditions_of(crd)
+    conditions = get_conditions(crd)
     for condition in desired:
         conditions = with_condition(conditions, *condition, now)
     return {**status, "acceptedNames": accepted, "conditions": conditions}
@@ -138,5 +138,5 @@ def with_condition(
 
 def build_terminating_status(crd: JsonObject, status: str, reason: str, message: str, now: str) -> JsonObject:
     """Return the CRD's status with the Terminating condition set."""
-    conditions = with_condition(conditions_of(crd), "Terminating", status, reason, message, now)
+    conditions = with_condition(get_conditions(crd), "Terminating", status, reason, message, now)
     return {**(crd.get("status") or {}), "conditions": conditions}

@@ -12,12 +12,12 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.meta import finalizer_warnings
+from kube32_sim.apimachinery.validation.meta import collect_finalizer_warnings
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
 from kube32_sim.apis.apiextensions.naming import get_effective_names
 from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion, list_selectable_paths
@@ -44,7 +44,7 @@ def build_columns(version: JsonObject) -> Columns:
         definitions.append(_build_column_definition(column))
 
     def cells(obj: JsonObject) -> Sequence[Cell]:
-        return [name_of(obj), *(read(obj) for read in readers)]
+        return [get_name(obj), *(read(obj) for read in readers)]
 
     return Columns(tuple(definitions), cells)
 
@@ -189,7 +189,7 @@ class CustomResourceStrategy(Strategy):
         return self._version.validate(obj, old, only_status=True, warn=context.warn)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return finalizer_warnings(obj["metadata"], old["metadata"] if old else {})
+        return collect_finalizer_warnings(obj["metadata"], old["metadata"] if old else {})
 
 
 VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")

@@ -11,7 +11,7 @@ import orjson
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, too_large
 from kube32_sim.apimachinery.managedfields.shapes import Shape
-from kube32_sim.apimachinery.resources import version_rank
+from kube32_sim.apimachinery.resources import compute_version_rank
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.jsonpath import parse_simple_path
 from kube32_sim.apis.apiextensions.scale import ScalePaths, validate_scale
@@ -193,7 +193,7 @@ def _build_deprecation_warning(version: JsonObject, spec: JsonObject) -> str | N
         return custom or None
     group, name, kind = spec["group"], version["name"], spec["names"]["kind"]
     supported = [entry["name"] for entry in spec["versions"] if entry.get("served") and not entry.get("deprecated")]
-    best = min([name, *supported], key=version_rank)
+    best = min([name, *supported], key=compute_version_rank)
     return f"{group}/{name} {kind} is deprecated" + (f"; use {group}/{best} {kind}" if best != name else "")
 
 

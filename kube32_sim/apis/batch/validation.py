@@ -299,7 +299,11 @@ _MAX_MANAGER_LENGTH = 63
 
 def _validate_managed_by(value: str, path: str) -> list[FieldError]:
     errors = validate_domain_prefixed_path(value, path)
-    return [*errors, too_long(path, _MAX_MANAGER_LENGTH)] if names.byte_length(value) > _MAX_MANAGER_LENGTH else errors
+    return (
+        [*errors, too_long(path, _MAX_MANAGER_LENGTH)]
+        if names.count_utf8_bytes(value) > _MAX_MANAGER_LENGTH
+        else errors
+    )
 
 
 def _validate_completion_mode(spec: JsonObject, path: str) -> list[FieldError]:

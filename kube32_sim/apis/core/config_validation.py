@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.redaction import REDACTED
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import byte_length, validate_config_map_key
+from kube32_sim.apimachinery.validation.names import count_utf8_bytes, validate_config_map_key
 from kube32_sim.apis.validation import validate_format
 
 MAX_DATA_BYTES = 1024 * 1024  # total size of the values in a ConfigMap or Secret
@@ -32,7 +32,7 @@ def validate_config_map(obj: JsonObject) -> list[FieldError]:
         errors += validate_format(key, validate_config_map_key, f"data[{key}]")
         if key in binary:
             errors.append(invalid_value(f"data[{key}]", key, "duplicate of key present in binaryData"))
-        size += byte_length(data[key])
+        size += count_utf8_bytes(data[key])
     for key in sorted(binary):
         errors += validate_format(key, validate_config_map_key, f"binaryData[{key}]")
         size += compute_decoded_size(binary[key])

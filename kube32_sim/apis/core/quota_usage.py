@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from kube32_sim.apimachinery.errors import qualified_resource
+from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_resource_list
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_requests_and_limits
@@ -65,7 +65,7 @@ def compute_scoped_usage(
 def compute_object_usage(group_resource: GroupResource, obj: JsonObject) -> ResourceList:
     """Return the usage of one object, by quota resource name."""
     group, plural = group_resource
-    usage: ResourceList = {f"count/{qualified_resource(group, plural)}": ONE}
+    usage: ResourceList = {f"count/{qualify_resource(group, plural)}": ONE}
     if group == "" and plural in _OBJECT_COUNT_RESOURCES:
         usage[plural] = ONE
     if group_resource == PODS:

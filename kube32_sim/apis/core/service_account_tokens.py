@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User, service_account_user
+from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User, build_service_account_user
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
@@ -194,4 +194,4 @@ def build_user_from_claims(claims: JsonObject) -> User:
             if details[kind].get("uid"):
                 extra[f"{_CREDENTIAL_PREFIX}{kind}-uid"] = [details[kind]["uid"]]
     account = details["serviceaccount"]
-    return service_account_user(details["namespace"], account["name"], uid=account["uid"], extra=extra)
+    return build_service_account_user(details["namespace"], account["name"], uid=account["uid"], extra=extra)

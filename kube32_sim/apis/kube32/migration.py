@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from io import BytesIO
 
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 
 TRIGGER_LABEL, EVICTION = "kube32.io/trigger", "eviction"
@@ -31,7 +31,7 @@ def find_blockers(pod: JsonObject, blob: JsonObject | None) -> list[str]:
 
     `blob` is the Blob that holds the pod's inline Wasm module, if any.
     """
-    annotations = annotations_of(pod)
+    annotations = get_annotations(pod)
     blockers = [
         f"grant {name}" for container in pod["spec"]["containers"] for name in _iter_hardware_dependencies(container)
     ]

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import reduce
 
 from kube32_sim.apimachinery import quantity, schema
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apimachinery.tables import Cell
@@ -23,7 +23,7 @@ def _print_metrics(obj: JsonObject) -> Sequence[Cell]:
         amounts = (quantity.parse(part["usage"].get(resource, "0")) for part in obj.get("containers", [obj]))
         return reduce(quantity.add, amounts, quantity.parse("0")).text
 
-    return name_of(obj), format_total_usage("cpu"), format_total_usage("memory"), obj["window"]
+    return get_name(obj), format_total_usage("cpu"), format_total_usage("memory"), obj["window"]
 
 
 def _build_resource_type(kind: str, plural: str, *, namespaced: bool) -> ResourceType:

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell, ColumnDefinition, Columns
 from kube32_sim.apis.printers import access, autoscaling, config, kube32, network, nodes, pods, sim, storage, workloads
 from kube32_sim.apis.printers.helpers import NAME
 
 
 def _print_default(obj: dict[str, Any]) -> Sequence[Cell]:
-    return name_of(obj), obj["metadata"].get("creationTimestamp")
+    return get_name(obj), obj["metadata"].get("creationTimestamp")
 
 
 DEFAULT_COLUMNS = Columns(

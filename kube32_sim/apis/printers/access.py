@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell, human_duration
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
@@ -29,7 +29,7 @@ def _print_binding(obj: JsonObject) -> Sequence[Cell]:
             f"{subject.get('namespace', '')}/{name}" if account else name
         )
     return (
-        name_of(obj),
+        get_name(obj),
         f"{role.get('kind', '')}/{role.get('name', '')}",
         age_of(obj),
         ", ".join(subjects["User"]),
@@ -53,7 +53,7 @@ def _print_signing_request(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     seconds = spec.get("expirationSeconds")
     return (
-        name_of(obj),
+        get_name(obj),
         age_of(obj),
         spec.get("signerName") or "<none>",
         spec.get("username", ""),
@@ -63,7 +63,7 @@ def _print_signing_request(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_webhooks(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), len(obj.get("webhooks") or ()), age_of(obj)
+    return get_name(obj), len(obj.get("webhooks") or ()), age_of(obj)
 
 
 def _format_param_kind(spec: JsonObject) -> str:
@@ -73,12 +73,12 @@ def _format_param_kind(spec: JsonObject) -> str:
 
 def _print_validating_policy(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
-    return name_of(obj), len(spec.get("validations") or ()), _format_param_kind(spec), age_of(obj)
+    return get_name(obj), len(spec.get("validations") or ()), _format_param_kind(spec), age_of(obj)
 
 
 def _print_mutating_policy(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
-    return name_of(obj), len(spec.get("mutations") or ()), _format_param_kind(spec), age_of(obj)
+    return get_name(obj), len(spec.get("mutations") or ()), _format_param_kind(spec), age_of(obj)
 
 
 def _format_param_ref(spec: JsonObject) -> str:
@@ -105,14 +105,14 @@ def _format_go_selector(selector: JsonObject) -> str:
 
 def _print_policy_binding(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
-    return name_of(obj), spec.get("policyName", ""), _format_param_ref(spec), age_of(obj)
+    return get_name(obj), spec.get("policyName", ""), _format_param_ref(spec), age_of(obj)
 
 
 def _print_flow_schema(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     method = spec.get("distinguisherMethod")
     return (
-        name_of(obj),
+        get_name(obj),
         get_nested_map(spec, "priorityLevelConfiguration").get("name", ""),
         spec.get("matchingPrecedence") or 0,
         "<none>" if method is None else method.get("type", ""),
@@ -126,7 +126,7 @@ def _print_priority_level(obj: JsonObject) -> Sequence[Cell]:
     limited = get_nested_map(spec, "limited")
     queuing = get_nested_map(limited, "limitResponse", "queuing")
     return (
-        name_of(obj),
+        get_name(obj),
         spec.get("type", ""),
         limited.get("nominalConcurrencyShares", "<none>"),
         queuing.get("queues", "<none>"),
@@ -147,7 +147,7 @@ def _format_availability(obj: JsonObject) -> str:
 def _print_api_service(obj: JsonObject) -> Sequence[Cell]:
     service = get_nested_map(obj, "spec").get("service")
     location = "Local" if service is None else f"{service.get('namespace', '')}/{service.get('name', '')}"
-    return name_of(obj), location, _format_availability(obj), age_of(obj)
+    return get_name(obj), location, _format_availability(obj), age_of(obj)
 
 
 _BINDING_COLUMNS = build_table(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell, ColumnDefinition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
@@ -77,7 +77,7 @@ def _print_autoscaler(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     reference = get_nested_map(spec, "scaleTargetRef")
     return (
-        name_of(obj),
+        get_name(obj),
         f"{reference.get('kind', '')}/{reference.get('name', '')}",
         _format_targets(spec, status),
         str(spec.get("minReplicas", "<unset>")),
@@ -89,7 +89,7 @@ def _print_autoscaler(obj: JsonObject) -> Sequence[Cell]:
 
 def _print_scale(obj: JsonObject) -> Sequence[Cell]:
     desired, available = get_nested_map(obj, "spec").get("replicas"), get_nested_map(obj, "status").get("replicas")
-    return name_of(obj), int_or_zero(desired), int_or_zero(available), age_of(obj)
+    return get_name(obj), int_or_zero(desired), int_or_zero(available), age_of(obj)
 
 
 COLUMNS = {

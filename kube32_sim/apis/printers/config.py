@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
@@ -19,11 +19,11 @@ from kube32_sim.apis.printers.helpers import (
 
 
 def _print_config_map(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), len(get_nested_map(obj, "data")) + len(get_nested_map(obj, "binaryData")), age_of(obj)
+    return get_name(obj), len(get_nested_map(obj, "data")) + len(get_nested_map(obj, "binaryData")), age_of(obj)
 
 
 def _print_secret(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), obj.get("type", ""), len(get_nested_map(obj, "data")), age_of(obj)
+    return get_name(obj), obj.get("type", ""), len(get_nested_map(obj, "data")), age_of(obj)
 
 
 def _print_resource_quota(obj: JsonObject) -> Sequence[Cell]:
@@ -31,15 +31,15 @@ def _print_resource_quota(obj: JsonObject) -> Sequence[Cell]:
     texts = {resource: f"{resource}: {used.get(resource, '0')}/{hard[resource]}" for resource in sorted(hard)}
     requests = [text for resource, text in texts.items() if not resource.startswith("limits.")]
     limits = [text for resource, text in texts.items() if resource.startswith("limits.")]
-    return name_of(obj), ", ".join(requests), ", ".join(limits), age_of(obj)
+    return get_name(obj), ", ".join(requests), ", ".join(limits), age_of(obj)
 
 
 def _print_component_status(obj: JsonObject) -> Sequence[Cell]:
     for condition in obj.get("conditions") or ():
         if condition.get("type") == "Healthy":
             status = "Healthy" if condition.get("status") == "True" else "Unhealthy"
-            return name_of(obj), status, condition.get("message", ""), condition.get("error", "")
-    return name_of(obj), "Unknown", "", ""
+            return get_name(obj), status, condition.get("message", ""), condition.get("error", "")
+    return get_name(obj), "Unknown", "", ""
 
 
 def _format_event_source(component: str, instance: str) -> str:
@@ -67,7 +67,7 @@ def _print_event(obj: JsonObject) -> Sequence[Cell]:
         (obj.get("message") or obj.get("note") or "").strip(),
         Age(first),
         count,
-        name_of(obj),
+        get_name(obj),
     )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -104,4 +104,4 @@ def format_bool(value: bool | None) -> str:
 
 
 def print_name_and_age(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), age_of(obj)
+    return get_name(obj), age_of(obj)

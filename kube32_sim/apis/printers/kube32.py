@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import get_nested, name_of
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import GROUP
@@ -28,13 +28,13 @@ def _format_address(spec: JsonObject) -> str:
 def _print_device(obj: JsonObject) -> Sequence[Cell]:
     driver, node, phase = _format_cells(obj, "spec.driver", "status.nodeName", "status.phase")
     wide = _format_cells(obj, "status.chip", "status.podName", "spec.activation", "status.message")
-    return name_of(obj), driver, node, _format_address(get_nested_map(obj, "spec")), phase, age_of(obj), *wide
+    return get_name(obj), driver, node, _format_address(get_nested_map(obj, "spec")), phase, age_of(obj), *wide
 
 
 def _print_checkpoint(obj: JsonObject) -> Sequence[Cell]:
     cells = _format_cells(obj, "spec.podName", "spec.action", "status.phase", "status.nodeName", "status.sizeBytes")
     return (
-        name_of(obj),
+        get_name(obj),
         *cells,
         age_of(obj),
         *_format_cells(obj, "status.targetNode", "status.newPodName", "status.message"),
@@ -46,7 +46,7 @@ def _print_rollout(obj: JsonObject) -> Sequence[Cell]:
     version, phase, node, message = _format_cells(status, "version", "phase", "node", "message")
     image = get_nested_map(obj, "spec").get("sha256", "")[:12]
     updated = f"{status.get('updatedNodes', 0)}/{status.get('totalNodes', 0)}"
-    return name_of(obj), version, image, phase, node, updated, age_of(obj), message
+    return get_name(obj), version, image, phase, node, updated, age_of(obj), message
 
 
 COLUMNS = {

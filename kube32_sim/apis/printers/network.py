@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.default_classes import DEFAULT_INGRESS_CLASS_KEYS, is_default
@@ -50,7 +50,7 @@ def _print_service(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     addresses = spec.get("clusterIPs") or [spec.get("clusterIP") or "<none>"]
     return (
-        name_of(obj),
+        get_name(obj),
         spec.get("type", ""),
         addresses[0],
         _format_external_ip(spec, get_nested_map(obj, "status")),
@@ -75,7 +75,7 @@ def _list_subset_addresses(subset: JsonObject) -> list[str]:
 def _print_endpoints(obj: JsonObject) -> Sequence[Cell]:
     subsets = obj.get("subsets")
     addresses = [address for subset in subsets or () for address in _list_subset_addresses(subset)]
-    return name_of(obj), format_truncated(addresses, placeholder="") if subsets else "<none>", age_of(obj)
+    return get_name(obj), format_truncated(addresses, placeholder="") if subsets else "<none>", age_of(obj)
 
 
 def _format_slice_port(port: JsonObject) -> str:
@@ -86,7 +86,7 @@ def _format_slice_port(port: JsonObject) -> str:
 def _print_endpoint_slice(obj: JsonObject) -> Sequence[Cell]:
     addresses = [address for endpoint in obj.get("endpoints") or () for address in endpoint.get("addresses") or ()]
     ports = [_format_slice_port(port) for port in obj.get("ports") or ()]
-    return name_of(obj), obj.get("addressType", ""), format_truncated(ports), format_truncated(addresses), age_of(obj)
+    return get_name(obj), obj.get("addressType", ""), format_truncated(ports), format_truncated(addresses), age_of(obj)
 
 
 def _format_hosts(rules: Sequence[JsonObject]) -> str:
@@ -103,7 +103,7 @@ def _format_hosts(rules: Sequence[JsonObject]) -> str:
 def _print_ingress(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     return (
-        name_of(obj),
+        get_name(obj),
         spec.get("ingressClassName", "<none>"),
         _format_hosts(spec.get("rules") or ()),
         ",".join(_list_ingress_addresses(get_nested_map(obj, "status"))),
@@ -121,25 +121,25 @@ def _print_ingress_class(obj: JsonObject) -> Sequence[Cell]:
         kind = parameters.get("kind", "") + (f".{group}" if group is not None else "")
         reference = f"{kind}/{parameters.get('name', '')}"
     suffix = " (default)" if is_default(obj, DEFAULT_INGRESS_CLASS_KEYS) else ""
-    return f"{name_of(obj)}{suffix}", spec.get("controller", ""), reference, age_of(obj)
+    return f"{get_name(obj)}{suffix}", spec.get("controller", ""), reference, age_of(obj)
 
 
 def _print_network_policy(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), format_selector_or_none(get_nested_map(obj, "spec").get("podSelector")), age_of(obj)
+    return get_name(obj), format_selector_or_none(get_nested_map(obj, "spec").get("podSelector")), age_of(obj)
 
 
 def _print_service_cidr(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), ",".join(get_nested_map(obj, "spec").get("cidrs") or ()), age_of(obj)
+    return get_name(obj), ",".join(get_nested_map(obj, "spec").get("cidrs") or ()), age_of(obj)
 
 
 def _print_ip_address(obj: JsonObject) -> Sequence[Cell]:
     """Return an IPAddress's cells. As upstream, the last one is the age, which has no column."""
     parent = get_nested_map(obj, "spec").get("parentRef")
     if parent is None:
-        return name_of(obj), "<none>", age_of(obj)
+        return get_name(obj), "<none>", age_of(obj)
     group, resource = parent.get("group"), parent.get("resource", "").lower()
     path = [f"{resource}.{group}" if group else resource, parent.get("namespace"), parent.get("name", "")]
-    return name_of(obj), "/".join(part for part in path if part), age_of(obj)
+    return get_name(obj), "/".join(part for part in path if part), age_of(obj)
 
 
 COLUMNS = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_string_column, build_table, get_nested_map
@@ -44,7 +44,7 @@ def _print_node(node: JsonObject) -> Sequence[Cell]:
     status = get_nested_map(node, "status")
     info = get_nested_map(status, "nodeInfo")
     return (
-        name_of(node),
+        get_name(node),
         _format_status(node),
         _format_roles(node),
         age_of(node),
@@ -58,15 +58,15 @@ def _print_node(node: JsonObject) -> Sequence[Cell]:
 
 
 def _print_namespace(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), get_nested_map(obj, "status").get("phase", ""), age_of(obj)
+    return get_name(obj), get_nested_map(obj, "status").get("phase", ""), age_of(obj)
 
 
 def _print_lease(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), get_nested_map(obj, "spec").get("holderIdentity", ""), age_of(obj)
+    return get_name(obj), get_nested_map(obj, "spec").get("holderIdentity", ""), age_of(obj)
 
 
 def _print_runtime_class(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), obj.get("handler", ""), age_of(obj)
+    return get_name(obj), obj.get("handler", ""), age_of(obj)
 
 
 COLUMNS = {

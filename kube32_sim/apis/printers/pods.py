@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Age, Cell, Columns
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
@@ -153,7 +153,7 @@ def _print_pod(pod: JsonObject) -> Sequence[Cell]:
     summary = _summarize_pod(pod)
     total = len(spec.get("containers") or ()) + sum(map(_is_sidecar, spec.get("initContainers") or ()))
     return (
-        name_of(pod),
+        get_name(pod),
         f"{summary.ready}/{total}",
         summary.reason,
         _format_restarts(summary),
@@ -184,7 +184,7 @@ def _get_pod_row_conditions(pod: JsonObject) -> Sequence[JsonObject]:
 def _print_pod_template(obj: JsonObject) -> Sequence[Cell]:
     template = get_nested_map(obj, "template")
     return (
-        name_of(obj),
+        get_name(obj),
         *format_containers_and_images(template),
         format_labels(get_nested_map(template, "metadata").get("labels")),
     )

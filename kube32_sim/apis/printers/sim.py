@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
@@ -13,12 +13,12 @@ from kube32_sim.apis.printers.helpers import NAME, build_string_column, build_ta
 
 def _print_clock(obj: JsonObject) -> Sequence[Cell]:
     status = get_nested_map(obj, "status")
-    return name_of(obj), status.get("mode", ""), status.get("now", "")
+    return get_name(obj), status.get("mode", ""), status.get("now", "")
 
 
 def _print_fork(obj: JsonObject) -> Sequence[Cell]:
     status = get_nested_map(obj, "status")
-    return name_of(obj), status.get("server", ""), status.get("revision", ""), status.get("forkedAt", "")
+    return get_name(obj), status.get("server", ""), status.get("revision", ""), status.get("forkedAt", "")
 
 
 COLUMNS = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell, ColumnDefinition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -39,7 +39,7 @@ def _format_access_modes(modes: Sequence[str] | None) -> str:
 
 
 def _format_class_name(obj: JsonObject, default_keys: Sequence[str]) -> str:
-    return f"{name_of(obj)} (default)" if is_default(obj, default_keys) else name_of(obj)
+    return f"{get_name(obj)} (default)" if is_default(obj, default_keys) else get_name(obj)
 
 
 def _format_phase(obj: JsonObject) -> str:
@@ -51,7 +51,7 @@ def _print_volume(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     claim = spec.get("claimRef")
     return (
-        name_of(obj),
+        get_name(obj),
         get_nested_map(spec, "capacity").get("storage", "0"),
         _format_access_modes(spec.get("accessModes")),
         spec.get("persistentVolumeReclaimPolicy", ""),
@@ -69,7 +69,7 @@ def _print_claim(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     volume = spec.get("volumeName") or ""
     return (
-        name_of(obj),
+        get_name(obj),
         _format_phase(obj),
         volume,
         get_nested_map(status, "capacity").get("storage", "0") if volume else "",
@@ -99,7 +99,7 @@ def _print_attributes_class(obj: JsonObject) -> Sequence[Cell]:
 def _print_attachment(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     return (
-        name_of(obj),
+        get_name(obj),
         spec.get("attacher", ""),
         get_nested_map(spec, "source").get("persistentVolumeName", ""),
         spec.get("nodeName", ""),
@@ -109,14 +109,14 @@ def _print_attachment(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_csi_node(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), len(get_nested_map(obj, "spec").get("drivers") or ()), age_of(obj)
+    return get_name(obj), len(get_nested_map(obj, "spec").get("drivers") or ()), age_of(obj)
 
 
 def _print_csi_driver(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     requests = spec.get("tokenRequests")
     return (
-        name_of(obj),
+        get_name(obj),
         spec.get("attachRequired") is not False,
         bool(spec.get("podInfoOnMount")),
         bool(spec.get("storageCapacity")),
@@ -136,13 +136,13 @@ def _print_resource_claim(obj: JsonObject) -> Sequence[Cell]:
             states.append("reserved")
     elif not states:
         states.append("pending")
-    return name_of(obj), ",".join(states), age_of(obj)
+    return get_name(obj), ",".join(states), age_of(obj)
 
 
 def _print_resource_slice(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     pool = get_nested_map(spec, "pool").get("name", "")
-    return name_of(obj), spec.get("nodeName", ""), spec.get("driver", ""), pool, age_of(obj)
+    return get_name(obj), spec.get("nodeName", ""), spec.get("driver", ""), pool, age_of(obj)
 
 
 _VOLUME_MODE = build_string_column("VolumeMode", "Whether the volume is a file system or a block device.", wide=True)

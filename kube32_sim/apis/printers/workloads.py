@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.tables import Age, Cell, Columns, epoch_seconds, human_duration
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.tables import Age, Cell, Columns, human_duration, to_epoch_seconds
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.printers.helpers import (
@@ -35,7 +35,7 @@ _JOB_CONDITIONS = ("Complete", "Failed", "Suspended", "FailureTarget", "SuccessC
 def _print_deployment(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
-        name_of(obj),
+        get_name(obj),
         f"{int_or_zero(status.get('readyReplicas'))}/{int_or_zero(spec.get('replicas'))}",
         int_or_zero(status.get("updatedReplicas")),
         int_or_zero(status.get("availableReplicas")),
@@ -48,7 +48,7 @@ def _print_deployment(obj: JsonObject) -> Sequence[Cell]:
 def _build_replica_cells(obj: JsonObject) -> tuple[Cell, ...]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
-        name_of(obj),
+        get_name(obj),
         int_or_zero(spec.get("replicas")),
         int_or_zero(status.get("replicas")),
         int_or_zero(status.get("readyReplicas")),
@@ -69,7 +69,7 @@ def _print_stateful_set(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     ready = int_or_zero(get_nested_map(obj, "status").get("readyReplicas"))
     return (
-        name_of(obj),
+        get_name(obj),
         f"{ready}/{int_or_zero(spec.get('replicas'))}",
         age_of(obj),
         *format_containers_and_images(get_nested_map(spec, "template")),
@@ -79,7 +79,7 @@ def _print_stateful_set(obj: JsonObject) -> Sequence[Cell]:
 def _print_daemon_set(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
-        name_of(obj),
+        get_name(obj),
         int_or_zero(status.get("desiredNumberScheduled")),
         int_or_zero(status.get("currentNumberScheduled")),
         int_or_zero(status.get("numberReady")),
@@ -114,14 +114,14 @@ def _format_duration(status: JsonObject) -> Cell:
         return ""
     if not completed:
         return Age(started)
-    start, end = epoch_seconds(started), epoch_seconds(completed)
+    start, end = to_epoch_seconds(started), to_epoch_seconds(completed)
     return "<unknown>" if start is None or end is None else human_duration(end - start)
 
 
 def _print_job(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
-        name_of(obj),
+        get_name(obj),
         _format_job_status(obj),
         _format_completions(spec, status),
         _format_duration(status),
@@ -136,7 +136,7 @@ def _print_cron_job(obj: JsonObject) -> Sequence[Cell]:
     job = get_nested_map(spec, "jobTemplate", "spec")
     last = status.get("lastScheduleTime")
     return (
-        name_of(obj),
+        get_name(obj),
         spec.get("schedule", ""),
         spec.get("timeZone", "<none>"),
         format_bool(spec.get("suspend")),
@@ -151,7 +151,7 @@ def _print_cron_job(obj: JsonObject) -> Sequence[Cell]:
 def _print_controller_revision(obj: JsonObject) -> Sequence[Cell]:
     owners = obj["metadata"].get("ownerReferences") or ()
     owner = next((owner for owner in owners if owner.get("controller")), None)
-    return name_of(obj), _format_owner(owner) if owner else "<none>", int_or_zero(obj.get("revision")), age_of(obj)
+    return get_name(obj), _format_owner(owner) if owner else "<none>", int_or_zero(obj.get("revision")), age_of(obj)
 
 
 def _format_owner(owner: JsonObject) -> str:
@@ -164,7 +164,7 @@ def _format_owner(owner: JsonObject) -> str:
 def _print_disruption_budget(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     return (
-        name_of(obj),
+        get_name(obj),
         str(spec.get("minAvailable", "N/A")),
         str(spec.get("maxUnavailable", "N/A")),
         int_or_zero(get_nested_map(obj, "status").get("disruptionsAllowed")),
@@ -174,7 +174,7 @@ def _print_disruption_budget(obj: JsonObject) -> Sequence[Cell]:
 
 def _print_priority_class(obj: JsonObject) -> Sequence[Cell]:
     preemption = obj.get("preemptionPolicy", "")
-    return name_of(obj), int_or_zero(obj.get("value")), bool(obj.get("globalDefault")), age_of(obj), preemption
+    return get_name(obj), int_or_zero(obj.get("value")), bool(obj.get("globalDefault")), age_of(obj), preemption
 
 
 _REPLICA_COLUMNS = build_table(

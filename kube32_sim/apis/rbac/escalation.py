@@ -14,7 +14,7 @@ from typing import Protocol
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import MASTERS_GROUP, Attributes, Authorizer
 from kube32_sim.apimachinery.errors import ApiError, format_aggregate, go_list, go_value
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import GROUP
@@ -177,7 +177,7 @@ def check_role(obj: JsonObject, old: JsonObject | None, context: AuthorizationCo
             _confirm_no_escalation(FULL_AUTHORITY, context, plural, obj)
         except ApiError:
             reason = "must have cluster-admin privileges to use the aggregationRule"
-            raise errors.forbidden(GROUP, plural, name_of(obj), reason) from None
+            raise errors.forbidden(GROUP, plural, get_name(obj), reason) from None
 
 
 def check_binding(obj: JsonObject, old: JsonObject | None, context: AuthorizationContext, plural: str) -> None:
@@ -197,7 +197,7 @@ def check_binding(obj: JsonObject, old: JsonObject | None, context: Authorizatio
     if error and roles:
         raise errors.not_found(GROUP, roles, role)
     if error:
-        raise errors.forbidden(GROUP, plural, name_of(obj), error)
+        raise errors.forbidden(GROUP, plural, get_name(obj), error)
     _confirm_no_escalation(rules, context, plural, obj)
 
 
@@ -235,4 +235,4 @@ def _confirm_no_escalation(
     )
     if resolution_errors:
         text += f"; resolution errors: [{format_aggregate(resolution_errors)}]"
-    raise errors.forbidden(GROUP, plural, name_of(obj), text)
+    raise errors.forbidden(GROUP, plural, get_name(obj), text)

@@ -240,7 +240,7 @@ def _validate_share_id(device: JsonObject, path: str) -> list[FieldError]:
     uid = device.get("shareID")
     if uid is None or re.fullmatch("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", uid):
         return []
-    length = names.byte_length(uid)
+    length = names.count_utf8_bytes(uid)
     problem = "invalid UUID format" if length == 36 else f"invalid UUID length: {length}"
     return [invalid_value(f"{path}.shareID", uid, f"error validating uid: {problem}")]
 

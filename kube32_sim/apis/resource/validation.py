@@ -64,7 +64,7 @@ def validate_dns_label(name: str, path: str) -> list[FieldError]:
 
 def validate_length(text: str, maximum: int, path: str) -> list[FieldError]:
     """Limit the length of a string in bytes."""
-    return [too_long(path, maximum)] if names.byte_length(text) > maximum else []
+    return [too_long(path, maximum)] if names.count_utf8_bytes(text) > maximum else []
 
 
 def validate_pool_name(name: str, path: str) -> list[FieldError]:

@@ -18,7 +18,7 @@ SCHEDULER_LABEL = f"{GROUP}/scheduler-profile"  # also on the Clock
 
 
 def definitions() -> dict[str, JsonObject]:
-    """Return the group's schemas by qualified name, in the format of `apimachinery.schema.all_definitions`."""
+    """Return the group's schemas by qualified name, in the format of `apimachinery.schema.get_all_definitions`."""
     return {f"{PREFIX}.{name}": entry for module in _TYPES for name, entry in module.definitions().items()}
 
 

@@ -1,4 +1,4 @@
-"""Helpers that build `sim.kube32.io` schemas in the format of `apimachinery.schema.all_definitions`."""
+"""Helpers that build `sim.kube32.io` schemas in the format of `apimachinery.schema.get_all_definitions`."""
 
 from __future__ import annotations
 

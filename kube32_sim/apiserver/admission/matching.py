@@ -205,14 +205,14 @@ class RequestMatcher(NamedTuple):
         return _selector_matches(self.namespaces, get_namespace(request, cluster))
 
 
-def namespace_name(request: AdmissionAttributes) -> str:
+def get_namespace_name(request: AdmissionAttributes) -> str:
     """Return the request's namespace for admission. For a Namespace object, this is its own name."""
     return request.namespace or (request.name if request.resource_type.group_resource == NAMESPACES else "")
 
 
 def get_namespace(request: AdmissionAttributes, cluster: ObjectReader) -> JsonObject:
     """Return the request's Namespace object, or raise a 404 ApiError."""
-    name = namespace_name(request)
+    name = get_namespace_name(request)
     namespace = cluster.get(NAMESPACES, "", name)
     if namespace is None:
         raise not_found("", "namespaces", name)

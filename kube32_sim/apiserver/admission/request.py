@@ -139,9 +139,9 @@ class PolicyDispatcher(Protocol):
         """Validate the request and return warnings. Raise ApiError to deny it."""
 
 
-def group_version_kind(resource_type: ResourceType) -> JsonObject:
+def build_group_version_kind(resource_type: ResourceType) -> JsonObject:
     return {"group": resource_type.group, "version": resource_type.version, "kind": resource_type.kind}
 
 
-def group_version_resource(resource_type: ResourceType) -> JsonObject:
+def build_group_version_resource(resource_type: ResourceType) -> JsonObject:
     return {"group": resource_type.group, "version": resource_type.version, "resource": resource_type.plural}

@@ -83,13 +83,13 @@ def _parse_identity(certificate: bytes) -> _CertificateIdentity:
     parsed = x509.load_der_x509_certificate(certificate)
     start, end = parsed.not_valid_before_utc.timestamp(), parsed.not_valid_after_utc.timestamp()
 
-    def subject_values(oid: ObjectIdentifier) -> list[str]:
+    def list_subject_values(oid: ObjectIdentifier) -> list[str]:
         return [str(attribute.value) for attribute in parsed.subject.get_attributes_for_oid(oid)]
 
-    names, uids = subject_values(NameOID.COMMON_NAME), subject_values(ObjectIdentifier(UID_OID))
+    names, uids = list_subject_values(NameOID.COMMON_NAME), list_subject_values(ObjectIdentifier(UID_OID))
     if not names or not names[-1]:
         return _CertificateIdentity(None, start, end)
-    groups = (*subject_values(NameOID.ORGANIZATION_NAME), "system:authenticated")
+    groups = (*list_subject_values(NameOID.ORGANIZATION_NAME), "system:authenticated")
     extra = {CREDENTIAL_ID_KEY: [f"X509SHA256={parsed.fingerprint(SHA256()).hex()}"]}
     return _CertificateIdentity(
         User(names[-1], uids[0] if uids else "", groups, extra, has_client_certificate=True), start, end

@@ -16,7 +16,7 @@ from multidict import CIMultiDictProxy
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import MASTERS_GROUP, UNAUTHENTICATED_GROUP, Attributes, Authorizer
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.users import ANONYMOUS, SERVICE_ACCOUNT_PREFIX, User, service_account_groups
+from kube32_sim.apimachinery.users import ANONYMOUS, SERVICE_ACCOUNT_PREFIX, User, get_service_account_groups
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apiserver.authorization import authorize
@@ -60,13 +60,13 @@ def impersonate(
         for attributes in _build_attributes(target, "impersonate", ""):
             authorize(authorizer, user, attributes)
     except ApiError:
-        modes = _candidate_modes(user, target)
+        modes = _iter_candidate_modes(user, target)
         if not any(_is_mode_allowed(user, target, authorizer, request_attributes, mode) for mode in modes):
             raise
         if target.node:
             groups = [NODES_GROUP]
     if target.account and not groups:
-        groups = service_account_groups(target.account[0])
+        groups = get_service_account_groups(target.account[0])
     return replace(target.user, groups=_add_implicit_group(target.user.name, groups))
 
 
@@ -91,7 +91,7 @@ def _sanitize_header(header: str) -> str:
     return header.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
-def _candidate_modes(user: User, impersonated: ImpersonatedUser) -> Iterator[str]:
+def _iter_candidate_modes(user: User, impersonated: ImpersonatedUser) -> Iterator[str]:
     if impersonated.node:
         if impersonated.has_only_name:
             if _split_service_account(user.name) and list(user.extra.get(NODE_NAME_KEY, ())) == [impersonated.node]:
@@ -111,7 +111,7 @@ def _is_mode_allowed(
     if not authorizer.decide(user, attributes._replace(verb=verb)).allowed:
         return False
     required = list(_build_attributes(impersonated, f"impersonate:{mode}", AUTHENTICATION_GROUP))
-    if mode == "associated-node":  # `_candidate_modes` has already checked the node name
+    if mode == "associated-node":  # `_iter_candidate_modes` has already checked the node name
         required = [permission._replace(name="*") for permission in required]
     return all(authorizer.decide(user, permission).allowed for permission in required)
 

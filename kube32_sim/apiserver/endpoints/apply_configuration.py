@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.redaction import is_sensitive, redact_message
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation as strictness
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value, undecodable_body_error
+from kube32_sim.apimachinery.serializer.decode import DecodeError, build_undecodable_body_error, decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 
@@ -25,27 +25,27 @@ def _parse(data: bytes) -> tuple[Any, list[str]]:
                 return value, []
     except jsontext.JsonError as error:
         if str(error) == jsontext.MAX_DEPTH_MSG:
-            raise _malformed_body_error(error) from None
+            raise _build_malformed_body_error(error) from None
     try:
         value, duplicates = yamltext.loads(data)
         jsontext.encode_within_limits(value)
     except (yamltext.YamlError, jsontext.JsonError) as error:
-        raise _malformed_body_error(error) from None
+        raise _build_malformed_body_error(error) from None
     return value, duplicates
 
 
-def _malformed_body_error(error: Exception) -> errors.ApiError:
+def _build_malformed_body_error(error: Exception) -> errors.ApiError:
     prefix = "error converting YAML to JSON: " if str(error).startswith("yaml: ") else ""
     return errors.bad_request(f"error decoding YAML: {prefix}{error}")
 
 
-def _not_an_object_error(value: Any) -> errors.ApiError:
+def _build_not_an_object_error(value: Any) -> errors.ApiError:
     names = {list: "array", str: "string", bool: "bool"}
     reason = f"cannot unmarshal {names.get(value.__class__, 'number')} into Go value of type map[string]interface {{}}"
     return errors.bad_request(f"error decoding YAML: error unmarshaling JSON: while decoding JSON: json: {reason}")
 
 
-def _duplicate_keys_error(duplicates: list[str]) -> errors.ApiError:
+def _build_duplicate_keys_error(duplicates: list[str]) -> errors.ApiError:
     details = "".join(f"\n  {message}" for message in duplicates)
     reason = f"error converting YAML to JSON: yaml: unmarshal errors:{details}"
     return errors.bad_request(f"error strict decoding YAML: {reason}")
@@ -63,13 +63,13 @@ class ApplyConfiguration:
                 redact_message(error.message) if is_sensitive(resource_type) else error.message
             ) from None
         if value is not None and not isinstance(value, dict):
-            raise _not_an_object_error(value)
+            raise _build_not_an_object_error(value)
         self.value: JsonObject = value or {}
         self.warnings: list[str] = [] if field_validation == strictness.IGNORE else list(duplicates)
         self._resource_type = resource_type
         self._check_type(self.value.pop("apiVersion", ""), self.value.pop("kind", ""))
         if duplicates and field_validation == strictness.STRICT:
-            raise _duplicate_keys_error(duplicates)
+            raise _build_duplicate_keys_error(duplicates)
 
     def _check_type(self, api_version: Any, kind: Any) -> None:
         resource_type = self._resource_type
@@ -88,7 +88,7 @@ class ApplyConfiguration:
                 obj, resource_type.schema, lenient=resource_type.lenient, warnings=self.warnings
             )
         except DecodeError as error:
-            raise undecodable_body_error(
+            raise build_undecodable_body_error(
                 resource_type.kind, resource_type.version, resource_type.kind, str(error)
             ) from None
         for path in unknown:

@@ -16,7 +16,7 @@ from aiohttp import web
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import Attributes
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import rfc3339_micro
+from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
 from kube32_sim.apiserver.authorization import authorize
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import build_response
@@ -102,7 +102,7 @@ async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
 
 def _default_renew_time(registry: Registry, lease: JsonObject) -> None:
     if "renewTime" not in lease["spec"]:
-        lease["spec"]["renewTime"] = rfc3339_micro(registry.clock.now())
+        lease["spec"]["renewTime"] = format_rfc3339_micro(registry.clock.now())
 
 
 def _build_attributes(request: WriteRequest, verb: str, subresource: str = "") -> Attributes:

@@ -18,8 +18,8 @@ from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode import (
     DecodeError,
     InexactNumberError,
+    build_undecodable_body_error,
     decode_value,
-    undecodable_body_error,
 )
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -37,7 +37,7 @@ _MAX_SUMMARY_BYTES = 30
 @cache
 def build_body_type(group: str, version: str, kind: str) -> ResourceType:
     """Build a ResourceType for a kind that appears only in request bodies, such as Binding or Scale."""
-    key = schema.key_for(group, version, kind) or ""
+    key = schema.find_definition_key(group, version, kind) or ""
     return ResourceType(group, version, kind, plural="", singular="", namespaced=True, schema=key, verbs=())
 
 
@@ -69,7 +69,7 @@ def decode_body(
     try:
         body = _parse_body(data, media, (resource_type.api_version, resource_type.kind))
     except _UnreadableBodyError as error:
-        raise _unrecognized_body_error(data, resource_type, str(error)) from None
+        raise _build_unrecognized_body_error(data, resource_type, str(error)) from None
     try:
         _check_type(body, resource_type)
     except ApiError as error:
@@ -81,7 +81,7 @@ def decode_body(
         return obj, body.warnings
     strict_errors = _collect_strict_errors(body, unknown)
     if strict_errors and field_validation == strictness.STRICT:
-        raise undecodable_body_error(
+        raise build_undecodable_body_error(
             resource_type.kind, resource_type.version, resource_type.kind, strictness.format_strict_error(strict_errors)
         )
     return obj, strict_errors + body.warnings
@@ -177,7 +177,7 @@ def _pop_type_field(value: JsonObject, name: str) -> str:
     )
 
 
-def _unrecognized_body_error(data: bytes, resource_type: ResourceType, reason: str) -> ApiError:
+def _build_unrecognized_body_error(data: bytes, resource_type: ResourceType, reason: str) -> ApiError:
     summary = _summarize_body(data)
     if is_sensitive(resource_type):
         reason, summary = redact_message(reason), REDACTED
@@ -206,11 +206,11 @@ def _check_type(body: _ParsedBody, resource_type: ResourceType) -> None:
     if api_version == resource_type.api_version and kind == resource_type.kind:
         return
     if not resource_type.unstructured:
-        reason = groupkinds.kind_mismatch_message(api_version, kind, resource_type.group, resource_type.kind)
+        reason = groupkinds.describe_kind_mismatch(api_version, kind, resource_type.group, resource_type.kind)
         if reason is not None:
-            raise undecodable_body_error(kind, api_version, resource_type.kind, reason)
+            raise build_undecodable_body_error(kind, api_version, resource_type.kind, reason)
     if api_version != resource_type.api_version and resource_type.kind not in _ANY_VERSION_KINDS:
-        raise groupkinds.version_mismatch_error(api_version, resource_type.api_version)
+        raise groupkinds.build_version_mismatch_error(api_version, resource_type.api_version)
 
 
 def _find_unknown_fields(body: _ParsedBody, resource_type: ResourceType) -> list[str]:
@@ -232,9 +232,9 @@ def _require_type_meta(body: _ParsedBody, resource_type: ResourceType) -> None:
     """Require the explicit apiVersion and kind that a custom resource must have."""
     if not body.kind:
         text = body.data.decode("utf-8", "replace")
-        raise _unrecognized_body_error(body.data, resource_type, f"Object 'Kind' is missing in '{text}'")
+        raise _build_unrecognized_body_error(body.data, resource_type, f"Object 'Kind' is missing in '{text}'")
     if not body.api_version:
-        raise groupkinds.version_mismatch_error("", resource_type.api_version)
+        raise groupkinds.build_version_mismatch_error("", resource_type.api_version)
 
 
 def _decode(body: _ParsedBody, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
@@ -255,7 +255,7 @@ def _decode(body: _ParsedBody, resource_type: ResourceType) -> tuple[JsonObject,
         body.exact = True
         return _decode(body, resource_type)
     except DecodeError as error:
-        raise undecodable_body_error(
+        raise build_undecodable_body_error(
             resource_type.kind, resource_type.version, resource_type.kind, str(error)
         ) from None
 

@@ -12,7 +12,7 @@ import orjson
 
 from kube32_sim.apimachinery.errors import method_not_allowed, path_not_found
 from kube32_sim.apimachinery.paths import RequestInfo
-from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource, version_rank
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource, compute_version_rank
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import GROUP_ORDER
@@ -42,13 +42,13 @@ def build_version_info() -> JsonObject:
     }
 
 
-def sorted_group_versions(table: ResourceTable) -> dict[str, list[str]]:
+def list_sorted_group_versions(table: ResourceTable) -> dict[str, list[str]]:
     """Map each group to its versions, preferred first. Built-in groups sort by priority, then others by name."""
     groups = table.groups()
     builtin = [group for group in GROUP_ORDER if group in groups]
     others = sorted(group for group in groups if group not in GROUP_ORDER)
     ordered = {group: groups[group] for group in builtin}
-    ordered.update((group, sorted(groups[group], key=version_rank)) for group in others)
+    ordered.update((group, sorted(groups[group], key=compute_version_rank)) for group in others)
     return ordered
 
 
@@ -68,31 +68,31 @@ def _build_group(group: str, versions: list[str]) -> JsonObject:
 
 def build_group_list(table: ResourceTable) -> JsonObject:
     """Build the APIGroupList for `/apis`."""
-    groups = [_build_group(group, versions) for group, versions in sorted_group_versions(table).items() if group]
+    groups = [_build_group(group, versions) for group, versions in list_sorted_group_versions(table).items() if group]
     return {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}
 
 
 def build_api_group(table: ResourceTable, group: str) -> JsonObject:
     """Build the APIGroup for `/apis/GROUP`, or raise a 404 ApiError."""
-    versions = sorted_group_versions(table).get(group)
+    versions = list_sorted_group_versions(table).get(group)
     if not versions:
         raise path_not_found()
     return {"kind": "APIGroup", "apiVersion": "v1", **_build_group(group, versions)}
 
 
-def _sorted_types(table: ResourceTable, group: str, version: str) -> list[ResourceType]:
+def _list_sorted_types(table: ResourceTable, group: str, version: str) -> list[ResourceType]:
     return sorted(table.resource_types(group, version), key=lambda resource_type: resource_type.plural)
 
 
 GroupResources = Collection[tuple[str, str]]
 
 
-def _allowed_verbs(resource_type: ResourceType, read_only: GroupResources) -> tuple[str, ...]:
+def _get_allowed_verbs(resource_type: ResourceType, read_only: GroupResources) -> tuple[str, ...]:
     verbs = resource_type.verbs
     return tuple(verb for verb in verbs if verb in READ_VERBS) if resource_type.group_resource in read_only else verbs
 
 
-def storage_version_hash(resource_type: ResourceType) -> str:
+def compute_storage_version_hash(resource_type: ResourceType) -> str:
     """Return the storageVersionHash of a resource type, which must be given in its storage version."""
     gvk = f"{resource_type.group}/{resource_type.version}/{resource_type.kind}".encode()
     return base64.b64encode(hashlib.sha256(gvk).digest()[:8]).decode()
@@ -100,14 +100,16 @@ def storage_version_hash(resource_type: ResourceType) -> str:
 
 def build_resource_list(table: ResourceTable, group: str, version: str, read_only: GroupResources = ()) -> JsonObject:
     """Build the APIResourceList of a group version. Resources in `read_only` list only their read verbs."""
-    resource_types = _sorted_types(table, group, version)
+    resource_types = _list_sorted_types(table, group, version)
     if not resource_types:
         raise path_not_found()
     resources = []
     for resource_type in resource_types:
         entry = _build_resource(resource_type, read_only)
         if resource_type.stored and "watch" in resource_type.verbs:
-            entry["storageVersionHash"] = storage_version_hash(table.by_group_resource(resource_type.group_resource))
+            entry["storageVersionHash"] = compute_storage_version_hash(
+                table.by_group_resource(resource_type.group_resource)
+            )
         resources.append(entry)
         resources.extend(_build_subresource(resource_type, sub) for sub in resource_type.subresources)
     api_version = {"apiVersion": "v1"} if group else {}
@@ -125,7 +127,7 @@ def _build_resource(resource_type: ResourceType, read_only: GroupResources) -> J
         "singularName": resource_type.singular,
         "namespaced": resource_type.namespaced,
         "kind": resource_type.kind,
-        "verbs": _allowed_verbs(resource_type, read_only),
+        "verbs": _get_allowed_verbs(resource_type, read_only),
     }
     return {**entry, **_build_aliases(resource_type)}
 
@@ -161,20 +163,20 @@ def build_aggregated_discovery(table: ResourceTable, *, core: bool, read_only: G
                     "version": name,
                     "resources": [
                         _build_aggregated_resource(resource_type, read_only)
-                        for resource_type in _sorted_types(table, group, name)
+                        for resource_type in _list_sorted_types(table, group, name)
                     ],
                     "freshness": "Current",
                 }
                 for name in versions
             ],
         }
-        for group, versions in sorted_group_versions(table).items()
+        for group, versions in list_sorted_group_versions(table).items()
         if core == (not group)
     ]
     return {"kind": "APIGroupDiscoveryList", "apiVersion": "apidiscovery.k8s.io/v2", "metadata": {}, "items": items}
 
 
-def _response_kind(resource_type: ResourceType, kind: str, group: str, version: str) -> JsonObject:
+def _build_response_kind(resource_type: ResourceType, kind: str, group: str, version: str) -> JsonObject:
     """Build the `responseKind` field of an aggregated discovery entry.
 
     As in upstream, an empty group and version default to those of the resource only for custom resources.
@@ -187,17 +189,17 @@ def _response_kind(resource_type: ResourceType, kind: str, group: str, version: 
 def _build_aggregated_resource(resource_type: ResourceType, read_only: GroupResources) -> JsonObject:
     entry: JsonObject = {
         "resource": resource_type.plural,
-        "responseKind": _response_kind(resource_type, resource_type.kind, "", ""),
+        "responseKind": _build_response_kind(resource_type, resource_type.kind, "", ""),
         "scope": "Namespaced" if resource_type.namespaced else "Cluster",
         "singularResource": resource_type.singular,
-        "verbs": _allowed_verbs(resource_type, read_only),
+        "verbs": _get_allowed_verbs(resource_type, read_only),
         **_build_aliases(resource_type),
     }
     if resource_type.subresources:
         entry["subresources"] = [
             {
                 "subresource": sub.name,
-                "responseKind": _response_kind(resource_type, sub.kind, sub.group, sub.version),
+                "responseKind": _build_response_kind(resource_type, sub.kind, sub.group, sub.version),
                 "verbs": sub.verbs,
             }
             for sub in resource_type.subresources
@@ -208,7 +210,7 @@ def _build_aggregated_resource(resource_type: ResourceType, read_only: GroupReso
 def build_root_paths(table: ResourceTable, extra_paths: Iterable[str]) -> JsonObject:
     """Build the path index served at `/` from the API groups and `extra_paths`."""
     paths = ["/apis/", *extra_paths]
-    for group, versions in sorted_group_versions(table).items():
+    for group, versions in list_sorted_group_versions(table).items():
         base = f"/apis/{group}" if group else "/api"
         paths += [base, *(f"{base}/{version}" for version in versions)]
     return {"paths": sorted({"/apis", *paths})}

@@ -19,13 +19,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis import conversion
 from kube32_sim.apiserver.endpoints.responses import LazyList, encode_protobuf_frame
-from kube32_sim.apiserver.registry.field_manager import new_empty_object
+from kube32_sim.apiserver.registry.field_manager import build_empty_object
 from kube32_sim.apiserver.registry.lists import Page
 from kube32_sim.storage.objects import StoredObject
 
 
 @lru_cache(maxsize=4096)
-def _type_meta_prefix(kind: str, api_version: str) -> bytes:
+def _encode_type_meta_prefix(kind: str, api_version: str) -> bytes:
     return b'{"kind":"%b","apiVersion":"%b",' % (kind.encode(), api_version.encode())
 
 
@@ -55,7 +55,7 @@ class VersioningCodec:
             if self.is_storage_version(resource_type)
             else orjson.dumps(conversion.from_storage_version(resource_type, stored.object()))
         )
-        return _type_meta_prefix(resource_type.kind, resource_type.api_version) + raw[1:]
+        return _encode_type_meta_prefix(resource_type.kind, resource_type.api_version) + raw[1:]
 
     def to_storage_version(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
         """Convert an object from the resource type's version to the storage version."""
@@ -103,7 +103,7 @@ def build_lazy_list(response_format: ResponseFormat, resource_type: ResourceType
 def _build_bookmark_object(resource_type: ResourceType, metadata: JsonObject) -> JsonObject:
     """Build the zero value of a kind as Go serializes it, with the given metadata."""
     header = {"kind": resource_type.kind, "apiVersion": resource_type.api_version, "metadata": {}}
-    return {**header, **new_empty_object(resource_type), "metadata": metadata}
+    return {**header, **build_empty_object(resource_type), "metadata": metadata}
 
 
 class JsonFormat:
@@ -130,7 +130,7 @@ class JsonFormat:
         meta = tables.encode_list_meta(str(page.revision), page.continue_token, page.remaining)
         if resource_type.unstructured and not page.continue_token:
             meta = b'{"continue":"",' + meta[1:]  # Go omits an empty `continue` only in typed lists
-        type_meta = _type_meta_prefix(resource_type.list_kind, resource_type.api_version)
+        type_meta = _encode_type_meta_prefix(resource_type.list_kind, resource_type.api_version)
         head = type_meta + b'"metadata":' + meta + b',"items":['
         if self._codec.is_storage_version(resource_type) and not resource_type.unstructured:
             items = [stored.raw for stored in page.items]
@@ -211,7 +211,7 @@ class TableFormat:
         stored.table_row = (resource_type, template)
         return template
 
-    def _embedded_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
+    def _encode_embedded_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
         if self._include == "Metadata":
             return stored.metadata_raw()
         return self._codec.encode_object(resource_type, stored) if self._include == "Object" else b""
@@ -219,7 +219,7 @@ class TableFormat:
     def _encode_table(self, resource_type: ResourceType, stored: StoredObject, columns: tables.Columns | None) -> bytes:
         return tables.encode_single_row_table(
             self._get_row_template(resource_type, stored),
-            self._embedded_object(resource_type, stored),
+            self._encode_embedded_object(resource_type, stored),
             columns,
             str(stored.revision),
             self._include,
@@ -242,7 +242,7 @@ class TableFormat:
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes:
         rows = [
-            (self._get_row_template(resource_type, stored), self._embedded_object(resource_type, stored))
+            (self._get_row_template(resource_type, stored), self._encode_embedded_object(resource_type, stored))
             for stored in page.items
         ]
         return tables.encode_table(
@@ -261,7 +261,7 @@ class TableFormat:
         for stored in page.items:
             template, embedded = (
                 self._get_row_template(resource_type, stored),
-                self._embedded_object(resource_type, stored),
+                self._encode_embedded_object(resource_type, stored),
             )
             yield tables.encode_table_row(template, embedded, self._include, now, self._version)
 

@@ -11,7 +11,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors, options
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import annotations_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.paths import Query
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import API_VERSION, CONTROL_PLANE_LABEL, FIRMWARE_BLOB, FIRMWARE_SLOT, GROUP, is_sha256
@@ -77,11 +77,11 @@ class Kube32Handler:
         nodes = (
             node.object() for node in self._registry.store.list(("", "nodes")) if CONTROL_PLANE_LABEL in node.labels
         )
-        return "ota_0" if any(annotations_of(node).get(FIRMWARE_SLOT) == "ota_1" for node in nodes) else "ota_1"
+        return "ota_0" if any(get_annotations(node).get(FIRMWARE_SLOT) == "ota_1" for node in nodes) else "ota_1"
 
     def _read_firmware(self, start: int, end: int) -> bytes:
         first = start - start % PART_BYTES
-        data = b"".join(self._blobs.read(_part_name(offset)) for offset in range(first, end, PART_BYTES))
+        data = b"".join(self._blobs.read(_format_part_name(offset)) for offset in range(first, end, PART_BYTES))
         return data[start - first : end - first]
 
     def _download_firmware(self, query: Query) -> bytes:
@@ -122,7 +122,7 @@ class Kube32Handler:
         first = offset - offset % PART_BYTES
         data = self._read_firmware(first, offset) + data
         for start in range(0, len(data), PART_BYTES):
-            await self._blobs.write(_part_name(first + start), data[start : start + PART_BYTES])
+            await self._blobs.write(_format_part_name(first + start), data[start : start + PART_BYTES])
         await self._blobs.write(FIRMWARE_BLOB, **status)
 
     async def _verify_firmware(self, image: bytes, status: JsonObject) -> JsonObject:
@@ -140,7 +140,7 @@ class Kube32Handler:
 
     async def _discard_firmware(self) -> None:
         for rollout in filter(is_rollout_active, self._registry.lookup.list((GROUP, "firmwarerollouts"))):
-            message = f"FirmwareRollout {name_of(rollout)} is in progress; wait for it to finish, or delete it"
+            message = f"FirmwareRollout {get_name(rollout)} is in progress; wait for it to finish, or delete it"
             raise ApiError(409, "Conflict", message)
         await self._delete_blobs()
 
@@ -149,7 +149,7 @@ class Kube32Handler:
             await self._blobs.delete(name)
 
 
-def _part_name(offset: int) -> str:
+def _format_part_name(offset: int) -> str:
     return f"{FIRMWARE_BLOB}-{offset // PART_BYTES:03}"
 
 

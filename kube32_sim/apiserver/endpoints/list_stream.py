@@ -35,7 +35,7 @@ CHUNK_BYTES = 256 << 10
 SMALL_CHUNK_BYTES = 32 << 10  # for formats that are slow to encode, to limit event loop stalls
 
 
-def joined_size(parts: Sequence[bytes]) -> int:
+def compute_joined_size(parts: Sequence[bytes]) -> int:
     """Return the length of the parts when joined with commas."""
     return sum(map(len, parts)) + len(parts) - 1
 
@@ -68,7 +68,7 @@ async def send_list(
     eager = len(page.items) <= MAX_EAGER_ITEMS
     if eager and isinstance(response_format, JsonFormat) and accepted.encoding == "json":
         parts = response_format.encode_list_parts(resource_type, page)
-        if joined_size(parts) < STREAMING_THRESHOLD:
+        if compute_joined_size(parts) < STREAMING_THRESHOLD:
             return build_response(b",".join(parts))
         if not pretty and not accepts_gzip(request):
             return await _send_json(request, headers, parts)
@@ -84,7 +84,7 @@ async def send_list(
 
 async def _send_json(request: web.BaseRequest, headers: CIMultiDict[str], parts: Sequence[bytes]) -> web.StreamResponse:
     response = web.StreamResponse(headers=headers)
-    response.content_length = joined_size(parts)
+    response.content_length = compute_joined_size(parts)
     await response.prepare(request)
     for chunk in join_in_chunks(parts):
         await response.write(chunk)

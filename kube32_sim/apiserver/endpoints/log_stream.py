@@ -12,7 +12,7 @@ from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.log_store import LogLine, LogStore
-from kube32_sim.apiserver.registry.logs import ContainerLog, ContainerRun, current_run, format_lines
+from kube32_sim.apiserver.registry.logs import ContainerLog, ContainerRun, format_lines, get_current_run
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
 
@@ -88,7 +88,8 @@ class LogStream:
             if kind == "DELETED":
                 self.end()
             elif (
-                not self._exited and current_run(stored.object(), self._container_run.container) != self._container_run
+                not self._exited
+                and get_current_run(stored.object(), self._container_run.container) != self._container_run
             ):
                 self._exited = True
                 if self._uploaded:

@@ -132,12 +132,12 @@ class NonResourceHandler:
         """
         checks = {name: self._run_check(prefix, name) for name in _CHECKS[prefix]}
         if check:
-            return _health_response(checks[check], b"ok", b"not ready\n") if check in checks else None
+            return _build_health_response(checks[check], b"ok", b"not ready\n") if check in checks else None
         excluded = query.get("exclude", ())
         ok = all(passed or name in excluded for name, passed in checks.items())
         report = "".join(f"{_format_check(name, passed, name in excluded)}\n" for name, passed in checks.items())
         report += f"{prefix} check {'passed' if ok else 'failed'}\n"
-        return _health_response(ok, report.encode() if "verbose" in query else b"ok", report.encode())
+        return _build_health_response(ok, report.encode() if "verbose" in query else b"ok", report.encode())
 
     def _run_check(self, prefix: str, check: str) -> bool:
         if check in _STORE_CHECKS:
@@ -168,5 +168,5 @@ def _format_check(name: str, passed: bool, excluded: bool) -> str:
     return f"[+]{name} ok" if passed else f"[-]{name} failed: reason withheld"
 
 
-def _health_response(ok: bool, passed: bytes, failed: bytes) -> NonResourceResponse:
+def _build_health_response(ok: bool, passed: bytes, failed: bytes) -> NonResourceResponse:
     return NonResourceResponse(passed, TEXT_CONTENT_TYPE) if ok else NonResourceResponse(failed, TEXT_CONTENT_TYPE, 503)

@@ -9,7 +9,7 @@ import orjson
 from kube32_sim.apimachinery import errors, groupkinds
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.managedfields.gotext import format_value
-from kube32_sim.apimachinery.meta import get_nested, managed_fields_of, without_managed_fields
+from kube32_sim.apimachinery.meta import get_managed_fields, get_nested, without_managed_fields
 from kube32_sim.apimachinery.patch import apply_json_patch, apply_merge_patch, apply_strategic_merge_patch
 from kube32_sim.apimachinery.patch.json import find_unknown_members, has_copy_or_move
 from kube32_sim.apimachinery.redaction import REDACTED, is_sensitive, redact_message, redact_patch_error
@@ -33,7 +33,7 @@ def select_patch_type(content_type: str, resource_type: ResourceType) -> str:
     """Return the patch type for a media type, or raise a 415 ApiError if the resource does not support it."""
     kind = _PATCH_TYPES.get(content_type.partition(";")[0].strip())
     if kind is None or (kind == "strategic" and not resource_type.schema):
-        raise _unsupported_patch_error(resource_type, known=kind is not None)
+        raise _build_unsupported_patch_error(resource_type, known=kind is not None)
     return kind
 
 
@@ -80,7 +80,7 @@ class Patcher:
         warnings: list[str] = []
         touched = {name: value for name, value in patched.items() if name not in untouched}
         entries = get_nested(patched, "metadata.managedFields")
-        if entries and entries is managed_fields_of(current):
+        if entries and entries is get_managed_fields(current):
             obj, unknown = self._decode(without_managed_fields(touched), error_context, warnings)
             obj["metadata"]["managedFields"] = entries
         else:
@@ -147,10 +147,10 @@ class Patcher:
         api_version, kind = error_context.version_of(resource_type), error_context.kind_of(resource_type)
         if self.kind == "strategic" or (api_version == resource_type.api_version and kind == resource_type.kind):
             return
-        reason = groupkinds.kind_mismatch_message(api_version, kind, resource_type.group, resource_type.kind)
+        reason = groupkinds.describe_kind_mismatch(api_version, kind, resource_type.group, resource_type.kind)
         if reason is not None:
             raise error_context.invalid_patch_error(reason)
-        raise groupkinds.version_mismatch_error(api_version, resource_type.api_version)
+        raise groupkinds.build_version_mismatch_error(api_version, resource_type.api_version)
 
 
 class _PatchErrorContext:
@@ -197,7 +197,7 @@ def _to_sorted_json(value: JsonObject) -> str:
         return "{}"
 
 
-def _unsupported_patch_error(resource_type: ResourceType, *, known: bool) -> ApiError:
+def _build_unsupported_patch_error(resource_type: ResourceType, *, known: bool) -> ApiError:
     if known or not resource_type.schema:
         accepted = "application/json-patch+json, application/merge-patch+json, application/apply-patch+yaml"
         return errors.unsupported_media_type(

@@ -10,11 +10,11 @@ from aiohttp import HttpVersion11, hdrs, web
 from multidict import CIMultiDict
 
 from kube32_sim.apimachinery import errors, options, paths
-from kube32_sim.apimachinery.managedfields.entries import manager_name
+from kube32_sim.apimachinery.managedfields.entries import resolve_manager_name
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, warning_header
+from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, build_warning_header
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
 if TYPE_CHECKING:
@@ -71,12 +71,12 @@ class RequestContext:
     def build_stream_headers(self) -> CIMultiDict[str]:
         """Return the headers for a streamed response, with a warning if the data may be stale."""
         if self.stale_reason:
-            self.stream_headers.add(*warning_header(self.stale_reason))
+            self.stream_headers.add(*build_warning_header(self.stale_reason))
         return self.stream_headers
 
     def to_write_request(self, write_options: options.WriteOptions = options.DEFAULT_WRITE_OPTIONS) -> WriteRequest:
         info = self.info
-        manager = manager_name(write_options.field_manager, self.request.headers.get(hdrs.USER_AGENT, ""))
+        manager = resolve_manager_name(write_options.field_manager, self.request.headers.get(hdrs.USER_AGENT, ""))
         return WriteRequest(
             self.resource_type,
             info.namespace,

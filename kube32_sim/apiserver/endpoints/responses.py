@@ -150,7 +150,7 @@ def build_response(
     headers[hdrs.CONTENT_TYPE] = content_type
     headers.setdefault(hdrs.CACHE_CONTROL, "no-cache, private")
     for text in _truncate_warnings(warnings):
-        headers.add(*warning_header(text))
+        headers.add(*build_warning_header(text))
     return response
 
 
@@ -170,7 +170,7 @@ def _truncate_warnings(warnings: Sequence[str]) -> Sequence[str]:
 
 
 @memoize_short_strings
-def warning_header(text: str) -> tuple[str, str]:
+def build_warning_header(text: str) -> tuple[str, str]:
     """Build a Warning header with an RFC 7230 quoted string, dropping unprintable characters."""
     clean = "".join(c for c in text if c.isprintable()).replace("\\", "\\\\").replace('"', '\\"')
     return hdrs.WARNING, f'299 - "{clean}"'
@@ -181,7 +181,7 @@ def encode_status(error: ApiError) -> bytes:
     return orjson.dumps(error.status(), option=orjson.OPT_APPEND_NEWLINE)
 
 
-def plain_not_found() -> web.Response:
+def build_plain_not_found_response() -> web.Response:
     return web.Response(status=404, text=paths.PLAIN_NOT_FOUND_MSG)
 
 

@@ -39,7 +39,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_
 from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, EncodedResponse, build_response
 from kube32_sim.apiserver.endpoints.watch import StreamTracker, WatchOptions, WatchStream
 from kube32_sim.apiserver.registry import connections, logs, subresources
-from kube32_sim.apiserver.registry.deletion import success_status
+from kube32_sim.apiserver.registry.deletion import build_success_status
 from kube32_sim.apiserver.registry.interfaces import WriteResult
 from kube32_sim.apiserver.registry.lists import build_selection, convert_page, convert_stored, list_page
 from kube32_sim.apiserver.registry.registry import Registry
@@ -246,7 +246,7 @@ class ResourceHandler:
             watch_options,
             protobuf,
         )
-        context.stream_headers["Content-Type"] = negotiation.watch_content_type(context.accepted)
+        context.stream_headers["Content-Type"] = negotiation.get_watch_content_type(context.accepted)
         response = web.StreamResponse(headers=context.build_stream_headers())
         if context.request.version >= HttpVersion11:
             response.enable_chunked_encoding()
@@ -260,7 +260,7 @@ class ResourceHandler:
         self, context: RequestContext, validation: str, resource_type: ResourceType | None = None
     ) -> tuple[JsonObject, list[str]]:
         data = await read_body(context.request)
-        kind = negotiation.body_encoding(
+        kind = negotiation.get_body_encoding(
             context.request.headers.get("Content-Type", ""), protobuf=not context.resource_type.unstructured
         )
         if not context.resource_type.stored and "update" in context.resource_type.verbs:
@@ -353,7 +353,7 @@ class ResourceHandler:
         data = await read_body(context.request)
         if not data:
             return options.parse_delete_options(context.query)
-        kind = negotiation.body_encoding(context.request.headers.get("Content-Type", ""))
+        kind = negotiation.get_body_encoding(context.request.headers.get("Content-Type", ""))
         return options.parse_delete_options(
             context.query, await run_step(bodies.decode_untyped, data, kind, size=len(data))
         )
@@ -369,7 +369,10 @@ class ResourceHandler:
                 response.set_status(202)
             return response
         return self._respond_with_object(
-            context, success_status(context.resource_type, context.info.name, result.object()), 200, result.warnings
+            context,
+            build_success_status(context.resource_type, context.info.name, result.object()),
+            200,
+            result.warnings,
         )
 
     async def _delete_collection(self, context: RequestContext) -> web.StreamResponse:

@@ -204,7 +204,7 @@ class WatchStream:
             self._watcher = add_watcher(self._encoder, self._deliver, self.terminate, maximum)
         streams.add(self)
         try:
-            initial_events = self._initial_events()
+            initial_events = self._list_initial_events()
             if converts:
                 since = self._options.since or (None if self._options.initial else self._start)
                 self._converter = WatchConverter(self._store, self._resource_type, self._selection, since)
@@ -263,7 +263,7 @@ class WatchStream:
             "ERROR", orjson.dumps(errors.resource_version_too_old(error.requested, error.oldest).status())
         )
 
-    def _initial_events(self) -> list[tuple[str, StoredObject]]:
+    def _list_initial_events(self) -> list[tuple[str, StoredObject]]:
         """Return the events to send before going live. Raise CompactedError if they are no longer available."""
         since = self._options.since
         self._start = revision = self._broadcaster.position

@@ -47,7 +47,7 @@ class ConcurrencyLimiter:
     async def wait(self) -> None:
         """Wait for a seat to be released. Raise a 429 ApiError if the queue is full or the wait times out."""
         if len(self._queue) >= QUEUE_LENGTH_PER_SEAT * self._limit:
-            raise self._rejection_error()
+            raise self._build_rejection_error()
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._queue[waiter] = None
         try:
@@ -59,7 +59,7 @@ class ConcurrencyLimiter:
             else:
                 self._queue.pop(waiter, None)  # `release` may already have removed it
             if isinstance(error, TimeoutError):
-                raise self._rejection_error() from None
+                raise self._build_rejection_error() from None
             raise
 
     def release(self) -> None:
@@ -70,7 +70,7 @@ class ConcurrencyLimiter:
                 return
         self.free += 1
 
-    def _rejection_error(self) -> errors.ApiError:
+    def _build_rejection_error(self) -> errors.ApiError:
         return errors.too_many_requests(
             f"too many requests: {self._limit} are in flight ({self._option}); please try again later",
             limit=self._option,

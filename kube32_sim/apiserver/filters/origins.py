@@ -48,7 +48,7 @@ class OriginFilter:
         name = parse_host(host)
         if not name or not (name in self._names or self._is_own_address(name)):
             hint = f"start the server with --allowed-host {name}" if name else "use the server's address"
-            raise _forbidden_error(f"host {_quote_header_value(host)} is not allowed: {hint}")
+            raise _build_forbidden_error(f"host {_quote_header_value(host)} is not allowed: {hint}")
         if len(self._accepted_hosts) < MAX_CACHED_HOSTS:
             self._accepted_hosts.add(host)
 
@@ -68,11 +68,11 @@ class OriginFilter:
         if not origin and _is_navigation(request):
             return
         source = f" (origin {_quote_header_value(origin)})" if origin else ""
-        name = "" if site or PREFLIGHT_HEADER in headers else _origin_host(origin)
+        name = "" if site or PREFLIGHT_HEADER in headers else _parse_origin_host(origin)
         if name in self._names or self._is_own_address(name):
             name = ""  # another local program's page, so do not suggest --allowed-host
         hint = f"; if that is a reverse proxy, start the server with --allowed-host {name}" if name else ""
-        raise _forbidden_error(f"cross-origin requests are not allowed{source}{hint}")
+        raise _build_forbidden_error(f"cross-origin requests are not allowed{source}{hint}")
 
     def _is_allowed_origin(self, origin: str, host: str) -> bool:
         scheme, slashes, authority = origin.lower().partition("://")
@@ -105,7 +105,7 @@ def _is_navigation(request: web.BaseRequest) -> bool:
     return top_level and request.method in ("GET", "HEAD")
 
 
-def _origin_host(origin: str) -> str:
+def _parse_origin_host(origin: str) -> str:
     return parse_host(origin.partition("://")[2])
 
 
@@ -115,5 +115,5 @@ def _quote_header_value(text: str) -> str:
     return f'"{plain}"'
 
 
-def _forbidden_error(message: str) -> ApiError:
+def _build_forbidden_error(message: str) -> ApiError:
     return ApiError(403, "Forbidden", message, {})

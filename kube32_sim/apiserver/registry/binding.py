@@ -7,7 +7,7 @@ from kube32_sim.apimachinery.meta import set_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.pod_topology import NODES, select_topology_labels
 from kube32_sim.apiserver.admission.request import CREATE
-from kube32_sim.apiserver.registry.identity import ensure_namespace_matches, precondition_failed
+from kube32_sim.apiserver.registry.identity import build_precondition_error, ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 
@@ -86,7 +86,7 @@ def _check_preconditions(request: WriteRequest, actual: JsonObject, expected: Js
     """Check the Binding's optional uid and resourceVersion against the pod."""
     for label, key in (("UID", "uid"), ("ResourceVersion", "resourceVersion")):
         if expected.get(key) and expected[key] != actual.get(key):
-            raise precondition_failed(request, label, expected[key], actual.get(key, ""))
+            raise build_precondition_error(request, label, expected[key], actual.get(key, ""))
 
 
 def _check_bindable(request: WriteRequest, pod: JsonObject) -> None:

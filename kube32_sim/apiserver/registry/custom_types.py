@@ -93,7 +93,7 @@ class CRDController:
         crds = self._store.list(CRD_RESOURCE)
         for stored in crds:
             crd = stored.object()
-            self._record_names(crd, self._names_used_by_others(crd["spec"]["group"], stored.name))
+            self._record_names(crd, self._collect_names_used_by_others(crd["spec"]["group"], stored.name))
         for stored in crds:
             await self.resume(stored)
         for group in {stored.object()["spec"].get("group", "") for stored in self._store.list(API_SERVICES)}:
@@ -131,7 +131,7 @@ class CRDController:
         stored = event.stored
         current = self._store.get(CRD_RESOURCE, stored.key)
         group, name = stored.object()["spec"]["group"], stored.name
-        used_names = self._names_used_by_others(group, name)
+        used_names = self._collect_names_used_by_others(group, name)
         if current is None or (event.previous is not None and event.previous.uid != current.uid):
             self._unregister_types(name)
         if current is None:
@@ -149,7 +149,7 @@ class CRDController:
         current = self._store.get(CRD_RESOURCE, stored.key)
         if current is None or current.uid != stored.uid:
             group = stored.object()["spec"]["group"]
-            if not self._names_used_by_others(group, stored.name):
+            if not self._collect_names_used_by_others(group, stored.name):
                 del self._used_names[group]
             self._unregister_types(stored.name)
             await self._prune_api_services(group)
@@ -177,7 +177,7 @@ class CRDController:
 
     def _compute_status(self, crd: JsonObject) -> JsonObject:
         """Compute a CRD's desired status, given the names that other CRDs currently use."""
-        used_names = self._names_used_by_others(crd["spec"]["group"], crd["metadata"]["name"])
+        used_names = self._collect_names_used_by_others(crd["spec"]["group"], crd["metadata"]["name"])
         status = compute_status(crd, used_names, self._registry.clock.timestamp())
         self._record_names(crd, used_names)
         return status
@@ -195,7 +195,7 @@ class CRDController:
             finally:
                 _HOLDS_NAMING_LOCK.reset(token)
 
-    def _names_used_by_others(self, group: str, name: str) -> UsedNames:
+    def _collect_names_used_by_others(self, group: str, name: str) -> UsedNames:
         """Return the names that the other CRDs in an API group use.
 
         As a side effect, the names of the CRD `name` are released until `_record_names` records them again.

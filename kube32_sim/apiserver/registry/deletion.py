@@ -9,7 +9,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 
 FOREGROUND, ORPHAN = "foregroundDeletion", "orphan"
 MAX_TIMESTAMP = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the RFC 3339 maximum; a grace period can exceed it
@@ -87,12 +87,12 @@ def plan_deletion(
         deadline = (old_deadline - old_seconds if old_deadline < MAX_TIMESTAMP else now) + seconds
         if deadline < now:
             deadline, seconds = now, min(seconds, 1)
-        metadata["deletionTimestamp"] = rfc3339(min(deadline, MAX_TIMESTAMP))
+        metadata["deletionTimestamp"] = format_rfc3339(min(deadline, MAX_TIMESTAMP))
     elif deleting:
         seconds = 0
     else:
         deadline = now + (seconds if strategy.waits_for_grace_period else 0)
-        metadata["deletionTimestamp"] = rfc3339(min(deadline, MAX_TIMESTAMP))
+        metadata["deletionTimestamp"] = format_rfc3339(min(deadline, MAX_TIMESTAMP))
         if "generation" in metadata and not strategy.deleted_in_two_steps:
             metadata["generation"] += 1
     if deleting or not strategy.deleted_in_two_steps:
@@ -101,7 +101,7 @@ def plan_deletion(
     return obj, not blocked and seconds == 0
 
 
-def success_status(resource_type: ResourceType, name: str, obj: JsonObject) -> JsonObject:
+def build_success_status(resource_type: ResourceType, name: str, obj: JsonObject) -> JsonObject:
     """Build the Status response for a completed deletion."""
     details = {"name": name, **({"group": resource_type.group} if resource_type.group else {})}
     details |= {"kind": resource_type.plural, "uid": obj["metadata"].get("uid", "")}

@@ -14,7 +14,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.managedfields import entries
-from kube32_sim.apimachinery.meta import managed_fields_of
+from kube32_sim.apimachinery.meta import get_managed_fields
 from kube32_sim.apimachinery.options import DEFAULT_WRITE_OPTIONS, DeleteOptions, WriteOptions
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import ObjectReader
@@ -155,7 +155,7 @@ class AdmissionAttempt:
             ApiError: The request was denied.
         """
         request, warnings = self._request, list[str]()
-        managers = managed_fields_of(request.obj)
+        managers = get_managed_fields(request.obj)
         await self._run_with_warnings(warnings, self._run_mutators(warnings, reinvocation=False))
         if request.changes and request.obj is not None:
             if built_in is not None and self._view is None:
@@ -212,7 +212,7 @@ class AdmissionAttempt:
 
 def _revert_invalid_managed_fields(obj: JsonObject, before: object) -> Sequence[str]:
     """Restore the previous managedFields and return a warning if a mutation has corrupted them."""
-    after = managed_fields_of(obj)
+    after = get_managed_fields(obj)
     if not after or after == before or entries.decode_managed_fields(after):
         return ()
     metadata = {name: value for name, value in obj["metadata"].items() if name != "managedFields"}

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.meta import annotations_of, set_condition
+from kube32_sim.apimachinery.meta import get_annotations, set_condition
 from kube32_sim.apimachinery.options import DeleteOptions, parse_delete_options
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
@@ -62,7 +62,7 @@ async def _request_migration(registry: Registry, request: WriteRequest, pod: Jso
     """
     from kube32_sim.apis.kube32 import migration
 
-    digest = annotations_of(pod).get(kube32.WASM_SHA256, "")
+    digest = get_annotations(pod).get(kube32.WASM_SHA256, "")
     is_wasm = digest or pod["spec"]["containers"][0].get("image", "").startswith("wasm://")
     if (
         not is_wasm
@@ -145,16 +145,16 @@ def _check_and_decrement(budget: JsonObject, pod_name: str, now: str) -> JsonObj
     status = budget.setdefault("status", {})
     name = budget["metadata"]["name"]
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):
-        raise _budget_violation_error(
+        raise _build_budget_violation_error(
             f"The disruption budget {name} is still being processed by the server.", RETRY_AFTER
         )
     if len(status.get("disruptedPods") or ()) > MAX_DISRUPTED_PODS:
         raise errors.forbidden("policy", "poddisruptionbudget", name, TOO_MANY_DISRUPTED_MESSAGE)
     if status.get("disruptionsAllowed", 0) <= 0:
-        raise _budget_violation_error(f"The disruption budget {name} {_describe_violation(status)}", None)
+        raise _build_budget_violation_error(f"The disruption budget {name} {_describe_violation(status)}", None)
     status["disruptionsAllowed"] -= 1
     if status["disruptionsAllowed"] == 0:
-        set_condition(status, _insufficient_pods_condition(status, now))
+        set_condition(status, _build_insufficient_pods_condition(status, now))
     status["disruptedPods"] = {**(status.get("disruptedPods") or {}), pod_name: now}
     return budget
 
@@ -173,7 +173,7 @@ def _describe_violation(status: JsonObject) -> str:
     return "does not allow evicting pods currently" + (f" ({reason}): {message}" if message else "")
 
 
-def _insufficient_pods_condition(status: JsonObject, now: str) -> JsonObject:
+def _build_insufficient_pods_condition(status: JsonObject, now: str) -> JsonObject:
     return {
         "type": "DisruptionAllowed",
         "status": "False",
@@ -184,7 +184,7 @@ def _insufficient_pods_condition(status: JsonObject, now: str) -> JsonObject:
     }
 
 
-def _budget_violation_error(reason: str, retry_after: int | None) -> errors.ApiError:
+def _build_budget_violation_error(reason: str, retry_after: int | None) -> errors.ApiError:
     details: JsonObject = {"causes": [{"reason": "DisruptionBudget", "message": reason}]}
     headers = []
     if retry_after is not None:

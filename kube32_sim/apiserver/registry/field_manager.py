@@ -17,10 +17,10 @@ from kube32_sim.apimachinery.managedfields import update
 from kube32_sim.apimachinery.managedfields.apply import (
     ApplyConflictError,
     apply_config,
-    conflict_error,
+    build_conflict_error,
     exclude_allowed_conflicts,
 )
-from kube32_sim.apimachinery.managedfields.compare import child_shape, collect_fields, compare_values, to_field_set
+from kube32_sim.apimachinery.managedfields.compare import collect_fields, compare_values, get_child_shape, to_field_set
 from kube32_sim.apimachinery.managedfields.entries import (
     BEFORE_FIRST_APPLY,
     ManagedFields,
@@ -37,16 +37,21 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     MEMBER,
     FieldSet,
     Path,
+    build_field_element,
     difference,
-    field_element,
     from_path,
     has_path,
     sort_field_set,
 )
-from kube32_sim.apimachinery.managedfields.shapes import LEAF, Shape, schemaless_resource_shape, shape_of_definition
+from kube32_sim.apimachinery.managedfields.shapes import (
+    LEAF,
+    Shape,
+    get_definition_shape,
+    get_schemaless_resource_shape,
+)
 from kube32_sim.apimachinery.managedfields.update import ManagedWrite, reconcile_with_schema, track_create, track_update
 from kube32_sim.apimachinery.managedfields.validation import validate_value
-from kube32_sim.apimachinery.meta import managed_fields_of, without_managed_fields
+from kube32_sim.apimachinery.meta import get_managed_fields, without_managed_fields
 from kube32_sim.apimachinery.redaction import SENSITIVE_KINDS, redact_message
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
@@ -64,7 +69,7 @@ SCALE_SUBRESOURCE = "scale"
 
 def to_field_path(names: Path) -> Path:
     """Convert a sequence of field names to a FieldsV1 path."""
-    return tuple(map(field_element, names))
+    return tuple(map(build_field_element, names))
 
 
 _SCALE_REPLICAS = to_field_path(("spec", "replicas"))
@@ -81,7 +86,7 @@ class ScaleVersionConverter:
 
 
 def get_scale_shape() -> Shape:
-    return shape_of_definition("io.k8s.api.autoscaling.v1.Scale")
+    return get_definition_shape("io.k8s.api.autoscaling.v1.Scale")
 
 
 def to_scale_owners(owners: ManagedFields, path: Path) -> ManagedFields:
@@ -124,7 +129,7 @@ def to_parent_owners(owners: ManagedFields, scale_owners: ManagedFields, version
 
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-_METADATA = field_element("metadata")
+_METADATA = build_field_element("metadata")
 _LABEL_SELECTOR = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector"
 KUBECTL_MANAGER = "kubectl"  # may take over the fields set by client-side apply without a conflict
 UNKNOWN_MANAGER = "unknown"
@@ -180,7 +185,7 @@ class TableVersionConverter:
 def get_resource_shape(resource_type: ResourceType) -> Shape:
     if resource_type.custom is not None:
         return resource_type.custom.shape()
-    return shape_of_definition(resource_type.schema) if resource_type.schema else schemaless_resource_shape()
+    return get_definition_shape(resource_type.schema) if resource_type.schema else get_schemaless_resource_shape()
 
 
 @cache
@@ -195,7 +200,7 @@ def _add_null_collections(obj: JsonObject, definition: JsonObject) -> None:
     """Recursively set missing required lists, maps and label selectors to null, as Go serializes them."""
     properties = definition.get("properties", {})
     for name in definition.get("required", ()):
-        ref = schema.ref_key(properties[name])
+        ref = schema.get_ref_key(properties[name])
         kind = schema.json_type(properties[name]) if ref is None else None
         omitempty = name == "validationActions"  # required in OpenAPI, but Go omits it if it is empty
         if not omitempty and (ref == _LABEL_SELECTOR or kind in ("array", "object")):
@@ -205,58 +210,58 @@ def _add_null_collections(obj: JsonObject, definition: JsonObject) -> None:
             _add_null_collections(value, schema.resolve_ref(properties.get(name, {})))
 
 
-def new_empty_object(resource_type: ResourceType) -> JsonObject:
+def build_empty_object(resource_type: ResourceType) -> JsonObject:
     """Return the zero value of a resource type, in that type's API version."""
     obj: JsonObject = orjson.loads(_encode_empty_object(resource_type.schema))
     return obj
 
 
 @cache
-def _shared_empty_object(key: str) -> JsonObject:
+def _get_shared_empty_object(key: str) -> JsonObject:
     """Return the cached zero value of a schema definition. Callers must not modify it."""
     obj: JsonObject = orjson.loads(_encode_empty_object(key))
     return obj
 
 
 @lru_cache(maxsize=FIELD_SET_CACHE_SIZE)
-def _field_set_for_value(key: str, name: str, raw: bytes) -> FieldSet | None:
+def _compute_field_set_for_value(key: str, name: str, raw: bytes) -> FieldSet | None:
     """Return the fields that a new object sets under one top-level field, or None if it sets none."""
-    empty = _shared_empty_object(key)
+    empty = _get_shared_empty_object(key)
     before = {name: empty[name]} if name in empty else {}
-    changed, _ = compare_values(shape_of_definition(key), before, {name: orjson.loads(raw)})
-    children = changed.get(field_element(name))
+    changed, _ = compare_values(get_definition_shape(key), before, {name: orjson.loads(raw)})
+    children = changed.get(build_field_element(name))
     return None if children is None else sort_field_set(children)
 
 
 @lru_cache(maxsize=FIELD_SET_CACHE_SIZE)
-def _field_set_for_keys(names: tuple[str, ...]) -> FieldSet:
-    return sort_field_set({MEMBER: EMPTY_SET, **{field_element(name): EMPTY_SET for name in names}})
+def _compute_field_set_for_keys(names: tuple[str, ...]) -> FieldSet:
+    return sort_field_set({MEMBER: EMPTY_SET, **{build_field_element(name): EMPTY_SET for name in names}})
 
 
 def _build_metadata_field_set(metadata: JsonObject) -> FieldSet:
     """Return the fields set in a new object's metadata, excluding those that the server manages."""
     field_set: FieldSet = {}
     for name in sorted(metadata.keys() - update.SERVER_SET_METADATA):
-        value, element = metadata[name], field_element(name)
+        value, element = metadata[name], build_field_element(name)
         if value.__class__ is str:
             field_set[element] = EMPTY_SET
         elif value and name in ("labels", "annotations"):
-            field_set[element] = _field_set_for_keys(tuple(value))
+            field_set[element] = _compute_field_set_for_keys(tuple(value))
         else:
             field_set[element] = sort_field_set(
-                collect_fields(child_shape(shape_of_definition(OBJECT_META), name), value)
+                collect_fields(get_child_shape(get_definition_shape(OBJECT_META), name), value)
             )
     return field_set
 
 
-def _new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> FieldSet:
+def _compute_new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> FieldSet:
     """Return all fields that a new object sets. Subtrees are cached, since many objects share a template."""
     if not resource_type.schema:
         return sort_field_set(
-            compare_values(get_resource_shape(resource_type), new_empty_object(resource_type), obj)[0]
+            compare_values(get_resource_shape(resource_type), build_empty_object(resource_type), obj)[0]
         )
     field_set: FieldSet = {}
-    fields, empty = shape_of_definition(resource_type.schema).fields, _shared_empty_object(resource_type.schema)
+    fields, empty = get_definition_shape(resource_type.schema).fields, _get_shared_empty_object(resource_type.schema)
     for name in sorted(obj):
         value = obj[name]
         if name == "metadata":
@@ -268,10 +273,14 @@ def _new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> Field
                 field_set[fields[name][0]] = EMPTY_SET
             continue
         raw = orjson.dumps(value)
-        compute = _field_set_for_value if len(raw) < MAX_CACHED_FIELD_BYTES else _field_set_for_value.__wrapped__
+        compute = (
+            _compute_field_set_for_value
+            if len(raw) < MAX_CACHED_FIELD_BYTES
+            else _compute_field_set_for_value.__wrapped__
+        )
         children = compute(resource_type.schema, name, raw)
         if children is not None:
-            field_set[field_element(name)] = children
+            field_set[build_field_element(name)] = children
     return field_set
 
 
@@ -280,7 +289,7 @@ def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
     for name, value in obj.items():
         if name != "metadata" and value is not old.get(name) and value != old.get(name):
             return
-    old_entries, new_entries = managed_fields_of(old), managed_fields_of(obj)
+    old_entries, new_entries = get_managed_fields(old), get_managed_fields(obj)
     ignored = {"managedFields": None, "resourceVersion": None}
     if (
         new_entries
@@ -317,7 +326,7 @@ class FieldManager:
             writer.now,
             resource_type.api_version,
             get_resource_shape(resource_type),
-            update.field_filter_for(resource_type, writer.subresource),
+            update.get_field_filter(resource_type, writer.subresource),
             TableVersionConverter(self._table, resource_type),
         )
 
@@ -342,9 +351,9 @@ class FieldManager:
         write = self._build_write(writer)
         _set_managed_fields(
             obj,
-            track_update(write, owners, new_empty_object(resource_type), versioned)
+            track_update(write, owners, build_empty_object(resource_type), versioned)
             if owners
-            else track_create(write, _new_object_field_set(resource_type, versioned)),
+            else track_create(write, _compute_new_object_field_set(resource_type, versioned)),
         )
 
     def update(self, writer: ManagerInfo, obj: JsonObject, old: JsonObject) -> None:
@@ -383,14 +392,14 @@ class FieldManager:
         resource_type, write = writer.resource_type, self._build_write(writer)
         _validate_configuration(write.shape, resource_type.api_version, resource_type.kind, config)
         live = (
-            new_empty_object(resource_type)
+            build_empty_object(resource_type)
             if old is None
             else conversion.from_storage_version(resource_type, without_managed_fields(old))
         )
-        owners = self._decode_owners(resource_type, managed_fields_of(old))
+        owners = self._decode_owners(resource_type, get_managed_fields(old))
         if not owners:
             owners = track_update(
-                replace(write, manager=BEFORE_FIRST_APPLY, subresource=""), {}, new_empty_object(resource_type), live
+                replace(write, manager=BEFORE_FIRST_APPLY, subresource=""), {}, build_empty_object(resource_type), live
             )
         merged, new_owners = self._apply(write, owners, live, config, force=force)
         obj: JsonObject = orjson.loads(orjson.dumps(live if merged is None else merged))
@@ -403,19 +412,21 @@ class FieldManager:
     def update_scale(self, writer: ManagerInfo, obj: JsonObject, before: JsonObject, after: JsonObject) -> None:
         """Set an object's managedFields in place for an update of its Scale from `before` to `after`."""
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
-        if scale_owners := to_scale_owners(owners, _replicas_field_path(writer)):
+        if scale_owners := to_scale_owners(owners, _get_replicas_field_path(writer)):
             write = _build_scale_write(writer)
             new_owners = track_update(write, scale_owners, before, after)
             _set_managed_fields(
                 obj,
-                to_parent_owners(owners, new_owners, writer.resource_type.api_version, _replicas_field_path(writer)),
+                to_parent_owners(
+                    owners, new_owners, writer.resource_type.api_version, _get_replicas_field_path(writer)
+                ),
             )
 
     def apply_scale(
         self, writer: ManagerInfo, obj: JsonObject, before: JsonObject, config: JsonObject, *, force: bool
     ) -> JsonObject:
         """Apply a configuration to a Scale, set the parent's managedFields in place and return the new Scale."""
-        path = _replicas_field_path(writer)
+        path = _get_replicas_field_path(writer)
         write = _build_scale_write(writer)
         _validate_configuration(write.shape, SCALE_VERSION, "Scale", config)
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
@@ -433,14 +444,14 @@ class FieldManager:
             return apply_config(write, owners, live, config, force=force)
         except ApplyConflictError as conflict:
             if write.manager != KUBECTL_MANAGER:
-                raise conflict_error(conflict.conflicts) from None
+                raise build_conflict_error(conflict.conflicts) from None
             remaining = exclude_allowed_conflicts(conflict.conflicts, _find_last_applied_fields(write, live))
             if remaining:
-                raise conflict_error(remaining) from None
+                raise build_conflict_error(remaining) from None
         return apply_config(write, owners, live, config, force=True)
 
 
-def _replicas_field_path(writer: ManagerInfo) -> tuple[str, ...]:
+def _get_replicas_field_path(writer: ManagerInfo) -> tuple[str, ...]:
     return to_field_path(get_replicas_path(writer.resource_type))
 
 

@@ -65,7 +65,7 @@ _STORAGE_PREFIXES = {
 """Upstream's etcd key prefixes that differ from the resource's plural. They appear in error messages."""
 
 
-def precondition_failed(request: WriteRequest, field: str, expected: str, actual: str) -> errors.ApiError:
+def build_precondition_error(request: WriteRequest, field: str, expected: str, actual: str) -> errors.ApiError:
     """Build the 409 for a failed precondition. `field` is "UID" or "ResourceVersion"."""
     resource_type = request.resource_type
     group, plural = resource_type.group_resource
@@ -113,7 +113,7 @@ def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old:
     resource_type, version = request.resource_type, metadata.get("resourceVersion", "")
     uid = metadata.get("uid")
     if uid and uid != old.get("uid") and not patch:
-        raise precondition_failed(request, "UID", uid, old.get("uid", ""))
+        raise build_precondition_error(request, "UID", uid, old.get("uid", ""))
     if request.strict:
         metadata["resourceVersion"] = old["resourceVersion"]
     elif (revision := parse_revision(version)) != 0:
@@ -133,7 +133,7 @@ def is_board_lease(request: WriteRequest) -> bool:
     return resource_type.lenient and resource_type.kind == "Lease" and request.namespace == "kube-node-lease"
 
 
-def already_exists_error(request: WriteRequest, obj: JsonObject, store: Store) -> errors.ApiError:
+def build_already_exists_error(request: WriteRequest, obj: JsonObject, store: Store) -> errors.ApiError:
     """Build the 409 for a name collision, including that of a generated name."""
     resource_type = request.resource_type
     build_error = errors.generate_name_conflict if obj["metadata"].get("generateName") else errors.already_exists

@@ -40,7 +40,7 @@ def build_selection(
     """Build the selection for a list, watch or deletecollection, separating out the indexed requirements."""
     name, exact = "", None
     if fields is not None:
-        equalities = _exact_match_fields(fields)
+        equalities = _find_exact_match_fields(fields)
         name = equalities.get("metadata.name", "")
         if name:
             fields = fields.without("metadata.name")
@@ -60,7 +60,7 @@ def build_selection(
     )
 
 
-def _exact_match_fields(fields: FieldSelector) -> dict[str, str]:
+def _find_exact_match_fields(fields: FieldSelector) -> dict[str, str]:
     """Return the required value of each field whose only requirement is an equality."""
     paths = [requirement.path for requirement in fields.requirements]
     return {path: value for path, op, value in fields.requirements if op == "=" and paths.count(path) == 1}
@@ -145,16 +145,16 @@ def decode_continue_token(token: str) -> tuple[int, str]:
     version, revision, start = fields.get("v") or "", fields.get("rv") or 0, fields.get("start") or ""
     for name, value, kind in (("v", version, str), ("rv", revision, int), ("start", start, str)):
         if type(value) is not kind:
-            raise _invalid_token_error(f": json: cannot unmarshal into Go struct field continueToken.{name}")
+            raise _build_invalid_token_error(f": json: cannot unmarshal into Go struct field continueToken.{name}")
     if version != "meta.k8s.io/v1":
-        raise _invalid_token_error(f": server does not recognize this encoded version {version}")
+        raise _build_invalid_token_error(f": server does not recognize this encoded version {version}")
     if not revision:
-        raise _invalid_token_error(": incorrect encoded start resourceVersion (version meta.k8s.io/v1)")
+        raise _build_invalid_token_error(": incorrect encoded start resourceVersion (version meta.k8s.io/v1)")
     if not start:
-        raise _invalid_token_error(": encoded start key empty (version meta.k8s.io/v1)")
+        raise _build_invalid_token_error(": encoded start key empty (version meta.k8s.io/v1)")
     key = start.removeprefix("/") or "/"
     if key[0] == "/" or posixpath.normpath(f"/{key}") != f"/{key}" or key[-1] != "\0":
-        raise _invalid_token_error(f": {start}")
+        raise _build_invalid_token_error(f": {start}")
     return revision, key[:-1]
 
 
@@ -162,17 +162,17 @@ def _parse_token(token: str) -> JsonObject:
     illegal = _NOT_BASE64.search(token)
     if illegal is not None or len(token) % 4 == 1:
         offset = illegal.start() if illegal is not None else len(token) - 1
-        raise _invalid_token_error(f": illegal base64 data at input byte {len(token[:offset].encode())}")
+        raise _build_invalid_token_error(f": illegal base64 data at input byte {len(token[:offset].encode())}")
     try:
         fields = jsontext.loads(base64.urlsafe_b64decode(token + "=" * (-len(token) % 4)))
     except jsontext.JsonError as error:
-        raise _invalid_token_error(f": {error}") from None
+        raise _build_invalid_token_error(f": {error}") from None
     if not isinstance(fields, dict):
-        raise _invalid_token_error(": json: cannot unmarshal into Go value of type storage.continueToken")
+        raise _build_invalid_token_error(": json: cannot unmarshal into Go value of type storage.continueToken")
     return fields
 
 
-def _invalid_token_error(reason: str) -> errors.ApiError:
+def _build_invalid_token_error(reason: str) -> errors.ApiError:
     return errors.bad_request(f"invalid continue token: continue key is not valid{reason}")
 
 
@@ -194,7 +194,7 @@ def _find_candidates(
     return store.page(resource_type.group_resource, selection.namespace, revision, after)
 
 
-def _exact_match_label(selection: Selection) -> tuple[str, str] | None:
+def _find_exact_match_label(selection: Selection) -> tuple[str, str] | None:
     """Return the key and value of the label selector's first equality requirement, if any."""
     labels = selection.labels
     for requirement in labels.requirements if isinstance(labels, selectors.LabelSelector) else ():
@@ -205,7 +205,7 @@ def _exact_match_label(selection: Selection) -> tuple[str, str] | None:
 
 def _filter_by_selection(candidates: Iterator[StoredObject], selection: Selection) -> Iterator[StoredObject]:
     """Filter objects by a selection, running a cheap label comparison first if possible."""
-    label = _exact_match_label(selection)
+    label = _find_exact_match_label(selection)
     if label is not None:
         candidates = _filter_by_label(candidates, *label)
     return (stored for stored in candidates if selection.matches(stored))
@@ -221,7 +221,7 @@ def _scan_by_label(store: Store, resource_type: ResourceType, selection: Selecti
     Scanning unordered and sorting the matches takes half as long as iterating in key order. It does not help if an
     index applies or the namespace holds less than half of the objects.
     """
-    label = _exact_match_label(selection)
+    label = _find_exact_match_label(selection)
     if label is None or selection.name or selection.exact is not None:
         return None
     in_namespace = store.count_in(resource_type.group_resource, selection.namespace)
@@ -250,9 +250,9 @@ def list_page(
     if continue_token:
         list_revision, after = decode_continue_token(continue_token)
         if selection.namespace and not after.startswith(f"{selection.namespace}/"):
-            raise _invalid_token_error(": it belongs to a list of a different namespace")
+            raise _build_invalid_token_error(": it belongs to a list of a different namespace")
         if list_revision > store.revision:
-            raise _invalid_token_error(": its resourceVersion is newer than the current one")
+            raise _build_invalid_token_error(": its resourceVersion is newer than the current one")
         if list_revision < 0:
             list_revision = store.revision
     if limit <= 0 and after is None and list_revision >= store.revision:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apiserver.registry.uploads import UploadReader, put_and_evict_oldest
 
 MAX_RUN_BYTES = 16 * 1024
@@ -36,7 +36,7 @@ def _parse_record(data: bytes, number: int, now: float, max_bytes: int) -> _LogR
     text = reader.string("m").encode()[1 - max_bytes :].decode(errors="ignore").encode() + b"\n"
     unix_ms, uptime_ms = reader.integer("t", 0, _MAX_UNIX_MS), reader.integer("u", 0)
     if unix_ms:
-        line = LogLine(text, unix_ms / 1000, f"{rfc3339(unix_ms // 1000)[:-1]}.{unix_ms % 1000:03}Z")
+        line = LogLine(text, unix_ms / 1000, f"{format_rfc3339(unix_ms // 1000)[:-1]}.{unix_ms % 1000:03}Z")
     else:  # The board has no clock.
         line = LogLine(text, now, f"+{uptime_ms / 1000:.3f}s")
     return _LogRecord(reader.integer("epoch", maximum=2**64 - 1), reader.integer("seq"), reader.integer("r", 0), line)
@@ -93,7 +93,7 @@ class LogStore:
         self.max_run_bytes = MAX_RUN_BYTES
 
     def get(self, pod: JsonObject, container: str) -> PodLog | None:
-        return self._logs.get(_pod_log_key(pod)) if container == pod["spec"]["containers"][0]["name"] else None
+        return self._logs.get(_get_pod_log_key(pod)) if container == pod["spec"]["containers"][0]["name"] else None
 
     def upload(self, pod: JsonObject, data: bytes, now: float) -> JsonObject:
         """Append uploaded JSON Lines records to a pod's log, and return the received and accepted counts.
@@ -107,14 +107,14 @@ class LogStore:
         ]
         lines = []
         if records:
-            log = self._logs.get(_pod_log_key(pod)) or PodLog(records[0].epoch, records[0].restarts)
-            put_and_evict_oldest(self._logs, _pod_log_key(pod), log, MAX_PODS)
+            log = self._logs.get(_get_pod_log_key(pod)) or PodLog(records[0].epoch, records[0].restarts)
+            put_and_evict_oldest(self._logs, _get_pod_log_key(pod), log, MAX_PODS)
             lines = [record.line for record in records if log.add(record, self.max_run_bytes)]
             for follower in self.followers:
                 follower(pod["metadata"]["uid"], pod["spec"]["containers"][0]["name"], lines)
         return {"received": len(records), "accepted": len(lines)}
 
 
-def _pod_log_key(pod: JsonObject) -> tuple[str, str]:
+def _get_pod_log_key(pod: JsonObject) -> tuple[str, str]:
     """Return the key of a pod's log. It includes the node because an evicted pod is rebound under the same UID."""
     return pod["metadata"]["uid"], pod["spec"].get("nodeName", "")

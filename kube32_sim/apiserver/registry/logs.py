@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.meta import annotations_of
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.sim.annotations import LOG
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.log_store import LogLine
@@ -55,7 +55,7 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> Cont
     elif pod["spec"].get("nodeName"):
         check_node_exists(registry, pod)
         started = _get_start_time(pod, _select_state(pod, request.name, container, options.previous))
-        lines = _parse_log_annotation(annotations_of(pod).get(LOG, ""), started)
+        lines = _parse_log_annotation(get_annotations(pod).get(LOG, ""), started)
     else:
         return None
     if options.tail_lines is not None:
@@ -65,7 +65,7 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> Cont
     body = format_lines(recent, options.timestamps)[: options.limit_bytes]
     at_limit = options.limit_bytes is not None and len(body) >= options.limit_bytes
     return ContainerLog(
-        body, None if at_limit or options.previous else current_run(pod, container), uploaded is not None
+        body, None if at_limit or options.previous else get_current_run(pod, container), uploaded is not None
     )
 
 
@@ -76,7 +76,7 @@ def check_node_exists(registry: Registry, pod: JsonObject) -> None:
         raise errors.not_found("", "nodes" if lenient else "pods", node)  # Upstream names the requested resource.
 
 
-def current_run(pod: JsonObject, container: str) -> ContainerRun | None:
+def get_current_run(pod: JsonObject, container: str) -> ContainerRun | None:
     """Return a container's current run, or None if it is not running."""
     status = _get_container_status(pod, container)
     running = (status.get("state") or {}).get("running")
@@ -133,7 +133,7 @@ def _get_start_time(pod: JsonObject, state: dict[str, Any]) -> float:
 
 
 def _parse_log_annotation(text: str, started: float) -> list[LogLine]:
-    stamp = rfc3339(started).replace("Z", ".000000000Z")
+    stamp = format_rfc3339(started).replace("Z", ".000000000Z")
     lines = text.removesuffix("\n").split("\n") if text else []
     return [LogLine(f"{line}\n".encode(), started, stamp) for line in lines]
 

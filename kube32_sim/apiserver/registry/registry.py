@@ -284,7 +284,7 @@ class Registry:
                 if store.get(resource_type.group_resource, request.key) is not None and await still_exists(
                     store, resource_type.group_resource, request.key
                 ):
-                    raise identity.already_exists_error(request, obj, store)
+                    raise identity.build_already_exists_error(request, obj, store)
                 warnings = self.pipeline.complete_create(request, obj, recheck_quota=store.optimistic)
                 if request.dry_run:
                     return None, obj, warnings
@@ -296,7 +296,7 @@ class Registry:
                 except (KeyExistsError, TransactionConflictError) as error:
                     self._hooks.release(resource_type, obj)
                     if isinstance(error, KeyExistsError):
-                        raise identity.already_exists_error(request, obj, store) from None
+                        raise identity.build_already_exists_error(request, obj, store) from None
                     obj = orjson.loads(pristine)
         raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
 
@@ -433,7 +433,7 @@ class Registry:
         resource_type = request.resource_type
         if resource_type.strategy.create_on_update:
             if uid := obj["metadata"].get("uid"):
-                raise identity.precondition_failed(request, "UID", uid, "")
+                raise identity.build_precondition_error(request, "UID", uid, "")
             if not request.subresource:
                 return await self.create(request, identity.prepare_upsert(request, obj))
         raise errors.not_found(resource_type.group, resource_type.plural, request.name)

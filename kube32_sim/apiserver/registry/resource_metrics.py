@@ -56,7 +56,7 @@ class ResourceMetrics:
         for resource, key, usage in samples:
             stored = self._store.get(resource, key)
             if stored is None or stored.object()["spec"].get("nodeName", node) == node:  # not another node's pod
-                fields = period | _usage_fields(resource, usage)
+                fields = period | _build_usage_fields(resource, usage)
                 sample = _Sample(stored.uid if stored else "", self._clock.monotonic() + SAMPLE_TTL, fields)
                 put_and_evict_oldest(self._samples[resource], key, sample, MAX_SAMPLES[resource])
 
@@ -69,7 +69,7 @@ class ResourceMetrics:
             if sample and sample.expires >= self._clock.monotonic() and sample.uid in ("", stored and stored.uid):
                 fields = sample.fields
             elif stored and (usage := self._simulate(self._store, resource, stored.object())):
-                fields = {"timestamp": now, "window": _SIMULATED_WINDOW, **_usage_fields(resource, usage)}
+                fields = {"timestamp": now, "window": _SIMULATED_WINDOW, **_build_usage_fields(resource, usage)}
             else:
                 continue
             metadata: JsonObject = dict(zip(("name", "namespace"), reversed(key.split("/")), strict=False))
@@ -82,7 +82,7 @@ def _read_usage(reader: UploadReader) -> Usage:
     return {name: reader.integer(field) for field, name in _UPLOAD_FIELDS.items() if field in reader.fields}
 
 
-def _usage_fields(resource: GroupResource, usage: Mapping[str, Usage]) -> JsonObject:
+def _build_usage_fields(resource: GroupResource, usage: Mapping[str, Usage]) -> JsonObject:
     parts = [
         {"name": name, "usage": {key: _format_amount(key, amount) for key, amount in amounts.items()}}
         for name, amounts in usage.items()

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.errors import FieldError, bad_request, invalid, inv
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis import authorization
 from kube32_sim.apis.core.service_account_tokens import AUDIENCE, ISSUER, PROCESS_SIGNING_KEY, SigningKey, sign_token
@@ -169,9 +169,9 @@ def issue_token(
     return {
         "kind": "TokenRequest",
         "apiVersion": f"{_AUTHENTICATION}/v1",
-        "metadata": {**request.get("metadata", {}), **metadata, "creationTimestamp": rfc3339(now)},
+        "metadata": {**request.get("metadata", {}), **metadata, "creationTimestamp": format_rfc3339(now)},
         "spec": spec,
-        "status": {"token": token, "expirationTimestamp": rfc3339(now + seconds)},
+        "status": {"token": token, "expirationTimestamp": format_rfc3339(now + seconds)},
     }
 
 

@@ -85,7 +85,7 @@ class IPAddressManager:
         def reassign(current: StoredObject) -> JsonObject | None:
             if not is_allocator_managed(current.object()):
                 return None
-            if is_new and current.object()["spec"] != spec and self._in_use(current):
+            if is_new and current.object()["spec"] != spec and self._is_in_use(current):
                 raise TransactionConflictError  # Another replica has since given the address to a Service.
             return {**current.copy(), "spec": spec}
 
@@ -127,9 +127,9 @@ class IPAddressManager:
             raise KeyNotFoundError(stored.key)
 
     def _is_orphaned(self, stored: StoredObject) -> bool:
-        return is_allocator_managed(stored.object()) and not self._in_use(stored)
+        return is_allocator_managed(stored.object()) and not self._is_in_use(stored)
 
-    def _in_use(self, stored: StoredObject) -> bool:
+    def _is_in_use(self, stored: StoredObject) -> bool:
         """Return whether the parent Service exists and has this address."""
         parent = stored.object()["spec"]["parentRef"]
         service = self._store.get(SERVICES, f"{parent['namespace']}/{parent['name']}")

@@ -58,9 +58,9 @@ class Allocator:
 
     def iter_free(self, is_excluded: Callable[[int], bool]) -> Iterator[int]:
         """Yield free numbers for which `is_excluded` is false, making at most one pass over the range."""
-        sequential = self._sequential_candidates()
+        sequential = self._iter_sequential_candidates()
         while True:
-            candidates = chain(self._random_candidates(), sequential)
+            candidates = chain(self._iter_random_candidates(), sequential)
             free = next(
                 (number for number in candidates if number not in self._allocated and not is_excluded(number)), None
             )
@@ -68,19 +68,19 @@ class Allocator:
                 return
             yield free
 
-    def _random_candidates(self) -> Iterator[int]:
+    def _iter_random_candidates(self) -> Iterator[int]:
         if self._ids is not None:
             for _ in range(8):
                 yield self._reserved + self._ids.integer(self.size - self._reserved)
 
-    def _sequential_candidates(self) -> Iterator[int]:
+    def _iter_sequential_candidates(self) -> Iterator[int]:
         span, start = self.size - self._reserved, self._next - self._reserved
         for offset in range(span):
             yield self._reserved + (start + offset) % span
         yield from range(self._reserved)
 
 
-def _static_band_size(size: int, step: int, maximum: int) -> int:
+def _compute_static_band_size(size: int, step: int, maximum: int) -> int:
     """Return the size of the lower band of a range, which is preferred for static assignment."""
     return 0 if size <= _MIN_STATIC_BAND else min(max(_MIN_STATIC_BAND, size // step), maximum)
 
@@ -95,7 +95,7 @@ class AddressRange:
         self.network = network
         usable = max(network.num_addresses - 2, 1)
         self._base = int(network.network_address) + 1
-        self._allocated = Allocator(usable, ids, _static_band_size(usable, 16, 256))
+        self._allocated = Allocator(usable, ids, _compute_static_band_size(usable, 16, 256))
 
     def offset_of(self, text: str) -> int | None:
         """Return an address's offset in the range, or None if it is outside."""
@@ -117,11 +117,11 @@ class AddressRange:
 
     def find_free(self, is_excluded: Callable[[str], bool]) -> str | None:
         """Return a free address for which `is_excluded` is false, or None if there is none."""
-        numbers = self._allocated.iter_free(lambda number: is_excluded(self._address_at(number)))
+        numbers = self._allocated.iter_free(lambda number: is_excluded(self._get_address_at(number)))
         number = next(numbers, None)
-        return None if number is None else self._address_at(number)
+        return None if number is None else self._get_address_at(number)
 
-    def _address_at(self, number: int) -> str:
+    def _get_address_at(self, number: int) -> str:
         return str(ipaddress.ip_address(self._base + number))
 
 
@@ -144,7 +144,7 @@ class ServiceAllocators:
         self._taken: Counter[str] = Counter()
         self.ports = ports
         size = ports[1] - ports[0] + 1
-        self._node_ports = Allocator(size, ids, _static_band_size(size, 32, 128))
+        self._node_ports = Allocator(size, ids, _compute_static_band_size(size, 32, 128))
 
     def add_range(self, name: str, cidr: str) -> None:
         """Add a ServiceCIDR's network, unless its IP family differs from the cluster's."""
@@ -194,7 +194,7 @@ class ServiceAllocators:
             return set(), set()
         spec = service["spec"]
         addresses = {str(address) for text in spec.get("clusterIPs") or () if (address := parse_ip(text)) is not None}
-        return addresses, {port - self.ports[0] for port in node_ports(spec) if self.in_range(port)}
+        return addresses, {port - self.ports[0] for port in iter_node_ports(spec) if self.in_range(port)}
 
     def set_allocated(self, text: str, *, taken: bool) -> None:
         """Mark an address as allocated or released."""
@@ -225,7 +225,7 @@ class ServiceAllocators:
         return (number + first for number in self._node_ports.iter_free(lambda number: number + first in excluded))
 
 
-def node_ports(spec: JsonObject) -> Iterator[int]:
+def iter_node_ports(spec: JsonObject) -> Iterator[int]:
     """Yield a Service's node ports, including its health check port."""
     for port in spec.get("ports") or ():
         if port.get("nodePort"):
@@ -389,8 +389,8 @@ def _allocate_node_ports(
 ) -> list[FieldError]:
     if spec.get("type") not in ("NodePort", "LoadBalancer"):
         return []
-    old_ports = set(node_ports(old_spec)) if old_spec is not None else set()
-    taken = dict.fromkeys(node_ports(spec), "")
+    old_ports = set(iter_node_ports(old_spec)) if old_spec is not None else set()
+    taken = dict.fromkeys(iter_node_ports(spec), "")
     free = allocators.iter_free_ports(taken)
     if old_spec is None:
         errors = _init_node_ports(spec, taken, free, allocators)
@@ -424,7 +424,7 @@ def _init_node_ports(
         else:
             node_port = next(free, 0)
             if not node_port:
-                return [_ports_exhausted_error(index)]
+                return [_build_ports_exhausted_error(index)]
             taken[node_port] = ""
         reserved.add(node_port)
         port["nodePort"] = node_port
@@ -446,12 +446,12 @@ def _update_node_ports(
         elif not number and _should_allocate_node_ports(spec):
             port["nodePort"] = next(free, 0)
             if not port["nodePort"]:
-                return [_ports_exhausted_error(index)]
+                return [_build_ports_exhausted_error(index)]
             taken[port["nodePort"]] = ""
     return []
 
 
-def _ports_exhausted_error(index: int) -> FieldError:
+def _build_ports_exhausted_error(index: int) -> FieldError:
     return invalid_value(f"spec.ports[{index}].nodePort", 0, f"failed to allocate a nodePort: {RANGE_FULL}")
 
 

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import WriteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import rfc3339_micro
+from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
 from kube32_sim.apis.autoscaling import scale
 from kube32_sim.apiserver.admission.request import CREATE
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
@@ -23,7 +23,7 @@ from kube32_sim.apiserver.endpoints.bodies import Patcher, build_body_type
 from kube32_sim.apiserver.registry.binding import SUCCESS, bind
 from kube32_sim.apiserver.registry.dynamic_admission import SubresourceView
 from kube32_sim.apiserver.registry.eviction import evict
-from kube32_sim.apiserver.registry.identity import check_name, ensure_namespace_matches, precondition_failed
+from kube32_sim.apiserver.registry.identity import build_precondition_error, check_name, ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.lists import convert_stored
 from kube32_sim.apiserver.registry.registry import Registry
@@ -54,7 +54,7 @@ async def activate(registry: Registry, request: WriteRequest) -> JsonObject:
 
     The time is persisted so that the leader and any forks can see it.
     """
-    used = {"lastUsedAt": rfc3339_micro(registry.clock.now())}
+    used = {"lastUsedAt": format_rfc3339_micro(registry.clock.now())}
     await registry.update_without_strategy(request, lambda device: device | {"status": device["status"] | used})
     return SUCCESS | {"code": 200}
 
@@ -76,7 +76,7 @@ async def update(registry: Registry, request: WriteRequest, body: JsonObject) ->
         ensure_namespace_matches(request, body.setdefault("metadata", {}))
         check_name(body["metadata"], request.name)
         if (uid := body["metadata"].get("uid")) and uid != (actual := registry.get(request).uid):
-            raise precondition_failed(request, "UID", uid, actual)
+            raise build_precondition_error(request, "UID", uid, actual)
         return await put_scale(registry, request, lambda _: body)
     if request.subresource == "recreate":  # Like `unbind`, this is available only in process.
         return (await registry.recreate(request, body)).copy()
@@ -144,7 +144,7 @@ async def _write_scale(registry: Registry, request: WriteRequest, apply: Transfo
     view = SubresourceView(
         "scale",
         build_body_type("autoscaling", "v1", scale.KIND),
-        partial(_scale_without_type_meta, request.resource_type),
+        partial(_strip_scale_type_meta, request.resource_type),
         to_parent,
     )
     result = await registry.patch(request._replace(subresource=""), apply, managed=True, view=view)
@@ -152,7 +152,7 @@ async def _write_scale(registry: Registry, request: WriteRequest, apply: Transfo
     return scale.to_scale(request.resource_type, result.object(), 0)
 
 
-def _scale_without_type_meta(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
+def _strip_scale_type_meta(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
     body = scale.to_scale(resource_type, obj, 0)
     return {name: value for name, value in body.items() if name not in ("apiVersion", "kind")}
 

@@ -49,7 +49,7 @@ class BearerTokenAuthenticator:
     ) -> None:
         self.static = static
         self._secret = secrets.token_bytes(32)
-        self._users = {self._digest(token): user for token, user in (static or {}).items()}
+        self._users = {self._compute_digest(token): user for token, user in (static or {}).items()}
         self._now = now
         self._cluster = cluster
         self._key = key
@@ -74,9 +74,9 @@ class BearerTokenAuthenticator:
 
         Tokens are looked up by keyed hash to prevent timing attacks.
         """
-        return self._users.get(self._digest(token.encode("utf-8", "surrogateescape")))
+        return self._users.get(self._compute_digest(token.encode("utf-8", "surrogateescape")))
 
-    def _digest(self, token: bytes) -> bytes:
+    def _compute_digest(self, token: bytes) -> bytes:
         return hashlib.blake2s(token, key=self._secret).digest()
 
     def _check_expiry(self, claims: JsonObject) -> str:

@@ -11,7 +11,7 @@ from itertools import count
 from typing import Protocol, cast, runtime_checkable
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import Attributes, Authorizer, forbidden_message
+from kube32_sim.apimachinery.authorization import Attributes, Authorizer, format_forbidden_message
 from kube32_sim.apimachinery.meta import object_key
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
@@ -77,7 +77,7 @@ PostHandler = Callable[[WriteRequest, JsonObject], Awaitable[JsonObject]]
 def authorize_read(authorizer: Authorizer, request: WriteRequest, attributes: Attributes, feature: str) -> None:
     """Raise a 403 if the user may not read the data that `feature`, such as "a preview", would reveal."""
     if not authorizer.decide(request.user, attributes).allowed:
-        reason = f"{forbidden_message(request.user, attributes)}, which {feature} would reveal"
+        reason = f"{format_forbidden_message(request.user, attributes)}, which {feature} would reveal"
         raise errors.forbidden(request.resource_type.group, request.resource_type.plural, "", reason)
 
 

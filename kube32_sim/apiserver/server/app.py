@@ -43,11 +43,11 @@ class RequestHandler(Protocol):
 
 
 @lru_cache(maxsize=4)
-def http_date(second: int) -> str:
+def format_http_date(second: int) -> str:
     return formatdate(second, usegmt=True)
 
 
-def request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., web.BaseRequest]:
+def build_request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., web.BaseRequest]:
     """Return a request factory that limits the body size and adds the standard response headers.
 
     The Date header carries the cluster's time, because boards have no clock and set theirs from it.
@@ -55,7 +55,7 @@ def request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., web.Base
 
     class Request(web.BaseRequest):
         async def _prepare_hook(self, response: web.StreamResponse) -> None:
-            response.headers[hdrs.DATE] = http_date(int(clock.now()))
+            response.headers[hdrs.DATE] = format_http_date(int(clock.now()))
             add_security_headers(response.headers)
 
     def create_request(
@@ -75,7 +75,9 @@ class _LimitEnforcingServer(web.Server):
 
     def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits) -> None:
         super().__init__(
-            handler, request_factory=request_factory(clock, limits.max_request_body_bytes), handler_cancellation=True
+            handler,
+            request_factory=build_request_factory(clock, limits.max_request_body_bytes),
+            handler_cancellation=True,
         )
         self._tracker = ConnectionTracker(limits, handler.rejections)
         url, headers = limits.max_url_bytes, limits.max_header_bytes

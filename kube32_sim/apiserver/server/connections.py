@@ -97,7 +97,7 @@ class Connection(web.RequestHandler):
         if self._header_bytes + len(data) > self._max_header_bytes and self._is_between_requests():
             end = data.find(b"\r\n\r\n")
             if end < 0 or self._header_bytes + end > self._max_header_bytes:
-                self.reject(_too_large_error(431, "request headers", self._max_header_bytes, "max_header_bytes"))
+                self.reject(_build_too_large_error(431, "request headers", self._max_header_bytes, "max_header_bytes"))
                 return
         super().data_received(data)
         if self._current_request is None and not self._messages and data and self._is_between_requests():
@@ -158,11 +158,11 @@ class Connection(web.RequestHandler):
         limits = self._connections.limits
         if not isinstance(exc, LineTooLong):
             if "Too many headers" in (message or ""):
-                return _too_large_error(431, "number of request headers", MAX_HEADERS)
+                return _build_too_large_error(431, "number of request headers", MAX_HEADERS)
             return errors.bad_request(f"malformed HTTP request: {_format_parse_error(exc, message)}")
         if exc.args[1] == limits.max_url_bytes:
-            return _too_large_error(414, "request URL", limits.max_url_bytes, "max_url_bytes")
-        return _too_large_error(431, "request headers", limits.max_header_bytes, "max_header_bytes")
+            return _build_too_large_error(414, "request URL", limits.max_url_bytes, "max_url_bytes")
+        return _build_too_large_error(431, "request headers", limits.max_header_bytes, "max_header_bytes")
 
 
 def _format_parse_error(exc: BaseException | None, message: str | None) -> str:
@@ -176,7 +176,7 @@ def _format_parse_error(exc: BaseException | None, message: str | None) -> str:
 REASON_PHRASES = {408: "Request Timeout", 429: "Too Many Requests", 431: "Request Header Fields Too Large"}
 
 
-def _too_large_error(code: int, subject: str, maximum: int, limit_field: str = "") -> ApiError:
+def _build_too_large_error(code: int, subject: str, maximum: int, limit_field: str = "") -> ApiError:
     """Build a size limit error. `limit_field` names the `Limits` field if the limit is configurable."""
     option = f" ({format_flag_name(limit_field)})" if limit_field else ""
     error = ApiError(

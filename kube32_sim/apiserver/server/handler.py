@@ -32,11 +32,11 @@ from kube32_sim.apiserver.endpoints.aggregation import reject_aggregated
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, has_route
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.responses import (
+    build_plain_not_found_response,
     build_response,
+    build_warning_header,
     encode_response,
     encode_status,
-    plain_not_found,
-    warning_header,
 )
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS, ResourceHandler
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
@@ -113,7 +113,7 @@ def _parse_request_line(line: str) -> tuple[str, Query, RequestInfo, Attributes]
     return path, query, info, build_attributes(info, query)
 
 
-def body_too_large(maximum: int) -> ApiError:
+def build_body_too_large_error(maximum: int) -> ApiError:
     """Build upstream's 413 for an oversized body, naming the option if the limit is not the default."""
     option = format_flag_name("max_request_body_bytes")
     suffix = "" if maximum == DEFAULT_LIMITS.max_request_body_bytes else f" ({option})"
@@ -163,9 +163,9 @@ class ApiHandler:
             except ApiError as error:
                 if request.writer.output_size:
                     raise
-                response = self._error_response(error, accept)
+                response = self._build_error_response(error, accept)
             except web.HTTPRequestEntityTooLarge:
-                response = self._error_response(body_too_large(self._max_body_bytes), accept)
+                response = self._build_error_response(build_body_too_large_error(self._max_body_bytes), accept)
             if type(response) is web.Response:
                 if hdrs.WARNING in response.headers:
                     board_requests.limit_warnings(request, response)
@@ -178,11 +178,11 @@ class ApiHandler:
                 # The response has started, so only a closed connection can show the client that it is incomplete.
                 request.transport.abort()
             message = "internal error in the simulator; see its log for details"
-            response = self._error_response(ApiError(503, "ServiceUnavailable", message), "")
+            response = self._build_error_response(ApiError(503, "ServiceUnavailable", message), "")
         self._request_metrics.record(holder.info, request.method, response.status, stopwatch() - started)
         return response
 
-    def _error_response(self, error: ApiError, accept: str) -> web.Response:
+    def _build_error_response(self, error: ApiError, accept: str) -> web.Response:
         self.rejections.record(error)
         response_format = negotiation.negotiate_error(accept)
         return build_response(encode_status(error), error.code, response_format.content_type, (), error.headers)
@@ -207,13 +207,13 @@ class ApiHandler:
             return build_response(b"", 405)
         if paths.uses_plain_text_not_found(self._registry.table, info):
             reject_aggregated(self._registry.store, info)
-            return plain_not_found()
+            return build_plain_not_found_response()
         context = RequestContext(request, info, query, user, paths.resolve(self._registry.table, info))
         holder.info = info
         deprecation = get_deprecation_warning(context.resource_type)
         warnings = [] if deprecation is None else [deprecation]
         for text in warnings:
-            context.stream_headers.add(*warning_header(text))
+            context.stream_headers.add(*build_warning_header(text))
         try:
             authorize_create_on_update(self._registry, context)
             response = await self._chain(context, accept)
@@ -222,13 +222,13 @@ class ApiHandler:
                 await self._registry.store.wait_until_durable(self._registry.store.revision)
             error.headers = (
                 *error.headers,
-                *map(warning_header, dict.fromkeys((*warnings, *context.warnings, *error.warnings))),
+                *map(build_warning_header, dict.fromkeys((*warnings, *context.warnings, *error.warnings))),
             )
             raise
         if (warnings or context.stale_reason) and not response.prepared:
             later = response.headers.popall("Warning", ())  # As upstream, the deprecation warning comes first.
             for text in filter(None, (*warnings, context.stale_reason)):
-                response.headers.add(*warning_header(text))
+                response.headers.add(*build_warning_header(text))
             response.headers.extend([("Warning", value) for value in later])
         return response
 
@@ -263,7 +263,7 @@ class ApiHandler:
             info.kind == "discovery" and paths.uses_plain_text_not_found(self._registry.table, info)
         ):
             reject_aggregated(self._registry.store, info)
-            return plain_not_found()
+            return build_plain_not_found_response()
         if (
             info.kind == "discovery"
             and info.version
@@ -278,5 +278,5 @@ class ApiHandler:
         )
         page = await offload(handle) if info.kind == "openapi" else handle()
         if page is None:
-            return plain_not_found()
+            return build_plain_not_found_response()
         return build_response(page.body, page.status, page.content_type, (), page.headers)

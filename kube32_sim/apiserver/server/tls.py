@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
 
 
-def context_from_files(cert: Path, key: Path) -> tuple[ssl.SSLContext, bytes]:
+def load_context_from_files(cert: Path, key: Path) -> tuple[ssl.SSLContext, bytes]:
     """Return a server context and the PEM chain for the kubeconfig, or raise OptionError for unusable files."""
     chain = _read_pem("--tls-cert", cert, b"CERTIFICATE-----", "certificate")
     _read_pem("--tls-key", key, b"PRIVATE KEY-----", "private key")

@@ -14,7 +14,7 @@ from pathlib import Path
 from aiohttp import web
 
 from kube32_sim.apimachinery.errors import method_not_allowed
-from kube32_sim.apiserver.endpoints.responses import plain_not_found
+from kube32_sim.apiserver.endpoints.responses import build_plain_not_found_response
 
 ROOT = "/ui"
 STATIC_DIR = Path(__file__).parent
@@ -64,7 +64,7 @@ def serve_file(request: web.BaseRequest, path: str) -> web.Response:
         return web.Response(status=308, headers={"Location": "ui/"})  # relative, to work behind a proxy
     file = load_files().get(path)
     if file is None:
-        return plain_not_found()
+        return build_plain_not_found_response()
     headers = {
         "Content-Type": file.content_type,
         "Content-Security-Policy": CONTENT_SECURITY_POLICY,

@@ -7,7 +7,7 @@ from collections import Counter
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
 from kube32_sim.apis.sim import API_VERSION
@@ -76,7 +76,7 @@ def _format_cause(number: int, cause: JsonObject, uid: str, now: float) -> list[
         facts.append(f"because of {' and '.join(because)}")
     if cause.get("source", "Recorded") != "Recorded":
         facts.append(f"inferred from {'an event' if cause['source'] == 'Event' else 'the pod itself'}")
-    heading = f"{number + 1:>3}  {rfc3339(timestamp)} ({age} ago)  {cause['reason']}: {', '.join(facts)}"
+    heading = f"{number + 1:>3}  {format_rfc3339(timestamp)} ({age} ago)  {cause['reason']}: {', '.join(facts)}"
     return [heading, f"     {cause.get('message', '')}"]
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock, parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339, parse_time
 from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.client import CLOCKS, NODES, PODS, Client, Resource, UnreachableError, WatchEvent
 from kube32_sim.features.clock import NAME
@@ -61,8 +61,8 @@ class ClusterWatcher:
     def now(self) -> str:
         """Return the cluster's time in RFC 3339 format, or "" if it is unknown."""
         if self._virtual_time is not None:
-            return rfc3339(self._virtual_time)
-        return "" if self._clock_offset is None else rfc3339(self._real_clock.now() + self._clock_offset)
+            return format_rfc3339(self._virtual_time)
+        return "" if self._clock_offset is None else format_rfc3339(self._real_clock.now() + self._clock_offset)
 
     def format_time(self) -> str:
         """Return the cluster's time for display, marked if the clock is virtual."""

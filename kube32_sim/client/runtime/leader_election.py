@@ -20,7 +20,7 @@ from typing import Any, Protocol, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import LEASES, Client
 from kube32_sim.options import ELECTION_JITTER
@@ -315,7 +315,7 @@ class LeaderElector:
         self._error_logged = True
 
     async def _acquire_or_renew(self) -> bool:
-        now = rfc3339_micro(self._clock.now())
+        now = format_rfc3339_micro(self._clock.now())
         desired = LeaderElectionRecord(self.identity, self._config.lease_duration, now, now, 0)
         try:
             lease = await self._client.get(LEASES, self._config.namespace, self._config.name)
@@ -386,7 +386,7 @@ class LeaderElector:
 
     async def _try_release(self) -> bool:
         """Release the Lease if we hold it. Return false on a conflict, such as with our own last renewal."""
-        now = rfc3339_micro(self._clock.now())
+        now = format_rfc3339_micro(self._clock.now())
         lease = await self._client.get(LEASES, self._config.namespace, self._config.name)
         if LeaderElectionRecord.from_lease(lease).holder != self.identity:
             return True

@@ -15,7 +15,7 @@ from types import MappingProxyType
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, rfc3339, yield_to_loop
+from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, yield_to_loop
 from kube32_sim.client import EVENTS, Client, UnreachableError
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -67,8 +67,8 @@ def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, coun
         "reason": emit.reason,
         "message": emit.message,
         "source": source,
-        "firstTimestamp": rfc3339(first_seen),
-        "lastTimestamp": rfc3339(last_seen),
+        "firstTimestamp": format_rfc3339(first_seen),
+        "lastTimestamp": format_rfc3339(last_seen),
         "count": count,
         "type": emit.type,
         "reportingComponent": emit.component,
@@ -214,7 +214,7 @@ class EventRecorder:
 
     async def _increment_count(self, entry: _CachedEvent, emit: Emit) -> bool:
         """Patch the count of the stored Event. Return False if the Event no longer exists."""
-        patch = {"count": entry.count, "lastTimestamp": rfc3339(entry.last_seen)}
+        patch = {"count": entry.count, "lastTimestamp": format_rfc3339(entry.last_seen)}
         try:
             await self._select_client(emit).patch(EVENTS, _get_event_namespace(emit), entry.name, patch)
         except ApiError as error:

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, rfc3339
+from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
 from kube32_sim.apiserver.loopback import LocalClient
@@ -334,7 +334,7 @@ class ConditionWaiter:
     async def _format_timeout_message(self, objects: list[JsonObject], seconds: float) -> str:
         clock = self._cluster.clock
         virtual = clock.mode == VirtualClock.mode
-        time = f"virtual time, now {rfc3339(clock.now())}" if virtual else "real time"
+        time = f"virtual time, now {format_rfc3339(clock.now())}" if virtual else "real time"
         lines = [
             f"{self._target.text}: {self._condition.text} was not met within {format_duration(seconds)} ({time})",
         ]

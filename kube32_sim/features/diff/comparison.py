@@ -9,7 +9,7 @@ from itertools import zip_longest
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.annotations import FAULT
@@ -432,7 +432,7 @@ class Comparison:
 
 
 def _describe_state(state: ClusterSnapshot) -> JsonObject:
-    return {"name": state.name, "time": rfc3339_micro(state.time) if state.time is not None else None}
+    return {"name": state.name, "time": format_rfc3339_micro(state.time) if state.time is not None else None}
 
 
 def compare(first: ClusterSnapshot, second: ClusterSnapshot) -> Comparison:

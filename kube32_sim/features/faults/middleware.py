@@ -57,7 +57,7 @@ def reset_connection(request: web.BaseRequest) -> None:
 class ExpiredStream(WatchStream):
     """A watch that fails as if its start revision had been compacted."""
 
-    def _initial_events(self) -> list[tuple[str, StoredObject]]:
+    def _list_initial_events(self) -> list[tuple[str, StoredObject]]:
         raise CompactedError(self._options.since or 0, self._broadcaster.position)
 
 

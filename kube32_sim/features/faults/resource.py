@@ -16,7 +16,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -127,7 +127,7 @@ class ActiveScenario:
         self._transcript.append(
             {
                 "n": self._requests,
-                "time": rfc3339_micro(now),
+                "time": format_rfc3339_micro(now),
                 "verb": request.verb,
                 "path": path[:MAX_PATH_LENGTH],
                 "userAgent": request.user_agent,
@@ -138,7 +138,7 @@ class ActiveScenario:
 
     def status(self) -> JsonObject:
         status: JsonObject = {
-            "since": rfc3339_micro(self._started_at),
+            "since": format_rfc3339_micro(self._started_at),
             "requests": self._requests,
             "rules": [{"name": c.rule.name, "matched": c.matched, "hit": c.injected} for c in self._rules],
             "transcript": [dict(entry) for entry in self._transcript],

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
-from kube32_sim.apimachinery.util.hosts import client_host
+from kube32_sim.apimachinery.util.hosts import get_client_host
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.service_account_tokens import SigningKey
@@ -169,7 +169,9 @@ async def create_fork(
     assert isinstance(store, MemoryStore)  # every backend subclasses MemoryStore
     fork_store = clone_store(store, table, fork_clock)
     scheme = "https" if credentials.context is not None else "http"
-    fork: Fork[C] = Fork(fork_clock, fork_ids, store.revision, f"{scheme}://{client_host(options.host)}:{server.port}")
+    fork: Fork[C] = Fork(
+        fork_clock, fork_ids, store.revision, f"{scheme}://{get_client_host(options.host)}:{server.port}"
+    )
     fork_state = ForkState(
         table, fork_store, fork_clock, fork_ids, journal.fork(fork_clock), credentials, server, handler, quota
     )

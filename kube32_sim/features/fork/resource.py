@@ -11,7 +11,7 @@ from typing import Generic, Protocol, TypeVar
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import rfc3339, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
@@ -109,11 +109,11 @@ class ForkResource(Generic[HandleT]):
         if self._stopped:
             await handle.stop()
             raise errors.unavailable("the server is stopping; nothing was forked")
-        obj["metadata"] |= {"uid": handle.uid, "creationTimestamp": rfc3339(handle.forked_at)}
+        obj["metadata"] |= {"uid": handle.uid, "creationTimestamp": format_rfc3339(handle.forked_at)}
         obj["status"] = {
             "server": handle.url,
             "revision": str(handle.revision),
-            "forkedAt": rfc3339_micro(handle.forked_at),
+            "forkedAt": format_rfc3339_micro(handle.forked_at),
         }
         self._forks[name] = _ForkEntry(obj, handle)
         return {**obj, "metadata": dict(obj["metadata"])}

@@ -13,7 +13,7 @@ from urllib.parse import parse_qs, urlsplit
 from kube32_sim.apimachinery.paths import RequestInfo, parse, parse_query
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.util.integers import parse_clamped
 
 API_VERSION = "audit.k8s.io/v1"
@@ -80,7 +80,7 @@ METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELET
 
 def to_json(entry: AuditEntry) -> JsonObject:
     """Convert an entry to an `audit.k8s.io/v1` Event."""
-    info, timestamp = entry.info, rfc3339_micro(entry.time)
+    info, timestamp = entry.info, format_rfc3339_micro(entry.time)
     annotations = {
         CONTENT_TYPE_ANNOTATION: entry.content_type,
         REVISION_ANNOTATION: str(entry.revision or ""),

@@ -15,7 +15,7 @@ import orjson
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import Attributes, Authorizer
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, format_rfc3339_micro
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.replay.audit import AuditEntry, to_json
@@ -130,7 +130,7 @@ class RecordingBuffer:
         lost = max(0, first - 1 - reader.after)
         lines = self._read_page(reader.after)
         status: JsonObject = {
-            "now": rfc3339_micro(self._clock.now()),
+            "now": format_rfc3339_micro(self._clock.now()),
             "lines": b"\n".join(line.raw for line in lines).decode(),
             "next": lines[-1].number if lines else self._last_number,
             "more": bool(lines) and lines[-1].number < self._last_number,

@@ -49,7 +49,7 @@ async def _read_body(context: RequestContext) -> tuple[Any, str]:
     try:
         if context.info.verb == "patch":
             return _decode_patch(data), content_type.partition(";")[0].strip()
-        encoding = negotiation.body_encoding(content_type)
+        encoding = negotiation.get_body_encoding(content_type)
         if encoding == "protobuf" and context.info.verb in ("create", "update"):
             resource_type = context.resource_type
             if (subresource := resource_type.subresource(context.info.subresource)) is not None:

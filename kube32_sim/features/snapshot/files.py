@@ -14,7 +14,7 @@ from typing import IO, BinaryIO, Protocol
 
 import orjson
 
-from kube32_sim.apimachinery.util.special_files import open_for_writing, special_file_type
+from kube32_sim.apimachinery.util.special_files import describe_special_file, open_for_writing
 from kube32_sim.options import CommandError
 
 STDIO = "-"
@@ -72,7 +72,7 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
 
 def is_stream(file: str) -> bool:
     """Return whether the file is stdout, a pipe or a device, to which writes cannot be rolled back."""
-    return file == STDIO or bool(special_file_type(_resolve_path(file)))
+    return file == STDIO or bool(describe_special_file(_resolve_path(file)))
 
 
 def _resolve_path(file: str) -> Path:

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock, rfc3339
+from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339
 from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, Resource, UnreachableError
 from kube32_sim.options import DEFAULT_PROFILE
@@ -98,7 +98,7 @@ class SnapshotSaver:
         try:
             clock = await self._client.request("GET", f"/apis/{CLOCKS.group}/{CLOCKS.version}/{CLOCKS.plural}/cluster")
         except ApiError:
-            return {"time": rfc3339(RealClock().now())}  # The server is not a simulator, so it uses real time.
+            return {"time": format_rfc3339(RealClock().now())}  # The server is not a simulator, so it uses real time.
         labels = clock.get("metadata", {}).get("labels", {})
         return {"time": clock["status"]["now"], "profile": labels.get(sim.PROFILE_LABEL, DEFAULT_PROFILE)}
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import annotations_of, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE
@@ -85,6 +85,6 @@ class FlashUsage:
 
 def _find_module(obj: JsonObject) -> tuple[str, int] | None:
     """Return the digest and size of a pod's or workload's inline module, if it has one."""
-    annotations = get_nested(obj, "spec.template.metadata.annotations") or annotations_of(obj)
+    annotations = get_nested(obj, "spec.template.metadata.annotations") or get_annotations(obj)
     size = annotations.get(WASM_SIZE, "")[:10]
     return (annotations[WASM_SHA256], parse_clamped(size)) if WASM_SHA256 in annotations and size.isdecimal() else None

@@ -115,7 +115,7 @@ def check_resource(info: RequestInfo) -> ApiError | None:
     """Return kube32's error for the path or verb of a resource request, if any."""
     served = SERVED.get((info.group, info.plural))
     if served is None:
-        return ApiError(404, "NotFound", f"kube32 does not serve {errors.qualified_resource(info.group, info.plural)}")
+        return ApiError(404, "NotFound", f"kube32 does not serve {errors.qualify_resource(info.group, info.plural)}")
     if info.subresource and info.subresource not in served.subresources:
         return ApiError(404, "NotFound", f"kube32 does not serve {info.plural}/{info.subresource}")
     if info.legacy_watch:

@@ -12,7 +12,7 @@ from kube32_sim.apis.core.pod.validation.containers import PROBES
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apis.unreconciled_kinds import WARNING_PREFIX
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
-from kube32_sim.apiserver.endpoints.responses import warning_header
+from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.filters.inflight import HandlerFunc
 from kube32_sim.apiserver.registry.inline_images import BlobStore
@@ -95,4 +95,4 @@ def _add_warning(response: web.Response, messages: list[str]) -> None:
             messages.append(text)
         else:
             response.headers.add("Warning", header)
-    response.headers.add(*warning_header("; ".join(messages)))
+    response.headers.add(*build_warning_header("; ".join(messages)))

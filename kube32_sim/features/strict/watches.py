@@ -55,11 +55,11 @@ class BoardWatchStream(WatchStream):
         with suppress(OSError, AttributeError):  # The client has disconnected.
             self._request.get_extra_info("socket").setsockopt(SOL_SOCKET, SO_SNDBUF, _SEND_BUFFER_BYTES)
 
-    def _initial_events(self) -> list[tuple[str, StoredObject]]:
+    def _list_initial_events(self) -> list[tuple[str, StoredObject]]:
         since = self._options.since
         if since is not None and since < self._oldest:
             raise CompactedError(since, self._oldest)
-        return super()._initial_events()
+        return super()._list_initial_events()
 
     def _deliver(self, data: bytes) -> None:
         if self._done.done():

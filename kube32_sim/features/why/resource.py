@@ -12,8 +12,8 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import Attributes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.causes import ObjectRef, object_ref
-from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339, rfc3339_micro
+from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_optional_time
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -35,7 +35,7 @@ def derive_links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLi
 
     Pass `scheduled=True` to omit the link for the pod's binding, if another source already provides it.
     """
-    metadata, pod_ref = pod["metadata"], object_ref("Pod", pod)
+    metadata, pod_ref = pod["metadata"], build_object_ref("Pod", pod)
     created = parse_optional_time(metadata.get("creationTimestamp"))
     manager = _get_first_manager(metadata)
     creator = f" by {manager}" if manager else ""
@@ -140,8 +140,8 @@ class ExplanationResource:
         may_list = self._may_list(request.user, "nodes")
         nodes, omitted = self._evaluate_nodes(pod) if pod is not None and may_list else ([], 0)
         status: JsonObject = {
-            "now": rfc3339_micro(now),
-            "recordedSince": rfc3339_micro(self._journal.since),
+            "now": format_rfc3339_micro(now),
+            "recordedSince": format_rfc3339_micro(self._journal.since),
             "pod": _build_pod_state(pod_ref, pod),
             "summary": _summarize(pod, links),
             "causes": [_serialize_link(link) for link in links],
@@ -155,7 +155,7 @@ class ExplanationResource:
             notices.append("per-node results require permission to list nodes")
         if notices:
             status["notes"] = notices
-        metadata = {"creationTimestamp": rfc3339(now)}
+        metadata = {"creationTimestamp": format_rfc3339(now)}
         spec = {"pod": {key: value for key, value in target._asdict().items() if value and key in _IDENTITY_FIELDS}}
         return {"kind": KIND, "apiVersion": API_VERSION, "metadata": metadata, "spec": spec, "status": status}
 
@@ -220,7 +220,7 @@ class ExplanationResource:
         links = build_causal_chain(index, pod_ref.uid)
         creation = next((item for item in index.by_uid(pod_ref.uid) if item.entry.action == CREATED), None)
         if creation is not None:
-            cause, since = creation.entry.cause, rfc3339(self._journal.since)
+            cause, since = creation.entry.cause, format_rfc3339(self._journal.since)
             if cause is None or cause.trigger is None or index.causes(creation):
                 return links, []
             owner = f"{cause.trigger.kind} {cause.trigger.name}"
@@ -230,7 +230,7 @@ class ExplanationResource:
             link.node for link in links if link.about.uid == pod_ref.uid
         )
         pod_links = list(derive_links_from_pod(pod, scheduled)) if pod is not None else []
-        since = rfc3339(self._journal.since)
+        since = format_rfc3339(self._journal.since)
         notice = f"recorded history starts at {since}; earlier steps are inferred from the pod and its events"
         return merge_chains([*pod_links, *event_links], links), [notice]
 
@@ -293,7 +293,7 @@ def _summarize(pod: JsonObject | None, links: Sequence[CausalLink]) -> str:
 def _serialize_link(link: CausalLink) -> JsonObject:
     pod_ref = {key: value for key, value in link.about._asdict().items() if value and key != "revision"}
     fields: dict[str, Any] = {
-        "time": rfc3339_micro(link.at),
+        "time": format_rfc3339_micro(link.at),
         "revision": str(link.revision or ""),
         "actor": link.actor,
         "manager": link.manager,

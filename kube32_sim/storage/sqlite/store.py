@@ -17,7 +17,7 @@ from sortedcontainers import SortedDict
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, rfc3339
+from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.interface import Change, CompactedError, Store, StoreError, StoreUnavailableError, Updater
 from kube32_sim.storage.listeners import Listener, Listeners
@@ -82,7 +82,7 @@ class SqliteStore(MemoryStore):
                 "the time in %s is %s, but the system time is %s: object ages and pod run times do not advance until "
                 "the system time catches up; use --clock virtual to resume from the stored time",
                 file.path,
-                rfc3339(state["time"]),
+                format_rfc3339(state["time"]),
                 clock.timestamp(),
             )
         self._trim(clock.now())

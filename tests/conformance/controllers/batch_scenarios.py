@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from tests.conformance.controllers.lockstep import Lockstep, scenario
 from tests.support.objects import job, pod, pod_template
 
@@ -125,7 +125,7 @@ async def job_adoption_and_replacement(both: Lockstep) -> None:
 async def miss_run(both: Lockstep, minutes_ago: int) -> None:
     """Backdate the daily CronJob's last run, so that the next one was due some minutes ago."""
     age = 86400 + 60 * minutes_ago
-    await both.patch("CronJob", "daily", status=lambda side: {"lastScheduleTime": rfc3339(side.now() - age)})
+    await both.patch("CronJob", "daily", status=lambda side: {"lastScheduleTime": format_rfc3339(side.now() - age)})
 
 
 async def create_cron_job(both: Lockstep, **spec) -> None:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.meta import name_of
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.node_state import PROVIDER
 from kube32_sim.apis.sim.annotations import CPU_USAGE
 from kube32_sim.client import Resource
@@ -173,14 +173,14 @@ async def autoscaler_with_metrics(both: Lockstep) -> None:
     await both.run_pods()
     for obj in both.real.find("Pod", "*"):
         sample = {
-            "timestamp": rfc3339(both.real.now()),
+            "timestamp": format_rfc3339(both.real.now()),
             "window": "15s",
             "containers": [{"name": "c", "usage": {"cpu": "150m"}}],
         }
         header = {
             "apiVersion": "metrics.k8s.io/v1beta1",
             "kind": "PodMetrics",
-            "metadata": {"name": name_of(obj), "labels": WEB},
+            "metadata": {"name": get_name(obj), "labels": WEB},
         }
         await both.real.client.create(POD_METRICS, both.namespace, header | sample)
     await both.create(HPA, autoscaler(maxReplicas=3), wait=30)

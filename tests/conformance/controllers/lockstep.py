@@ -24,9 +24,9 @@ from kube32_controllers.daemonset.pods import target_node
 from kube32_controllers.util.source import resource_of
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import PODS, Client, Resource
 from kube32_sim.cluster.controller_manager import CONTROLLER_MANAGER
@@ -101,7 +101,7 @@ class Side:
 
     def find(self, kind: str, pattern: str) -> list[JsonObject]:
         """Return the objects whose names match a glob pattern, in an order that is the same in both clusters."""
-        matches = (obj for obj in self.objects if obj["kind"] == kind and fnmatchcase(name_of(obj), pattern))
+        matches = (obj for obj in self.objects if obj["kind"] == kind and fnmatchcase(get_name(obj), pattern))
         return sorted(matches, key=self.normalizer.format)
 
 
@@ -173,11 +173,11 @@ class Lockstep:
         """Report that a running pod exited an hour ago, so that a Job's backoff has already expired."""
 
         async def report(side: Side, pod: JsonObject) -> None:
-            state = {"terminated": {"exitCode": code, "finishedAt": rfc3339(side.now() - 3600)}}
+            state = {"terminated": {"exitCode": code, "finishedAt": format_rfc3339(side.now() - 3600)}}
             await self._report(side, pod, "Failed" if code else "Succeeded", state)
 
         def is_running(pod: JsonObject) -> bool:
-            return pod["status"]["phase"] == "Running" and fnmatchcase(name_of(pod), pattern)
+            return pod["status"]["phase"] == "Running" and fnmatchcase(get_name(pod), pattern)
 
         assert await self._on_first_pod(is_running, report, wait), f"no running pod matches {pattern}"
 
@@ -216,7 +216,7 @@ class Lockstep:
         return resource_of(TYPES[kind]), self.namespace if TYPES[kind].namespaced else ""
 
     def _find_name(self, side: Side, kind: str, pattern: str) -> str:
-        return name_of(side.find(kind, pattern.replace("$NS", self.namespace))[0])
+        return get_name(side.find(kind, pattern.replace("$NS", self.namespace))[0])
 
     def _expand(self, body: Body, side: Side) -> JsonObject:
         text = orjson.dumps(body(side) if callable(body) else body).replace(b"$NS", self.namespace.encode())
@@ -234,28 +234,28 @@ class Lockstep:
         return True
 
     async def _start(self, side: Side, pod: JsonObject) -> None:
-        name, number = name_of(pod), self._started_pods
+        name, number = get_name(pod), self._started_pods
         if "nodeName" not in pod["spec"]:
             # Distinct costs keep a ReplicaSet's choice of pods to delete independent of timing and UIDs.
             metadata = {"name": name, "annotations": {"controller.kubernetes.io/pod-deletion-cost": str(number)}}
             target = {"name": target_node(pod) or f"{self.namespace}-a"}
             binding = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
             await side.client.create(PODS, self.namespace, binding, subresource="binding", name=name)
-        ip, started = f"10.0.0.{number}", rfc3339(side.now() - 7200)
+        ip, started = f"10.0.0.{number}", format_rfc3339(side.now() - 7200)
         await self._report(side, pod, "Running", {"running": {}}, podIP=ip, podIPs=[{"ip": ip}], startTime=started)
 
     async def _remove(self, side: Side, pod: JsonObject) -> None:
-        await side.client.delete(PODS, self.namespace, name_of(pod), options={"gracePeriodSeconds": 0})
+        await side.client.delete(PODS, self.namespace, get_name(pod), options={"gracePeriodSeconds": 0})
 
     async def _report(self, side: Side, pod: JsonObject, phase: str, state: JsonObject, **fields: Any) -> None:
         ready = phase == "Running"
         status = {
             "phase": phase,
-            "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": rfc3339(side.now())}],
+            "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": format_rfc3339(side.now())}],
             "containerStatuses": [{"name": "c", "ready": ready, "state": state}],
         }
         patch = {"status": status | fields}
-        await side.client.patch(PODS, self.namespace, name_of(pod), patch, subresource="status", kind="strategic")
+        await side.client.patch(PODS, self.namespace, get_name(pod), patch, subresource="status", kind="strategic")
 
 
 def _is_stopping(pod: JsonObject) -> bool:
@@ -290,4 +290,4 @@ async def lockstep(cache: WatchCache, namespace: str, timeout: float) -> AsyncIt
             assert not [entry for entry in writes if entry.manager == CONTROLLER_MANAGER and entry.cause is None]
         finally:  # Nodes would affect a later attempt at the same scenario.
             for obj in both.real.find("Node", "*"):
-                await cache.client.delete(resource_of(TYPES["Node"]), "", name_of(obj))
+                await cache.client.delete(resource_of(TYPES["Node"]), "", get_name(obj))

@@ -8,7 +8,7 @@ from itertools import filterfalse
 
 import orjson
 
-from kube32_sim.apimachinery.meta import get_nested, name_of
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 
 _VOLATILE_FIELDS = {
@@ -83,7 +83,7 @@ class Normalizer:
         if kind == "Deployment":  # The order of the conditions depends on timing.
             conditions = {item["type"]: item for item in obj["status"].get("conditions", ())}
             obj = {**obj, "status": {**obj["status"], "conditions": conditions}}
-        return self._mask("\n".join(filterfalse(_IGNORED.search, _flatten(obj, f"{kind}/{name_of(obj)} "))))
+        return self._mask("\n".join(filterfalse(_IGNORED.search, _flatten(obj, f"{kind}/{get_name(obj)} "))))
 
     def _record_hash(self, obj: JsonObject) -> None:
         if obj["kind"] in ("ReplicaSet", "ControllerRevision"):

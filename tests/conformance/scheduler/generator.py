@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.scheduler.kubernetes.constraints import PREFERRED, REQUIRED
 
 HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
@@ -61,7 +61,7 @@ class ObjectGenerator(Random):
         return self.one_of({"matchLabels": self.labels(choices, 0.7)}, {"matchExpressions": [self.expression(choices)]})
 
     def start_time(self) -> str:
-        return rfc3339(1_500_000_000 + self.randrange(1000) * 100_000 + next(self._numbers))
+        return format_rfc3339(1_500_000_000 + self.randrange(1000) * 100_000 + next(self._numbers))
 
     def related_objects(self) -> Iterator[JsonObject]:
         """Yield Services, controllers, disruption budgets and storage objects."""

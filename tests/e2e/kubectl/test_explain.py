@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.endpoints.discovery import sorted_group_versions
+from kube32_sim.apiserver.endpoints.discovery import list_sorted_group_versions
 from tests.support.kubectl import Kubectl
 from tests.support.text import section
 
@@ -32,7 +32,7 @@ def test_explain_recursive_works_for_every_kind(kubectl: Kubectl) -> None:
 @pytest.mark.slow
 def test_explain_with_openapi_v2_works_for_every_group(kubectl: Kubectl) -> None:
     table = build_builtin_table()
-    for group, versions in sorted_group_versions(table).items():
+    for group, versions in list_sorted_group_versions(table).items():
         resource = table.resource_types(group, versions[0])[-1]
         text = kubectl.run_without_warnings(
             "explain", resource.plural, f"--api-version={resource.api_version}", "--recursive", *OPENAPI_V2

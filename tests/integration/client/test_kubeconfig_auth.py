@@ -14,7 +14,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.cli import main
 from kube32_sim.client import UnreachableError
 from kube32_sim.client.exec_credentials import ExecPlugin, ExecPluginError
@@ -77,7 +77,7 @@ async def test_expired_credential_is_refreshed_once_and_cached(
     def issue(user: str, lifetime: int) -> None:
         pem = authority.client(user).read_text()
         status = {"clientCertificateData": pem, "clientKeyData": pem} if certificate else {"token": user}
-        plugin.set_status(**status, expirationTimestamp=rfc3339(cluster.clock.now() + lifetime))
+        plugin.set_status(**status, expirationTimestamp=format_rfc3339(cluster.clock.now() + lifetime))
 
     issue("ann", -1)
     async with HttpClient(read_access([plugin.write_config(cluster.access)])) as client:

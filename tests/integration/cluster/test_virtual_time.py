@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apimachinery.util.clock import EPOCH, MAX_TIME, ClockNotVirtualError, rfc3339
+from kube32_sim.apimachinery.util.clock import EPOCH, MAX_TIME, ClockNotVirtualError, format_rfc3339
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import pod
@@ -56,7 +56,7 @@ async def test_advance_rejects_invalid_duration(virtual_cluster: Cluster, durati
 async def test_advance_rejects_time_beyond_year_9999(virtual_cluster: Cluster) -> None:
     with pytest.raises(ValueError, match="cannot advance the clock beyond 9999-12-31T23:59:59Z"):
         await virtual_cluster.advance(MAX_TIME)
-    assert rfc3339(MAX_TIME) == "9999-12-31T23:59:59Z"
+    assert format_rfc3339(MAX_TIME) == "9999-12-31T23:59:59Z"
     assert elapsed(virtual_cluster) == 0
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import rfc3339, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
@@ -88,7 +88,7 @@ class Scenario:
 
     async def overwrite_status(self) -> None:
         """Overwrite status fields that the kubelet owns."""
-        timestamp = rfc3339(self.cluster.clock.now() - self.rng.choice((0, 0, 30)))
+        timestamp = format_rfc3339(self.cluster.clock.now() - self.rng.choice((0, 0, 30)))
         conditions = [
             {"type": "Ready", "status": "False", "reason": "Mine", "lastHeartbeatTime": timestamp},
             {"type": "MemoryPressure", "status": "True", "message": "full", "lastHeartbeatTime": timestamp},
@@ -107,7 +107,7 @@ class Scenario:
         await self.client.patch(NODES, "", self.random_node(), {"spec": spec})
 
     async def change_lease(self) -> None:
-        later = rfc3339_micro(self.cluster.clock.now() + self.rng.choice((-30, 30)))
+        later = format_rfc3339_micro(self.cluster.clock.now() + self.rng.choice((-30, 30)))
         spec: JsonObject = self.rng.choice(
             ({"leaseDurationSeconds": 4}, {"leaseDurationSeconds": 40}, {"renewTime": None}, {"renewTime": later})
         )

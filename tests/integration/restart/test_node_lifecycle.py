@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
@@ -31,7 +31,7 @@ async def create_nodes(server: RestartableCluster) -> Cluster:
 
 
 async def renew(cluster: Cluster, name: str) -> None:
-    spec = {"holderIdentity": name, "leaseDurationSeconds": 15, "renewTime": rfc3339_micro(cluster.clock.now())}
+    spec = {"holderIdentity": name, "leaseDurationSeconds": 15, "renewTime": format_rfc3339_micro(cluster.clock.now())}
     lease = {"metadata": {"name": name, "namespace": "kube-node-lease"}, "spec": spec}
     current = (await cluster.client.list(LEASES, "kube-node-lease")).items
     if name in {item["metadata"]["name"] for item in current}:

@@ -3,7 +3,7 @@
 import pytest
 from kube32_controllers.cronjob.controller import SCHEDULED_TIMESTAMP
 
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import CRON_JOBS, JOBS
 from kube32_sim.features.why.causal_chain import build_causal_chain
 from kube32_sim.features.why.journal_index import JournalIndex
@@ -37,8 +37,8 @@ async def test_job_starts_at_the_next_full_minute(env):
     assert [item["name"] for item in (await status(env))["active"]] == [f"report-{start + 1}"]
     await env.wait(10)
     assert await status(env) == {
-        "lastScheduleTime": rfc3339(start * 60 + 60),
-        "lastSuccessfulTime": rfc3339(start * 60 + 65),
+        "lastScheduleTime": format_rfc3339(start * 60 + 60),
+        "lastSuccessfulTime": format_rfc3339(start * 60 + 65),
     }
     assert [event["reason"] for event in await events_of(env, "report")] == ["SuccessfulCreate", "SawCompletedJob"]
     (pod,) = await pods_of(env)

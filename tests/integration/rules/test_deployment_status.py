@@ -7,7 +7,7 @@ import re
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import DEPLOYMENTS, Resource
 from tests.integration.rules.deployments import (
     NEVER,
@@ -105,16 +105,16 @@ async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -
                 "status": "True",
                 "reason": "MinimumReplicasAvailable",
                 "message": "Deployment has minimum availability.",
-                "lastUpdateTime": rfc3339(finished),
-                "lastTransitionTime": rfc3339(finished),
+                "lastUpdateTime": format_rfc3339(finished),
+                "lastTransitionTime": format_rfc3339(finished),
             },
             {
                 "type": "Progressing",
                 "status": "True",
                 "reason": "NewReplicaSetAvailable",
                 "message": f'ReplicaSet "{replica_set}" has successfully progressed.',
-                "lastUpdateTime": rfc3339(finished),
-                "lastTransitionTime": rfc3339(started),
+                "lastUpdateTime": format_rfc3339(finished),
+                "lastTransitionTime": format_rfc3339(started),
             },
         ],
     }
@@ -130,7 +130,7 @@ async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -
     await env.wait(1)
     current = await get(env)
     assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (UNAVAILABLE, PROGRESSED)
-    assert condition(current, "Available")["lastTransitionTime"] == rfc3339(await env.now() - 1)
+    assert condition(current, "Available")["lastTransitionTime"] == format_rfc3339(await env.now() - 1)
     await rolled_out(env)
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import JOBS, PODS
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, condition, events_of, pods_of, record
 from tests.integration.rules.jobs import BACKOFF, REACHED, active, conditions, create, wait_until_finished
@@ -41,7 +41,7 @@ async def test_default_job_runs_one_pod(env: ClusterEnv):
     owner = await create(env, seconds=5)
     assert (owner["spec"]["completions"], owner["spec"]["parallelism"], owner["spec"]["backoffLimit"]) == (1, 1, 6)
     current = await wait_until_finished(env, 20)
-    start, end = rfc3339(started), rfc3339(started + 5)
+    start, end = format_rfc3339(started), format_rfc3339(started + 5)
     assert current["status"] == {
         "startTime": start,
         "completionTime": end,

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import JOBS, PODS
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, condition, events_of, pods_of
 from tests.integration.rules.jobs import REACHED, active, conditions, create, wait_until_finished
@@ -58,7 +58,7 @@ async def test_suspend_deletes_pods_and_resume_restarts_job(env: ClusterEnv):
     await env.wait(2)
     assert len(await active(env, owner)) == 2
     current = await wait_until_finished(env, 30)
-    assert current["status"]["startTime"] == rfc3339(started + 10 + 2 + 600)
+    assert current["status"]["startTime"] == format_rfc3339(started + 10 + 2 + 600)
     assert conditions(current) == [
         ("Suspended", "False", "JobResumed", "Job resumed"),
         ("SuccessCriteriaMet", "True", *REACHED),

@@ -7,7 +7,7 @@ from itertools import pairwise
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import EPOCH, parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_time
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
 from tests.integration.rules.environment import (
     ClusterEnv,
@@ -196,7 +196,11 @@ async def test_node_that_recovers_before_eviction_keeps_its_pods(env: ClusterEnv
     after = await node_of(env, node)
     assert is_ready(after)
     assert "taints" not in after["spec"]
-    assert rfc3339(reconnected_at) <= condition(after, "Ready")["lastTransitionTime"] <= rfc3339(reconnected_at + 0.5)
+    assert (
+        format_rfc3339(reconnected_at)
+        <= condition(after, "Ready")["lastTransitionTime"]
+        <= format_rfc3339(reconnected_at + 0.5)
+    )
     (event,) = await events_of(env, node, "NodeReady")
     assert (event["type"], event["message"]) == ("Normal", f"Node {node} status is now: NodeReady")
     await env.wait(20)

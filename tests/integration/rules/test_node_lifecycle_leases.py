@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.cluster.controller_manager import ControllerManager
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, VirtualEnv, condition, events_of, is_ready, taints
@@ -42,14 +42,14 @@ async def add_node(env: ClusterEnv, name: str = "n") -> None:
 async def add_lease(env: ClusterEnv, name: str = "n", *, renew_time: float | None = None, **spec: Any) -> None:
     """Create a node Lease. `renew_time` defaults to the current time."""
     now = await env.now() if renew_time is None else renew_time
-    spec = {"holderIdentity": name, "leaseDurationSeconds": 15, "renewTime": rfc3339_micro(now), **spec}
+    spec = {"holderIdentity": name, "leaseDurationSeconds": 15, "renewTime": format_rfc3339_micro(now), **spec}
     body = {"metadata": {"name": name}, "spec": {key: value for key, value in spec.items() if value is not None}}
     await env.client.create(LEASES, LEASE_NAMESPACE, body)
 
 
 async def renew(env: ClusterEnv, name: str = "n", *, renew_time: float | None = None) -> None:
     now = await env.now() if renew_time is None else renew_time
-    await env.client.patch(LEASES, LEASE_NAMESPACE, name, {"spec": {"renewTime": rfc3339_micro(now)}})
+    await env.client.patch(LEASES, LEASE_NAMESPACE, name, {"spec": {"renewTime": format_rfc3339_micro(now)}})
 
 
 async def assert_lost_after(env: ClusterEnv, seconds: float, name: str = "n") -> None:
@@ -175,7 +175,7 @@ async def test_leases_without_node_or_in_other_namespace_are_ignored(empty_env: 
     await add_lease(empty_env, "ghost")
     await add_node(empty_env)
     await empty_env.wait(10)
-    elsewhere = {"metadata": {"name": "n"}, "spec": {"renewTime": rfc3339_micro(await empty_env.now())}}
+    elsewhere = {"metadata": {"name": "n"}, "spec": {"renewTime": format_rfc3339_micro(await empty_env.now())}}
     await empty_env.client.create(LEASES, "default", elsewhere)
     await assert_lost_after(empty_env, 5)
     assert [item["metadata"]["name"] for item in (await empty_env.client.list(NODES)).items] == ["n"]

@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, VirtualEnv, condition, events_of, pods_of
 from tests.integration.rules.scheduling import add_node, get_pod, node_of, patch_pod_status, place, pod_requesting
@@ -29,7 +29,7 @@ async def scheduler_only(make_env: MakeEnv, **options: Any) -> VirtualEnv:
 
 
 def timestamp_at(seconds: float) -> str:
-    return rfc3339(1_767_225_600.0 + seconds)
+    return format_rfc3339(1_767_225_600.0 + seconds)
 
 
 # Binding during the create request
@@ -42,7 +42,9 @@ async def test_create_response_includes_node(env: ClusterEnv) -> None:
     assert created["spec"]["nodeName"]
     scheduled = condition(created, "PodScheduled")
     assert scheduled["status"] == "True"
-    assert created["metadata"]["creationTimestamp"] <= scheduled["lastTransitionTime"] <= rfc3339(await env.now())
+    assert (
+        created["metadata"]["creationTimestamp"] <= scheduled["lastTransitionTime"] <= format_rfc3339(await env.now())
+    )
 
     async def scheduled_events() -> list[JsonObject]:
         return await events_of(env, "p", "Scheduled")

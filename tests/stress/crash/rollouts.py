@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 
-from kube32_sim.apimachinery.meta import annotations_of, name_of
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import FIRMWARE_SHA256, FIRMWARE_STATE, RESTORE_FROM
 from kube32_sim.apis.kube32.migration import FINISHED_PHASES
@@ -66,10 +66,10 @@ class Rollouts(ABC):
     def find_unfinished(self, state: State) -> Iterator[str]:
         """Describe the work that the controllers have yet to do."""
         for owner in (*state[DEPLOYMENTS], *state[DAEMONSETS], *state.get(STATEFUL_SETS, ())):
-            pods = [item for item in state[PODS] if _app(item) == name_of(owner)]
+            pods = [item for item in state[PODS] if _app(item) == get_name(owner)]
             actual = [(_image(item), _phase(item)) for item in pods]
             if actual != [(_image(owner["spec"]["template"]), "Running")] * REPLICAS:
-                yield f"the pods of {name_of(owner)} are {actual}"
+                yield f"the pods of {get_name(owner)} are {actual}"
         by_uid = {obj["metadata"]["uid"]: obj["metadata"] for objects in state.values() for obj in objects}
         for uid, metadata in by_uid.items():
             orphaned = any(owner["uid"] not in by_uid for owner in metadata.get("ownerReferences", ()))
@@ -83,12 +83,12 @@ class Rollouts(ABC):
         self.acknowledged.append(await self.client.patch(resource, "default", name, patch, subresource=subresource))
 
     async def _roll(self, resource: Resource, number: int) -> None:
-        for name in map(name_of, (await self.client.list(resource)).items[-1:]):
+        for name in map(get_name, (await self.client.list(resource)).items[-1:]):
             await self._patch(resource, name, {"spec": {"template": template(name, f"v{number}")}})
 
     async def _delete_oldest(self, resource: Resource) -> None:
         for obj in (await self.client.list(resource)).items[:-MAX_LIVE]:
-            await self.client.delete(resource, "default", name_of(obj))
+            await self.client.delete(resource, "default", get_name(obj))
             self.deleted_uids.add(obj["metadata"]["uid"])
 
 
@@ -126,24 +126,24 @@ class UpstreamRollouts(Rollouts):
 
     def find_unfinished(self, state: State) -> Iterator[str]:
         yield from super().find_unfinished(state)
-        yield from (f"Job {name_of(job)} remains" for job in state[JOBS])
+        yield from (f"Job {get_name(job)} remains" for job in state[JOBS])
         for cron_job in state[CRON_JOBS]:
             if set(cron_job["status"]) not in (set(), {"lastScheduleTime", "lastSuccessfulTime"}):
-                yield f"{name_of(cron_job)} has the status {cron_job['status']}"
+                yield f"{get_name(cron_job)} has the status {cron_job['status']}"
         claims = {
-            (name_of(claim), claim["spec"].get("volumeName"), _phase(claim))
+            (get_name(claim), claim["spec"].get("volumeName"), _phase(claim))
             for claim in state[CLAIMS]
             if claim["spec"].get("volumeName")
         }
-        volumes = {(volume["spec"]["claimRef"]["name"], name_of(volume), "Bound") for volume in state[VOLUMES]}
+        volumes = {(volume["spec"]["claimRef"]["name"], get_name(volume), "Bound") for volume in state[VOLUMES]}
         yield from (f"incomplete binding {binding}" for binding in claims ^ volumes)
 
     def check_history(self, history: Sequence[Write]) -> None:
         pods = _list_created(history, PODS)
-        _assert_unique("ordinal", ((name_of(item), _image(item)) for item in pods if _app(item).startswith("db")))
-        _assert_unique("claim", map(name_of, _list_created(history, CLAIMS)))
+        _assert_unique("ordinal", ((get_name(item), _image(item)) for item in pods if _app(item).startswith("db")))
+        _assert_unique("claim", map(get_name, _list_created(history, CLAIMS)))
         _assert_unique("volume", (item["spec"]["claimRef"]["name"] for item in _list_created(history, VOLUMES)))
-        _assert_unique("CronJob run", map(name_of, _list_created(history, JOBS)))
+        _assert_unique("CronJob run", map(get_name, _list_created(history, JOBS)))
         _assert_unique("Job pod", (item["metadata"]["generateName"] for item in pods if _app(item).startswith("cron")))
         _assert_unique(
             "ReplicaSet", (_image(item["spec"]["template"]) for item in _list_created(history, REPLICA_SETS))
@@ -187,26 +187,26 @@ class Kube32Rollouts(Rollouts):
             CHECKPOINTS: FINISHED_PHASES,
         }
         for resource, final in phases.items():
-            yield from (f"{name_of(obj)}: {obj['status']}" for obj in state[resource] if _phase(obj) not in final)
-        settled = {name_of(item) for item in state[PODS] if RESTORE_FROM not in annotations_of(item)}
+            yield from (f"{get_name(obj)}: {obj['status']}" for obj in state[resource] if _phase(obj) not in final)
+        settled = {get_name(item) for item in state[PODS] if RESTORE_FROM not in get_annotations(item)}
         yield from (f"{name} is missing or marked as moving" for name in self.MOVED_PODS if name not in settled)
 
     def check_history(self, history: Sequence[Write]) -> None:
         pods = _list_created(history, PODS)
-        _assert_unique("driver", (name for name in map(name_of, pods) if name.endswith("-driver")))
-        _assert_unique("Service", map(name_of, _list_created(history, SERVICES)))
-        moves = [name for item in pods if (name := annotations_of(item).get(RESTORE_FROM))]
+        _assert_unique("driver", (name for name in map(get_name, pods) if name.endswith("-driver")))
+        _assert_unique("Service", map(get_name, _list_created(history, SERVICES)))
+        moves = [name for item in pods if (name := get_annotations(item).get(RESTORE_FROM))]
         _assert_unique("move", moves)
         checkpoints = (write.object for write in history if write.resource == CHECKPOINTS)
-        assert {name_of(item) for item in checkpoints if _phase(item) == "Completed"} == set(moves)
+        assert {get_name(item) for item in checkpoints if _phase(item) == "Completed"} == set(moves)
         installs, unconfirmed = [], set()
         for node in (write.object for write in history if write.resource == NODES):
-            if annotations_of(node)[FIRMWARE_STATE] == "Confirmed":
-                unconfirmed.discard(name_of(node))
-            elif name_of(node) not in unconfirmed:
+            if get_annotations(node)[FIRMWARE_STATE] == "Confirmed":
+                unconfirmed.discard(get_name(node))
+            elif get_name(node) not in unconfirmed:
                 assert not unconfirmed, "two boards were updated at once"
-                unconfirmed.add(name_of(node))
-                installs.append((name_of(node), annotations_of(node)[FIRMWARE_SHA256]))
+                unconfirmed.add(get_name(node))
+                installs.append((get_name(node), get_annotations(node)[FIRMWARE_SHA256]))
         _assert_unique("firmware installation", installs)
 
 

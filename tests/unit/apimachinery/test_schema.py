@@ -13,8 +13,8 @@ POD_SPEC = "io.k8s.api.core.v1.PodSpec"
 
 def test_definitions_are_read_without_importing_the_package() -> None:
     sys.modules.pop("kubernetes_validate", None)
-    schema.all_definitions.cache_clear()
-    assert "io.k8s.api.core.v1.Pod" in schema.all_definitions()
+    schema.get_all_definitions.cache_clear()
+    assert "io.k8s.api.core.v1.Pod" in schema.get_all_definitions()
     assert "kubernetes_validate" not in sys.modules
 
 
@@ -29,7 +29,7 @@ def test_definitions_are_read_without_importing_the_package() -> None:
     ],
 )
 def test_kind_maps_to_definition_key(gvk: tuple[str, str, str], key: str | None) -> None:
-    assert schema.key_for(*gvk) == key
+    assert schema.find_definition_key(*gvk) == key
     assert schema.is_registered(*gvk) is (key is not None)
 
 
@@ -38,26 +38,26 @@ def test_map_list_exposes_keys_and_patch_strategy() -> None:
     assert schema.json_type(containers) == "array"
     assert schema.list_type(containers) == "map"
     assert schema.list_map_keys(containers) == ("name",)
-    assert schema.patch_merge_key(containers) == "name"
-    assert schema.patch_strategies(containers) == {"merge"}
+    assert schema.get_patch_merge_key(containers) == "name"
+    assert schema.get_patch_strategies(containers) == {"merge"}
     volumes = schema.properties(POD_SPEC)["volumes"]
-    assert schema.patch_strategies(volumes) == {"merge", "retainKeys"}
+    assert schema.get_patch_strategies(volumes) == {"merge", "retainKeys"}
 
 
 def test_atomic_list_has_no_keys_or_patch_strategy() -> None:
     args = schema.properties("io.k8s.api.core.v1.Container")["args"]
     assert schema.list_type(args) == "atomic"
     assert schema.list_map_keys(args) == ()
-    assert schema.patch_merge_key(args) is None
-    assert schema.patch_strategies(args) == frozenset()
+    assert schema.get_patch_merge_key(args) is None
+    assert schema.get_patch_strategies(args) == frozenset()
 
 
 def test_schema_references_resolve_to_definitions() -> None:
     affinity = schema.properties(POD_SPEC)["affinity"]
-    assert schema.ref_key(affinity) == "io.k8s.api.core.v1.Affinity"
+    assert schema.get_ref_key(affinity) == "io.k8s.api.core.v1.Affinity"
     assert "nodeAffinity" in schema.resolve_ref(affinity)["properties"]
     assert schema.resolve_ref({"type": "string"}) == {"type": "string"}
-    assert schema.go_type_name("io.k8s.api.core.v1.Affinity") == "v1.Affinity"
+    assert schema.get_go_type_name("io.k8s.api.core.v1.Affinity") == "v1.Affinity"
 
 
 def test_unknown_definition_raises_key_error() -> None:

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.field_selectors import field_selector_for, parse_field_selector
+from kube32_sim.apimachinery.field_selectors import compile_field_selector, parse_field_selector
 from kube32_sim.apimachinery.selectors import (
     EVERYTHING,
     NOTHING,
@@ -215,7 +215,7 @@ def test_field_selector_rejects_unsupported_fields_and_syntax(plural: str, text:
     resource_type = TABLE.by_path("", "v1", plural)
     assert resource_type is not None
     with pytest.raises(ApiError) as caught:
-        field_selector_for(text, resource_type)
+        compile_field_selector(text, resource_type)
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
@@ -224,11 +224,11 @@ def test_field_selector_aliases_map_to_stored_fields() -> None:
     pods = TABLE.by_path("", "v1", "pods")
     assert events is not None
     assert pods is not None
-    assert field_selector_for("regarding.name=p,reportingController=c", events).requirements == (
+    assert compile_field_selector("regarding.name=p,reportingController=c", events).requirements == (
         ("involvedObject.name", "=", "p"),
         ("reportingComponent", "=", "c"),
     )
-    assert field_selector_for("spec.host=n", pods).required_value("spec.nodeName") == "n"
+    assert compile_field_selector("spec.host=n", pods).required_value("spec.nodeName") == "n"
 
 
 @given(st.text(alphabet="ab=!(),<> in\tnot@-."))

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.meta import build_field_reader, format_field_value, get_nested, object_key
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import all_definitions, definition_keys_by_kind, key_for
+from kube32_sim.apimachinery.schema import find_definition_key, get_all_definitions, get_definition_keys_by_kind
 from kube32_sim.apis import sim
 from kube32_sim.apis.builtin import build_builtin_table, get_deprecation_warning, pluralize_kind
 
@@ -28,11 +28,11 @@ NOT_SERVED = {"APIGroup", "APIVersions", "Status", "Scale", "TokenRequest", "Evi
 def test_every_stable_kind_is_served() -> None:
     stable = {
         kind
-        for kind, key in definition_keys_by_kind().items()
+        for kind, key in get_definition_keys_by_kind().items()
         if "alpha" not in kind[1]
         and "beta" not in kind[1]
         and key.rpartition(".")[2] == kind[2]
-        and len(all_definitions()[key]["x-kubernetes-group-version-kind"]) == 1
+        and len(get_all_definitions()[key]["x-kubernetes-group-version-kind"]) == 1
         and not kind[2].endswith("List")
         and kind[2] not in NOT_SERVED
     }
@@ -41,11 +41,11 @@ def test_every_stable_kind_is_served() -> None:
 
 def test_every_resource_type_has_schema() -> None:
     for r in TABLE:
-        assert r.schema == key_for(r.group, r.version, r.kind)
+        assert r.schema == find_definition_key(r.group, r.version, r.kind)
         if "list" in r.verbs:
-            assert f"{r.schema}List" in all_definitions()
+            assert f"{r.schema}List" in get_all_definitions()
         if r.subresource("status") is not None:
-            assert "status" in all_definitions()[r.schema]["properties"]
+            assert "status" in get_all_definitions()[r.schema]["properties"]
 
 
 def test_aliased_types_share_group_resource() -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import json_type, properties, ref_key
+from kube32_sim.apimachinery.schema import get_ref_key, json_type, properties
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
@@ -70,7 +70,7 @@ class ObjectGenerator:
         }
 
     def value(self, schema: JsonObject, depth: int) -> Any:
-        key = ref_key(schema)
+        key = get_ref_key(schema)
         if key is not None:
             return self.struct(key, depth)
         kind = json_type(schema)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kube32_controllers.job.controller import reconcile_job
 from kube32_controllers.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
 
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import JOBS
 from kube32_sim.client.runtime.controller import Delete, Patch
 from tests.support.workload_objects import NOW, make_pod, template
@@ -59,7 +59,7 @@ def step(job, pods, now=NOW):
         elif isinstance(action, Patch):
             merge(by_name[action.name], action.patch)
         elif isinstance(action, Delete):
-            by_name[action.name]["metadata"]["deletionTimestamp"] = rfc3339(now)
+            by_name[action.name]["metadata"]["deletionTimestamp"] = format_rfc3339(now)
     return result
 
 

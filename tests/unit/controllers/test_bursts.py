@@ -13,7 +13,7 @@ from kube32_controllers.util.pod_control import (
     plan_orphan_deletions,
 )
 
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import PODS, REPLICA_SETS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.workload_objects import (
@@ -77,7 +77,7 @@ def test_job_creates_and_deletes_pods_one_burst_at_a_time():
     assert len(actions_of(reconcile_job(job, running, NOW), Create)) == BURST
     for change in ({"suspend": True}, {"parallelism": 0}, {"activeDeadlineSeconds": 1}):
         stopped = make_job(**{"parallelism": MAX_INT32, "completions": MAX_INT32} | change)
-        stopped["status"]["startTime"] = rfc3339(NOW - 10)
+        stopped["status"]["startTime"] = format_rfc3339(NOW - 10)
         result = reconcile_job(stopped, running, NOW)
         assert len(actions_of(result, Delete)) == BURST
         assert not actions_of(result, Create)

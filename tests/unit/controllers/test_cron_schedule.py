@@ -5,7 +5,7 @@ from math import inf
 import pytest
 from kube32_controllers.cronjob.schedule import find_most_recent_time, parse_schedule
 
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 
 
 @pytest.mark.parametrize(
@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
     ],
 )
 def test_schedule_returns_next_time(schedule, zone, after, expected):
-    assert rfc3339(parse_schedule(schedule, zone)(parse_time(f"2026-{after}:00Z"))) == f"2026-{expected}:00Z"
+    assert format_rfc3339(parse_schedule(schedule, zone)(parse_time(f"2026-{after}:00Z"))) == f"2026-{expected}:00Z"
 
 
 @pytest.mark.parametrize("schedule", ["0 0 30 2 *", ", * * * *"])

@@ -4,7 +4,7 @@ import pytest
 from kube32_controllers.disruption import BUDGETS, REPLICA_SETS, ControllerScale, DisruptionController, reconcile_budget
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, PODS
 from kube32_sim.client.runtime.controller import Emit, Update
@@ -71,7 +71,7 @@ def test_status_counts_follow_spec_and_pod_health(spec, healthy, unhealthy, expe
             "status": "True" if allowed else "False",
             "reason": "SufficientPods" if allowed else "InsufficientPods",
             "message": "",
-            "lastTransitionTime": rfc3339(NOW),
+            "lastTransitionTime": format_rfc3339(NOW),
             "observedGeneration": 2,
         }
     ]
@@ -86,7 +86,7 @@ def test_status_and_transition_time_change_only_when_needed():
     assert counts(less) == (4, 4, 3, 1)
     assert less["conditions"] == first["conditions"]
     none, _, _ = reconcile(budget(less, minAvailable=4), selected, now=NOW + 90)
-    assert none["conditions"][0]["lastTransitionTime"] == rfc3339(NOW + 90)
+    assert none["conditions"][0]["lastTransitionTime"] == format_rfc3339(NOW + 90)
 
 
 def test_other_conditions_are_kept_and_missing_time_is_set():
@@ -94,7 +94,7 @@ def test_other_conditions_are_kept_and_missing_time_is_set():
     bare = {"type": "DisruptionAllowed", "status": "True", "reason": "SufficientPods", "message": ""}
     status, _, _ = reconcile(budget({**ZEROS, "conditions": [bare, foreign]}, minAvailable=2), pods(4))
     allowed, other = status["conditions"]
-    assert (allowed["lastTransitionTime"], other) == (rfc3339(NOW), foreign)
+    assert (allowed["lastTransitionTime"], other) == (format_rfc3339(NOW), foreign)
 
 
 def test_status_update_has_resource_version_precondition():
@@ -106,11 +106,15 @@ def test_status_update_has_resource_version_precondition():
 def test_disrupted_pods_are_excluded_for_two_minutes():
     first, second, third = selected = pods(3)
     names = [pod["metadata"]["name"] for pod in selected]
-    second["metadata"]["deletionTimestamp"] = rfc3339(NOW + 30)
-    disrupted = {names[0]: rfc3339(NOW - 20), names[1]: rfc3339(NOW - 20), "gone": rfc3339(NOW - 5)}
+    second["metadata"]["deletionTimestamp"] = format_rfc3339(NOW + 30)
+    disrupted = {
+        names[0]: format_rfc3339(NOW - 20),
+        names[1]: format_rfc3339(NOW - 20),
+        "gone": format_rfc3339(NOW - 5),
+    }
     pdb = budget({**ZEROS, "disruptedPods": disrupted}, minAvailable=1)
     status, _, requeue_at = reconcile(pdb, selected)
-    assert status["disruptedPods"] == {names[0]: rfc3339(NOW - 20)}
+    assert status["disruptedPods"] == {names[0]: format_rfc3339(NOW - 20)}
     assert counts(status) == (3, 1, 1, 0)
     assert requeue_at == NOW + 100
     later, _, requeue_at = reconcile(budget(status, minAvailable=1), [first, third], now=NOW + 100)

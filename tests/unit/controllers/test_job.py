@@ -5,7 +5,7 @@ from kube32_controllers.job.controller import JobController, reconcile_job
 from kube32_controllers.job.indexes import format_indexes, parse_indexes, to_index_set
 from kube32_controllers.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
 
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.workload_objects import NOW, FakeLister, template
@@ -25,7 +25,7 @@ def test_new_job_creates_pod_and_sets_start_time():
     assert create.obj["metadata"]["ownerReferences"][0]["kind"] == "Job"
     assert create.succeeded.reason == "SuccessfulCreate"
     assert job["status"] == {
-        "startTime": rfc3339(NOW),
+        "startTime": format_rfc3339(NOW),
         "ready": 0,
         "terminating": 0,
         "uncountedTerminatedPods": {},
@@ -54,7 +54,7 @@ def test_succeeded_pod_completes_job():
         "Complete": ("True", "CompletionsReached"),
     }
     assert job["status"]["succeeded"] == 1
-    assert job["status"]["completionTime"] == rfc3339(NOW + 9)
+    assert job["status"]["completionTime"] == format_rfc3339(NOW + 9)
     assert events(result) == ["Completed"]
     assert "finalizers" not in pod["metadata"]
     assert reconcile_job(job, [pod], NOW + 10).actions == ()
@@ -176,7 +176,7 @@ def test_suspend_deletes_pods_without_counting_failures():
     assert len(actions_of(result, Create)) == 1
     assert events(result) == ["Resumed"]
     assert conditions(job) == {"Suspended": ("False", "JobResumed")}
-    assert job["status"]["startTime"] == rfc3339(NOW + 50)
+    assert job["status"]["startTime"] == format_rfc3339(NOW + 50)
 
 
 def test_lowering_parallelism_deletes_pods_without_counting_failures():

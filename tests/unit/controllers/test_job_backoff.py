@@ -3,7 +3,7 @@
 import pytest
 from kube32_controllers.job.policies import WHOLE_JOB, backoff_deadlines
 
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client.runtime.controller import Create
 from tests.support.workload_objects import NOW
 from tests.unit.controllers.job_helpers import actions_of, job_pod, make_job, step
@@ -11,7 +11,7 @@ from tests.unit.controllers.job_helpers import actions_of, job_pod, make_job, st
 
 def finished_pod(job, phase, ago, **options):
     pod = job_pod(job, phase, tracked=False, age=ago + 5, **options)
-    terminated = {"exitCode": int(phase == "Failed"), "finishedAt": rfc3339(NOW - ago)}
+    terminated = {"exitCode": int(phase == "Failed"), "finishedAt": format_rfc3339(NOW - ago)}
     pod["status"]["containerStatuses"] = [{"name": "app", "state": {"terminated": terminated}}]
     return pod
 

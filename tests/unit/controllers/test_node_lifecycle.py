@@ -18,7 +18,7 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
 )
 from kube32_controllers.node_lifecycle.upstream import NodeMonitor
 
-from kube32_sim.apimachinery.util.clock import EPOCH, rfc3339, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, format_rfc3339_micro
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Emit, Patch, ReconcileResult, Update
 from tests.support.control_plane import control_plane
@@ -29,7 +29,7 @@ NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule"}
 
 
 def no_execute(added):
-    return {"key": UNREACHABLE, "effect": "NoExecute", "timeAdded": rfc3339(added)}
+    return {"key": UNREACHABLE, "effect": "NoExecute", "timeAdded": format_rfc3339(added)}
 
 
 def tolerates(seconds=None, **fields):
@@ -43,7 +43,7 @@ def unreachable_node(*taints, since=NOW, **args):
         "type": "Ready",
         "status": "Unknown",
         "reason": "NodeStatusUnknown",
-        "lastTransitionTime": rfc3339(since),
+        "lastTransitionTime": format_rfc3339(since),
     }
     obj["status"]["conditions"] = [condition]
     obj["spec"]["taints"] = list(taints)
@@ -70,7 +70,7 @@ def test_expired_lease_marks_node_unknown_and_adds_no_schedule_taint():
             "status": "Unknown",
             "reason": "NodeStatusUnknown",
             "message": "Kubelet stopped posting node status.",
-            "lastTransitionTime": rfc3339(NOW),
+            "lastTransitionTime": format_rfc3339(NOW),
         }
     ]
     assert patch == Patch(NODES, "", "n", {"spec": {"taints": [{"key": "mine", "effect": "NoSchedule"}, NO_SCHEDULE]}})
@@ -239,7 +239,7 @@ def test_evicted_pod_is_unbound_and_reset_to_pending():
         "qosClass": "Burstable",
     }
     before = pod("p", node_name="n", phase="Running", status=running_status)
-    after = build_evicted_pod(before, "DeletionByTaintManager", "why", rfc3339(NOW))
+    after = build_evicted_pod(before, "DeletionByTaintManager", "why", format_rfc3339(NOW))
     assert "nodeName" not in after["spec"]
     assert after["status"] == {
         "phase": "Pending",
@@ -252,7 +252,7 @@ def test_evicted_pod_is_unbound_and_reset_to_pending():
                 "status": "True",
                 "reason": "DeletionByTaintManager",
                 "message": "why",
-                "lastTransitionTime": rfc3339(NOW),
+                "lastTransitionTime": format_rfc3339(NOW),
             },
         ],
     }
@@ -262,7 +262,7 @@ def test_evicted_pod_is_unbound_and_reset_to_pending():
 
 def test_terminating_pods_are_removed_when_their_toleration_expires():
     departing = pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running")
-    departing["metadata"]["deletionTimestamp"] = rfc3339(NOW)
+    departing["metadata"]["deletionTimestamp"] = format_rfc3339(NOW)
     observation = NodeObservation(unreachable_node(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (departing,))
     assert reconcile_node(observation, 15.0, NOW + 299) == ReconcileResult((), NOW + 300)
     assert reconcile_node(observation, 15.0, NOW + 300).actions == (
@@ -271,7 +271,7 @@ def test_terminating_pods_are_removed_when_their_toleration_expires():
 
 
 def ready_pod(name="p", since=NOW - 50, status="True", containers="True", **condition):
-    when = {"lastTransitionTime": rfc3339(since)}
+    when = {"lastTransitionTime": format_rfc3339(since)}
     conditions = [
         {"type": "Ready", "status": status, **when, **condition},
         {"type": "ContainersReady", "status": containers, **when},
@@ -295,7 +295,7 @@ def monitor_node(observed, now):
 def test_pods_on_unreachable_node_are_marked_not_ready():
     pods = (ready_pod(), ready_pod("not", status="False"), pod("pending", tolerations=[tolerates()]))
     result = monitor_node(NodeObservation(node("n"), NOW, None, pods), NOW)
-    assert readiness_updates(result) == [("p", "False", rfc3339(NOW))]
+    assert readiness_updates(result) == [("p", "False", format_rfc3339(NOW))]
     assert event_reasons(result) == ["NodeNotReady", "NodeNotReady"]
     assert result.actions[-1].about["kind"] == "Pod"
     assert (result.actions[-1].type, result.actions[-1].message) == ("Warning", "Node is not ready")
@@ -304,12 +304,12 @@ def test_pods_on_unreachable_node_are_marked_not_ready():
 def test_later_pass_marks_pod_unready_only_if_ready_before_outage():
     pods = (ready_pod("missed"), ready_pod("since", since=NOW + 3))
     result = monitor_node(NodeObservation(unreachable_node(NO_SCHEDULE), NOW, NOW, pods), NOW + 5)
-    assert readiness_updates(result) == [("missed", "False", rfc3339(NOW + 5))]
+    assert readiness_updates(result) == [("missed", "False", format_rfc3339(NOW + 5))]
 
 
 def test_pod_held_by_finalizers_is_not_deleted_again():
     held = pod("p", node_name="n", phase="Running")
-    held["metadata"] |= {"deletionTimestamp": rfc3339(NOW), "deletionGracePeriodSeconds": 0}
+    held["metadata"] |= {"deletionTimestamp": format_rfc3339(NOW), "deletionGracePeriodSeconds": 0}
     assert (
         reconcile_node(
             NodeObservation(unreachable_node(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,)), 15.0, NOW + 1
@@ -337,7 +337,7 @@ class FakeKubelet:
         await self.plane.client.create(LEASES, "kube-node-lease", {"metadata": {"name": self.name}, "spec": spec})
 
     def timestamp(self):
-        return rfc3339_micro(self.plane.clock.now())
+        return format_rfc3339_micro(self.plane.clock.now())
 
     async def renew(self, **spec):
         patch = {"spec": {"renewTime": self.timestamp(), **spec}}

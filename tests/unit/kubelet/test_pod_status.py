@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.kubelet.admission import Rejection
 from kube32_sim.kubelet.pod_lifecycle import AdvanceResult, PodState, advance, reject_pod, start_pod
 from kube32_sim.kubelet.pod_status import build_status_patch, generate_pod_status, restore_pod_state
@@ -94,7 +94,7 @@ def test_finished_pod_reports_phase_and_termination(code: str, phase: str, reaso
     terminated = status["containerStatuses"][0]["state"]["terminated"]
     assert terminated["containerID"] == status["containerStatuses"][0]["containerID"]
     assert (terminated["exitCode"], terminated["reason"]) == (int(code), reason)
-    assert (terminated["startedAt"], terminated["finishedAt"]) == (rfc3339(T0), rfc3339(T0 + 3))
+    assert (terminated["startedAt"], terminated["finishedAt"]) == (format_rfc3339(T0), format_rfc3339(T0 + 3))
     ready_reason = "PodCompleted" if phase == "Succeeded" else "PodFailed"
     assert conditions(status)["Ready"] == conditions(status)["ContainersReady"] == ("False", ready_reason)
     assert conditions(status)["PodReadyToStartContainers"] == ("False", "")
@@ -151,7 +151,9 @@ def test_status_patch_contains_only_changed_fields() -> None:
     }
 
 
-@pytest.mark.parametrize("status", [None, {}, {"phase": "Pending"}, {"phase": "Pending", "startTime": rfc3339(T0)}])
+@pytest.mark.parametrize(
+    "status", [None, {}, {"phase": "Pending"}, {"phase": "Pending", "startTime": format_rfc3339(T0)}]
+)
 def test_unstarted_pod_has_no_state_to_restore(status: dict[str, Any] | None) -> None:
     assert restore_pod_state({**pod(), "status": status}, T0) is None
 

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from kube32_sim.apimachinery import selectors
-from kube32_sim.apimachinery.field_selectors import field_selector_for
+from kube32_sim.apimachinery.field_selectors import compile_field_selector
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.lists import build_selection
@@ -40,7 +40,7 @@ class WatchHarness:
             self.resource_type,
             namespace,
             selectors.parse_label_selector(labels),
-            field_selector_for(fields, self.resource_type),
+            compile_field_selector(fields, self.resource_type),
         )
 
     def watch(self, selection: Selection, seen: list, **options):

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
-from kube32_sim.apimachinery.schema import go_type_name
+from kube32_sim.apimachinery.schema import get_go_type_name
 from kube32_sim.apimachinery.serializer.decode import fast
 from kube32_sim.apimachinery.serializer.decode.diagnose import DecodeAbortedError, DiagnosticDecoder
 from kube32_sim.apimachinery.serializer.decode.types import GoType
@@ -50,7 +50,7 @@ def decode_value(
         DecodeError: The value does not match the schema.
     """
     try:
-        decoded: JsonObject = fast.struct_decoder(schema_key)(value)
+        decoded: JsonObject = fast.get_struct_decoder(schema_key)(value)
     except fast.SlowPathRequiredError:
         decoder = DiagnosticDecoder(converting, lenient)
         result = _decode_slow(value, schema_key, exact, decoder)
@@ -66,7 +66,7 @@ def _decode_slow(value: Any, schema_key: str, exact: bool, decoder: DiagnosticDe
     error: str | None = None
     decoded: Any = {}
     try:
-        decoded = decoder.decode(GoType("struct", go_type_name(schema_key), schema_key), value)
+        decoded = decoder.decode(GoType("struct", get_go_type_name(schema_key), schema_key), value)
     except DecodeAbortedError as aborted:
         error = str(aborted)
     except RecursionError:
@@ -86,9 +86,9 @@ def decode(
     try:
         return decode_value(value, schema_key, lenient=lenient)
     except DecodeError as error:
-        raise undecodable_body_error(go_kind, version, go_kind, str(error)) from None
+        raise build_undecodable_body_error(go_kind, version, go_kind, str(error)) from None
 
 
-def undecodable_body_error(kind: str, version: str, as_kind: str, reason: str) -> ApiError:
+def build_undecodable_body_error(kind: str, version: str, as_kind: str, reason: str) -> ApiError:
     """Return a 400 for a body of `kind` that cannot be decoded as `as_kind`."""
     return bad_request(f'{kind} in version "{version.rpartition("/")[2]}" cannot be handled as a {as_kind}: {reason}')

@@ -11,7 +11,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.serializer.decode import leaves
-from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, struct_for
+from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, get_struct
 
 # The limit of sigs.k8s.io/json.
 MAX_UNKNOWN_FIELDS = 100
@@ -71,14 +71,14 @@ class DiagnosticDecoder:
     def decode(self, go_type: GoType, value: Any) -> Any:
         """Return `value` as Go would serialize it after decoding it into `go_type`."""
         if value is None:
-            return self._zero_value(go_type)
+            return self._build_zero_value(go_type)
         try:
             return _DECODERS[go_type.kind](self, go_type, value)
         except leaves.InvalidScalarError as error:
             raise DecodeAbortedError(str(error)) from None
 
-    def _zero_value(self, go_type: GoType) -> Any:
-        return self._decode_fields(struct_for(go_type.key), {}) if go_type.kind == "struct" else go_type.zero
+    def _build_zero_value(self, go_type: GoType) -> Any:
+        return self._decode_fields(get_struct(go_type.key), {}) if go_type.kind == "struct" else go_type.zero
 
     def _record_type_error(self, go_type: GoType, value: Any, quote_number: bool = False) -> None:
         if self.error is None:
@@ -109,7 +109,7 @@ class DiagnosticDecoder:
         if not isinstance(value, dict):
             self._record_type_error(go_type, value)
             return {}
-        struct = _SD_STRUCT if go_type is _SD_FIELD.type else struct_for(go_type.key)
+        struct = _SD_STRUCT if go_type is _SD_FIELD.type else get_struct(go_type.key)
         decoded = self._decode_fields(struct, value)
         if self.warnings and struct.name == "ResourceRequirements":
             _drop_zeroed_limits(decoded, value)
@@ -133,7 +133,7 @@ class DiagnosticDecoder:
         self._struct = outer
         for name, kind in struct.always_written_fields:
             if name not in decoded:
-                decoded[name] = self._zero_value(kind)
+                decoded[name] = self._build_zero_value(kind)
         return decoded
 
     def _decode_at(self, step: str, go_type: GoType, value: Any) -> Any:
@@ -212,9 +212,9 @@ class DiagnosticDecoder:
     def _require_string(self, value: Any) -> str:
         if isinstance(value, str):
             return value
-        raise self._abort_error("string", value)
+        raise self._build_abort_error("string", value)
 
-    def _abort_error(self, go_name: str, value: Any, quote_number: bool = False) -> DecodeAbortedError:
+    def _build_abort_error(self, go_name: str, value: Any, quote_number: bool = False) -> DecodeAbortedError:
         """Return the fatal error for a type mismatch inside a custom unmarshaler."""
         return DecodeAbortedError(self._format_unmarshal_error(GoType("", go_name), value, quote_number))
 
@@ -223,7 +223,7 @@ class DiagnosticDecoder:
             return value
         if isinstance(value, int) and not isinstance(value, bool) and -(2**31) <= value < 2**31:
             return value
-        raise self._abort_error("int32", value, quote_number=True)
+        raise self._build_abort_error("int32", value, quote_number=True)
 
     def decode_raw(self, go_type: GoType, value: Any) -> Any:
         return leaves.strip_exact_numbers(value)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 from kube32_sim.apimachinery.serializer.decode import leaves
-from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, struct_for
+from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, get_struct
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
 Decoder = Callable[[Any], Any]
@@ -30,10 +30,10 @@ _FieldDecoder = tuple[type, bool, Decoder]
 _struct_decoders: dict[str, Decoder] = {}
 
 
-def struct_decoder(key: str) -> Decoder:
+def get_struct_decoder(key: str) -> Decoder:
     decoder = _struct_decoders.get(key)
     if decoder is None:
-        decoder = _struct_decoders[key] = _compile_struct(struct_for(key))
+        decoder = _struct_decoders[key] = _compile_struct(get_struct(key))
     return decoder
 
 
@@ -56,7 +56,7 @@ def _compile_struct(struct: GoStruct) -> Decoder:
                 if typed or (keep and typed is not None):
                     decoded[name] = typed
         if always is None:
-            always = _always_written_fields(struct)
+            always = _list_always_written_fields(struct)
         for name, zero, build_zero in always:
             if name not in decoded:
                 decoded[name] = zero if build_zero is None else build_zero({})
@@ -80,21 +80,21 @@ class _FieldDecoders(dict[str, _FieldDecoder]):
         return entry
 
 
-def _always_written_fields(struct: GoStruct) -> list[tuple[str, Any, Decoder | None]]:
+def _list_always_written_fields(struct: GoStruct) -> list[tuple[str, Any, Decoder | None]]:
     return [
-        (name, kind.zero, struct_decoder(kind.key) if kind.kind == "struct" else None)
+        (name, kind.zero, get_struct_decoder(kind.key) if kind.kind == "struct" else None)
         for name, kind in struct.always_written_fields
     ]
 
 
 def _compile_field(field: GoField) -> _FieldDecoder:
     exact: type = _EXACT.get(field.type.kind, _UnmatchableType)
-    return exact, field.keep_zero, decoder_for(field.type)
+    return exact, field.keep_zero, get_decoder(field.type)
 
 
-def decoder_for(go_type: GoType) -> Decoder:
+def get_decoder(go_type: GoType) -> Decoder:
     if go_type.kind == "struct":
-        return struct_decoder(go_type.key)
+        return get_struct_decoder(go_type.key)
     if go_type.kind == "list" and go_type.elem is not None:
         return _build_list_decoder(go_type.elem)
     if go_type.kind == "map" and go_type.elem is not None:
@@ -110,7 +110,7 @@ def _require_slow_path(value: Any) -> Any:
 
 def _build_list_decoder(elem: GoType) -> Decoder:
     exact = _EXACT.get(elem.kind)
-    inner = decoder_for(elem)
+    inner = get_decoder(elem)
 
     def copy_items(value: Any) -> Any:
         if value.__class__ is not list:
@@ -130,7 +130,7 @@ def _build_list_decoder(elem: GoType) -> Decoder:
 
 def _build_map_decoder(elem: GoType) -> Decoder:
     exact = _EXACT.get(elem.kind)
-    inner = decoder_for(elem)
+    inner = get_decoder(elem)
 
     def copy_items(value: Any) -> Any:
         if value.__class__ is not dict:
@@ -194,7 +194,7 @@ _SCHEMA = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaPr
 
 
 def _decode_schema(value: Any) -> Any:
-    return struct_decoder(_SCHEMA)(value)
+    return get_struct_decoder(_SCHEMA)(value)
 
 
 def _decode_schema_or_bool(value: Any) -> Any:

@@ -100,45 +100,47 @@ class GoStruct:
 
     def _build_field(self, name: str, definition: JsonObject) -> GoField:
         key, named = f"{self.name}.{name}", gotypes.NAMED_TYPES
-        kind = type_of(definition, named.get(key) or named.get(f"{self.group}.{key}", ""))
+        kind = resolve_go_type(definition, named.get(key) or named.get(f"{self.group}.{key}", ""))
         if kind.kind == "struct":
             value = self._is_value_struct(name, kind)
             return GoField(kind, keep_zero=True, always_written=value)
         if kind.go_name == "map[string]resource.Quantity" and self.group == "core":
             kind = GoType("map", "v1.ResourceList", elem=GoType("resource-amount", "resource.Quantity"))
         if kind.kind in ("list", "map"):
-            keep = name == _MANAGED_FIELDS or name in self._fields_listed_in(gotypes.KEEP_EMPTY_LISTS)
+            keep = name == _MANAGED_FIELDS or name in self._get_fields_listed_in(gotypes.KEEP_EMPTY_LISTS)
             return GoField(
-                kind, keep_zero=keep, always_written=name in self._fields_listed_in(gotypes.ALWAYS_WRITTEN_LISTS)
+                kind, keep_zero=keep, always_written=name in self._get_fields_listed_in(gotypes.ALWAYS_WRITTEN_LISTS)
             )
         if (
             kind.kind in _SCALARS
             and name in self.required
-            and name not in self._fields_listed_in(gotypes.POINTER_REQUIRED)
+            and name not in self._get_fields_listed_in(gotypes.POINTER_REQUIRED)
         ):
             return GoField(kind, keep_zero=True, always_written=True)
-        if name in self._fields_listed_in(gotypes.ALWAYS_WRITTEN):
+        if name in self._get_fields_listed_in(gotypes.ALWAYS_WRITTEN):
             return GoField(kind, keep_zero=True, always_written=True)
-        always = name in self._fields_listed_in(_NON_POINTER_TABLES.get(kind.kind, {}))
+        always = name in self._get_fields_listed_in(_NON_POINTER_TABLES.get(kind.kind, {}))
         return GoField(kind, keep_zero=self._keeps_zero(name, kind), always_written=always)
 
     def _is_value_struct(self, name: str, kind: GoType) -> bool:
         if name in self.required:
-            return name not in self._fields_listed_in(gotypes.POINTER_STRUCTS)
+            return name not in self._get_fields_listed_in(gotypes.POINTER_STRUCTS)
         if kind.go_name in ("v1.ObjectMeta", "v1.ListMeta"):
             return True
-        return (self.top_level and name in ("spec", "status")) or name in self._fields_listed_in(gotypes.VALUE_STRUCTS)
+        return (self.top_level and name in ("spec", "status")) or name in self._get_fields_listed_in(
+            gotypes.VALUE_STRUCTS
+        )
 
     def _keeps_zero(self, name: str, kind: GoType) -> bool:
         if kind.kind == "bool":
-            return name not in self._fields_listed_in(gotypes.VALUE_BOOLS)
+            return name not in self._get_fields_listed_in(gotypes.VALUE_BOOLS)
         if kind.kind == "int":
-            return name not in self._fields_listed_in(gotypes.VALUE_INTS)
+            return name not in self._get_fields_listed_in(gotypes.VALUE_INTS)
         if kind.kind == "string":
-            return name in self._fields_listed_in(gotypes.POINTER_STRINGS)
+            return name in self._get_fields_listed_in(gotypes.POINTER_STRINGS)
         return kind.kind != "bytes"
 
-    def _fields_listed_in(self, table: Mapping[str, frozenset[str]]) -> frozenset[str]:
+    def _get_fields_listed_in(self, table: Mapping[str, frozenset[str]]) -> frozenset[str]:
         """Return the field names that `table` lists for this struct."""
         return table.get(self.name, _NO_FIELDS) | table.get(f"{self.group}.{self.name}", _NO_FIELDS)
 
@@ -149,7 +151,7 @@ class GoStruct:
 
 
 @cache
-def struct_for(key: str) -> GoStruct:
+def get_struct(key: str) -> GoStruct:
     definition = schema.definition(key)
     return GoStruct(
         key=key,
@@ -160,11 +162,11 @@ def struct_for(key: str) -> GoStruct:
     )
 
 
-def type_of(definition: JsonObject, go_name: str = "") -> GoType:
+def resolve_go_type(definition: JsonObject, go_name: str = "") -> GoType:
     """Return the Go type of a property. `go_name` is set if the property has a named type."""
-    key = schema.ref_key(definition)
+    key = schema.get_ref_key(definition)
     if key is not None:
-        return _referenced_type(key)
+        return _resolve_referenced_type(key)
     kind = schema.json_type(definition)
     if kind == "string":
         return (
@@ -182,15 +184,15 @@ def type_of(definition: JsonObject, go_name: str = "") -> GoType:
 
 def _build_composite_type(kind: str | None, definition: JsonObject, go_name: str) -> GoType:
     if kind == "array":
-        inner = type_of(definition["items"], go_name.removeprefix("[]"))
+        inner = resolve_go_type(definition["items"], go_name.removeprefix("[]"))
         return GoType("list", go_name or f"[]{inner.go_name}", elem=inner)
     if kind == "object" and "additionalProperties" in definition:
-        inner = type_of(definition["additionalProperties"])
+        inner = resolve_go_type(definition["additionalProperties"])
         return GoType("map", go_name or f"map[string]{inner.go_name}", elem=inner)
     return GoType("raw", "interface {}")
 
 
 @cache
-def _referenced_type(key: str) -> GoType:
+def _resolve_referenced_type(key: str) -> GoType:
     leaf = _LEAVES.get(key.rsplit(".", 1)[-1])
-    return GoType(leaf or "struct", schema.go_type_name(key), key)
+    return GoType(leaf or "struct", schema.get_go_type_name(key), key)

@@ -28,7 +28,7 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
     try:
         api_version, kind, raw = unwrap(data)
     except (DecodeError, ValueError) as error:
-        raise _unrecognized_error(data, expected[1], _error_message(error)) from None
+        raise _build_unrecognized_error(data, expected[1], _format_error(error)) from None
     api_version, kind = api_version or expected[0], kind or expected[1]
     try:
         value = read_object(api_version, kind, raw)
@@ -36,13 +36,13 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
         return api_version, kind, value
     except (DecodeError, ValueError, RecursionError) as error:
         if not kind:
-            raise _unrecognized_error(data, "", _error_message(error)) from None
+            raise _build_unrecognized_error(data, "", _format_error(error)) from None
         version = api_version.rpartition("/")[2]
-        reason = f'{kind} in version "{version}" cannot be handled as a {expected[1] or kind}: {_error_message(error)}'
+        reason = f'{kind} in version "{version}" cannot be handled as a {expected[1] or kind}: {_format_error(error)}'
         raise bad_request(reason) from None
 
 
-def _error_message(error: Exception) -> str:
+def _format_error(error: Exception) -> str:
     """Return an error's message without the runtime's internal name for the message type."""
     if isinstance(error, RecursionError):
         return "exceeded max depth"
@@ -50,7 +50,7 @@ def _error_message(error: Exception) -> str:
     return f"proto: {text}" if separator and runtime.startswith("Error parsing message") else str(error)
 
 
-def _unrecognized_error(data: bytes, kind: str, reason: str) -> ApiError:
+def _build_unrecognized_error(data: bytes, kind: str, reason: str) -> ApiError:
     type_hint = f" (must be of type {kind})" if kind else ""
     preview = f"{data[:_PREVIEW_BYTES].hex()} ..." if len(data) > _PREVIEW_BYTES else data.hex() or "<empty>"
     if kind in SENSITIVE_KINDS:
@@ -61,9 +61,9 @@ def _unrecognized_error(data: bytes, kind: str, reason: str) -> ApiError:
 def encode(api_version: str, kind: str, obj: JsonObject) -> bytes:
     """Encode an object in an envelope. Raise ValueError for an unknown kind or a mistyped value."""
     from kube32_sim.apimachinery.serializer.protobuf.envelope import wrap
-    from kube32_sim.apimachinery.serializer.protobuf.messages import message_for
+    from kube32_sim.apimachinery.serializer.protobuf.messages import find_message_name
 
-    name = message_for(api_version, kind)
+    name = find_message_name(api_version, kind)
     if name is None:
         raise ValueError(f'no kind "{kind}" is registered for version "{api_version}"')
     return wrap(api_version, kind, serialize(name, obj))
@@ -72,9 +72,9 @@ def encode(api_version: str, kind: str, obj: JsonObject) -> bytes:
 def serialize(message: str, obj: JsonObject) -> bytes:
     """Encode an object as the named message, without an envelope. Raise ValueError for a mistyped value."""
     from kube32_sim.apimachinery.serializer.protobuf.encoder import write
-    from kube32_sim.apimachinery.serializer.protobuf.messages import message_class
+    from kube32_sim.apimachinery.serializer.protobuf.messages import get_message_class
 
-    proto: Any = message_class(message)()
+    proto: Any = get_message_class(message)()
     try:
         write(message, proto, obj)
     except (TypeError, AttributeError) as error:
@@ -85,9 +85,9 @@ def serialize(message: str, obj: JsonObject) -> bytes:
 
 def encode_event(kind: str, obj: bytes) -> bytes:
     """Wrap an encoded object in a WatchEvent, prefixed with its four-byte length."""
-    from kube32_sim.apimachinery.serializer.protobuf.messages import META, message_class
+    from kube32_sim.apimachinery.serializer.protobuf.messages import META, get_message_class
 
-    event: Any = message_class(f"{META}.WatchEvent")()
+    event: Any = get_message_class(f"{META}.WatchEvent")()
     event.f1 = kind
     event.f2.f1 = obj
     data: bytes = event.SerializeToString()

@@ -20,9 +20,9 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import (
     META,
     RUNTIME,
     Field,
-    fields_of,
-    message_class,
-    message_for,
+    find_message_name,
+    get_message_class,
+    get_message_fields,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
@@ -37,14 +37,14 @@ def read_object(api_version: str, kind: str, data: bytes) -> JsonObject:
         raise ValueError("Object 'Kind' is missing in the protobuf body")
     if not api_version:
         raise ValueError("Object 'apiVersion' is missing in the protobuf body")
-    message = message_for(api_version, kind)
+    message = find_message_name(api_version, kind)
     if message is None:
         raise ValueError(f'no kind "{kind}" is registered for version "{api_version}"')
-    obj: JsonObject = reader_for(message)(message_class(message).FromString(data))
+    obj: JsonObject = get_reader(message)(get_message_class(message).FromString(data))
     return {"apiVersion": api_version, "kind": kind, **obj}
 
 
-def reader_for(kind: str) -> Reader:
+def get_reader(kind: str) -> Reader:
     """Return a function that converts a protobuf value of type `kind` to JSON.
 
     That function returns None for values that the JSON form omits.
@@ -60,7 +60,7 @@ def _build_struct_reader(message: str) -> Reader:
 
     def read(value: Any) -> dict[str, Any]:
         if not entries:
-            entries.update((field.number, _build_field_reader(field)) for field in fields_of(message))
+            entries.update((field.number, _build_field_reader(field)) for field in get_message_fields(message))
         obj: dict[str, Any] = {}
         for descriptor, raw in value.ListFields():
             name, convert = entries[descriptor.number]
@@ -76,7 +76,7 @@ def _build_struct_reader(message: str) -> Reader:
 
 def _build_field_reader(field: Field) -> tuple[str | None, Reader]:
     """Return a field's JSON name (None for an embedded struct) and its reader."""
-    read = reader_for(field.type)
+    read = get_reader(field.type)
     if field.shape == "list":
         return field.name, list if read is _identity else lambda items: [
             read(item) for item in _check_item_limit(items)
@@ -161,20 +161,20 @@ def _read_items(value: Any) -> list[Any]:
 
 
 def _read_schema_or_list(value: Any) -> Any:
-    read = reader_for(f"{EXTENSIONS}.JSONSchemaProps")
+    read = get_reader(f"{EXTENSIONS}.JSONSchemaProps")
     if value.f2:
         return [read(item) for item in value.f2]
     return read(value.f1) if value.HasField("f1") else None
 
 
 def _read_schema_or_bool(value: Any) -> Any:
-    return reader_for(f"{EXTENSIONS}.JSONSchemaProps")(value.f2) if value.HasField("f2") else value.f1
+    return get_reader(f"{EXTENSIONS}.JSONSchemaProps")(value.f2) if value.HasField("f2") else value.f1
 
 
 def _read_schema_or_strings(value: Any) -> Any:
     if value.f2:
         return list(value.f2)
-    return reader_for(f"{EXTENSIONS}.JSONSchemaProps")(value.f1) if value.HasField("f1") else None
+    return get_reader(f"{EXTENSIONS}.JSONSchemaProps")(value.f1) if value.HasField("f1") else None
 
 
 _readers: dict[str, Reader] = {

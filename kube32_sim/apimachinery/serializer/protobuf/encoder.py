@@ -9,7 +9,7 @@ from typing import Any
 
 import orjson
 
-from kube32_sim.apimachinery.serializer.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, fields_of
+from kube32_sim.apimachinery.serializer.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, get_message_fields
 from kube32_sim.apimachinery.util.durations import parse_duration
 
 Writer = Callable[[Any, Any], None]  # takes the message to populate and the JSON value
@@ -25,7 +25,7 @@ def write(kind: str, message: Any, value: Any) -> None:
     if writer is not None:
         writer(message, value)
         return
-    for field in fields_of(kind):
+    for field in get_message_fields(kind):
         if field.shape == "embedded":
             if any(inner.name in value for inner in _flatten_fields(field.type)):
                 write(field.type, _ensure_submessage(message, field), value)
@@ -36,7 +36,7 @@ def write(kind: str, message: Any, value: Any) -> None:
 def _flatten_fields(message: str) -> list[Field]:
     """Return a message's fields, with embedded structs expanded recursively."""
     fields = []
-    for field in fields_of(message):
+    for field in get_message_fields(message):
         fields += _flatten_fields(field.type) if field.shape == "embedded" else [field]
     return fields
 

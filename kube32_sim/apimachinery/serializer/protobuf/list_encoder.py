@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.serializer.protobuf import serialize
 from kube32_sim.apimachinery.serializer.protobuf.envelope import wrap
-from kube32_sim.apimachinery.serializer.protobuf.messages import fields_of, message_for
+from kube32_sim.apimachinery.serializer.protobuf.messages import find_message_name, get_message_fields
 from kube32_sim.apimachinery.serializer.protobuf.wire import encode_varint
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -15,10 +15,10 @@ class ListEncoder:
     def __init__(self, head: JsonObject) -> None:
         self._api_version = head.get("apiVersion", "")
         self._kind = head["kind"]
-        message = message_for(self._api_version, self._kind)
+        message = find_message_name(self._api_version, self._kind)
         if message is None:
             raise ValueError(f'no kind "{self._kind}" is registered for version "{self._api_version}"')
-        items = next(field for field in fields_of(message) if field.name == "items")
+        items = next(field for field in get_message_fields(message) if field.name == "items")
         self._item = items.type
         self._tag = encode_varint(items.number << 3 | 2)  # wire type 2: length-delimited
         self._head = serialize(message, head)

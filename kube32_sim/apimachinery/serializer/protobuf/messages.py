@@ -115,7 +115,7 @@ def _load_table() -> dict[str, list[tuple[int, str, str]]]:
 
 
 @cache
-def fields_of(message: str) -> tuple[Field, ...]:
+def get_message_fields(message: str) -> tuple[Field, ...]:
     last = message.rpartition(".")[2]
     return tuple(_build_field(last, number, name, kind) for number, name, kind in _load_table()[message])
 
@@ -129,7 +129,7 @@ def _build_field(message: str, number: int, name: str, kind: str) -> Field:
     return Field(number, renamed, "embedded" if name in _EMBEDDED and "." in kind else "one", kind)
 
 
-def message_for(api_version: str, kind: str) -> str | None:
+def find_message_name(api_version: str, kind: str) -> str | None:
     """Return the full name of a kind's protobuf message, if it has one."""
     group, _, version = api_version.rpartition("/")
     package = _PACKAGES.get(group) or (f"k8s.io.api.{group.partition('.')[0]}" if group in _GROUPS else None)
@@ -145,7 +145,7 @@ _classes: dict[str, type[Message]] = {}
 _descriptor_lock = Lock()  # large responses are encoded in worker threads
 
 
-def message_class(message: str) -> type[Message]:
+def get_message_class(message: str) -> type[Message]:
     cls = _classes.get(message)
     if cls is None:
         from google.protobuf.message_factory import GetMessageClass
@@ -181,7 +181,7 @@ class _DescriptorRegistry:
             if name not in self.described:
                 self.described.add(name)
                 _add_message_descriptor(file, name)
-                missing += [field.type for field in fields_of(name) if not field.scalar]
+                missing += [field.type for field in get_message_fields(name) if not field.scalar]
         self.pool.Add(file)
         self._names.append(file.name)
 
@@ -197,7 +197,7 @@ def _flatten_name(message: str) -> str:
 
 def _add_message_descriptor(file: FileDescriptorProto, message: str) -> None:
     descriptor = file.message_type.add(name=_flatten_name(message))
-    for field in fields_of(message):
+    for field in get_message_fields(message):
         if field.shape == "map":
             _add_map_field(descriptor, field)
         else:

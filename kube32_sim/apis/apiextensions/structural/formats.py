@@ -9,7 +9,7 @@ from datetime import date
 from functools import cache
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.validation.names import byte_length
+from kube32_sim.apimachinery.validation.names import count_utf8_bytes
 from kube32_sim.apis.ip_validation import parse_cidr_sloppy, parse_ip_sloppy
 
 _ATOM = r"[A-Za-z0-9!#$%&'*+\-/=?^_`{|}~\u0080-\U0010ffff]++"
@@ -104,7 +104,7 @@ def _build_matcher(pattern: str) -> Callable[[str], bool]:
 
 def _is_hostname(text: str) -> bool:
     """Return whether `text` is a valid hostname. Unicode letters and symbols are allowed."""
-    if byte_length(text) > 255 or any(byte_length(part) > 63 for part in text.split(".")):
+    if count_utf8_bytes(text) > 255 or any(count_utf8_bytes(part) > 63 for part in text.split(".")):
         return False
     return _HOSTNAME.fullmatch("".join(map(_classify_char, text))) is not None
 
@@ -193,7 +193,7 @@ def _is_duration(text: str) -> bool:
 
 
 def _with_max_length(maximum: int, check: Callable[[str], bool]) -> Callable[[str], bool]:
-    return lambda text: byte_length(text) <= maximum and check(text)
+    return lambda text: count_utf8_bytes(text) <= maximum and check(text)
 
 
 _CHECKS: dict[str, Callable[[str], bool]] = {

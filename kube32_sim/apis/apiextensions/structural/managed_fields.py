@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, MAP, Shape, schemaless_resource_shape, shape_of
+from kube32_sim.apimachinery.managedfields.shapes import (
+    FREE_SHAPE,
+    MAP,
+    Shape,
+    compile_shape,
+    get_schemaless_resource_shape,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.embedded import is_embedded
 from kube32_sim.apis.apiextensions.structural.values import get_additional_properties, get_items_schema
@@ -18,9 +24,9 @@ _META: JsonObject = {
 def build_object_shape(schema: JsonObject) -> Shape:
     """Return the shape of a root schema. Its metadata is always ObjectMeta, regardless of the schema."""
     if not schema:
-        return schemaless_resource_shape()
+        return get_schemaless_resource_shape()
     typed = _with_typed_metadata(schema)
-    inner = shape_of({key: value for key, value in typed.items() if key != "x-kubernetes-map-type"})
+    inner = compile_shape({key: value for key, value in typed.items() if key != "x-kubernetes-map-type"})
     allows_unknown = (
         schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("additionalProperties") is not None
     )

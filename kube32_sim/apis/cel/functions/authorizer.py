@@ -12,7 +12,7 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from kube32_sim.apimachinery.authorization import Attributes, Authorizer
-from kube32_sim.apimachinery.users import User, service_account_user
+from kube32_sim.apimachinery.users import User, build_service_account_user
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.cel.functions.declarations import Overload, method
 from kube32_sim.apis.cel.values import OpaqueValue
@@ -79,7 +79,7 @@ def _check_authorization(value: OpaqueValue, verb: str) -> OpaqueValue:
     fields = json.loads(value.text)
     source = _authorizers_by_id[fields.pop("authorizer")]
     account = fields.pop("account", None)
-    user = source.user if account is None else service_account_user(*account)
+    user = source.user if account is None else build_service_account_user(*account)
     attributes = {name: text for name, text in fields.items() if name not in ("field_selector", "label_selector")}
     if "path" not in attributes:
         attributes["version"] = "*"

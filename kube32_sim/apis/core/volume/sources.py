@@ -29,7 +29,7 @@ def validate_driver_name(name: str, path: str) -> list[FieldError]:
     """Validate the name of a CSI driver."""
     if not name:
         return [required(path)]
-    errors = [too_long(path, 63)] if names.byte_length(name) > 63 else []
+    errors = [too_long(path, 63)] if names.count_utf8_bytes(name) > 63 else []
     return errors + [invalid_value(path, name, reason) for reason in names.validate_dns1123_subdomain(name.lower())]
 
 

@@ -63,7 +63,7 @@ def mutate(
     if (verb == "create" and group_resource == _PODS) or group_resource in pod_security.POD_TEMPLATE_PATHS:
         warnings = pod_security.collect_warnings(obj, context)
     if old is not None and group_resource == NAMESPACES:
-        warnings = pod_security.namespace_warnings(obj, old, context)
+        warnings = pod_security.collect_namespace_warnings(obj, old, context)
     if verb == "create" and config.unreconciled_warnings:
         warnings = (*warnings, *unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers))
     return warnings

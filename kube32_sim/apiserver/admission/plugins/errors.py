@@ -7,7 +7,7 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def forbidden_error(context: WriteContext, obj: JsonObject, reason: str) -> ApiError:
+def build_forbidden_error(context: WriteContext, obj: JsonObject, reason: str) -> ApiError:
     metadata = obj.get("metadata") or {}
     name = context.name or metadata.get("name") or metadata.get("generateName") or "Unknown"
     return forbidden(context.resource_type.group, context.resource_type.plural, name, reason)

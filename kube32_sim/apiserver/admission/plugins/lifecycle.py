@@ -9,7 +9,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import forbidden, not_found
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
 _IMMORTAL_OBJECTS = {
@@ -37,7 +37,7 @@ def check_namespace(verb: str, obj: JsonObject, context: WriteContext, *, requir
     if namespace.get("status", {}).get("phase") == "Terminating":
         name = context.namespace
         reason = f"unable to create new content in namespace {name} because it is being terminated"
-        error = forbidden_error(context, obj, reason)
+        error = build_forbidden_error(context, obj, reason)
         cause = {
             "reason": "NamespaceTerminating",
             "message": f"namespace {name} is being terminated",

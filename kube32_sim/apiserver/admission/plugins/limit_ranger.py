@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.resources import compute_pod_requests_and_limits
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
 LIMIT_RANGES = ("", "limitranges")
 ANNOTATION = "kubernetes.io/limit-ranger"
@@ -61,7 +61,7 @@ def validate(verb: str, obj: JsonObject, context: WriteContext) -> None:
     for limit_range in context.cluster.list(LIMIT_RANGES, context.namespace):
         violations = _check_pod(limit_range, obj["spec"]) if pods else _check_claim(limit_range, obj["spec"])
         if violations:
-            raise forbidden_error(context, obj, format_aggregate(violations))
+            raise build_forbidden_error(context, obj, format_aggregate(violations))
 
 
 def _check_pod(limit_range: JsonObject, spec: JsonObject) -> list[str]:

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.errors import FieldError, invalid, invalid_value
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
-from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
 # A check takes a pod spec and returns `reason (detail)` in upstream's wording, or "" if the pod complies.
@@ -64,7 +64,7 @@ def _iter_containers(spec: JsonObject) -> Iterator[JsonObject]:
         yield from spec.get(field) or ()
 
 
-def _security_context(owner: JsonObject) -> JsonObject:
+def _get_security_context(owner: JsonObject) -> JsonObject:
     security_context: JsonObject = owner.get("securityContext") or {}
     return security_context
 
@@ -100,7 +100,7 @@ def _format_detail(violators: str, text: str) -> str:
 
 def _check_app_armor(spec: JsonObject) -> str:
     violators = _format_violators(
-        spec, lambda owner: (_security_context(owner).get("appArmorProfile") or {}).get("type") == "Unconfined"
+        spec, lambda owner: (_get_security_context(owner).get("appArmorProfile") or {}).get("type") == "Unconfined"
     )
     return _format_violation(
         "forbidden AppArmor profile", _format_detail(violators, 'must not set AppArmor profile type to "Unconfined"')
@@ -108,7 +108,7 @@ def _check_app_armor(spec: JsonObject) -> str:
 
 
 def _get_capabilities(container: JsonObject, kind: str) -> list[str]:
-    return list((_security_context(container).get("capabilities") or {}).get(kind) or ())
+    return list((_get_security_context(container).get("capabilities") or {}).get(kind) or ())
 
 
 def _check_added_capabilities(spec: JsonObject, allowed: frozenset[str]) -> str:
@@ -148,7 +148,7 @@ def _check_host_ports(spec: JsonObject) -> str:
     )
 
 
-def _handler_hosts(container: JsonObject) -> set[str]:
+def _collect_handler_hosts(container: JsonObject) -> set[str]:
     handlers = [container.get(kind) for kind in ("livenessProbe", "readinessProbe", "startupProbe")]
     handlers += [(container.get("lifecycle") or {}).get(hook) for hook in ("postStart", "preStop")]
     actions = [(handler or {}).get(kind) or {} for handler in handlers for kind in ("httpGet", "tcpSocket")]
@@ -156,10 +156,10 @@ def _handler_hosts(container: JsonObject) -> set[str]:
 
 
 def _check_handler_hosts(spec: JsonObject) -> str:
-    violators = [container for container in _iter_containers(spec) if _handler_hosts(container)]
+    violators = [container for container in _iter_containers(spec) if _collect_handler_hosts(container)]
     if not violators:
         return ""
-    hosts = sorted(set().union(*(_handler_hosts(container) for container in violators)))
+    hosts = sorted(set().union(*(_collect_handler_hosts(container) for container in violators)))
     verb = "uses" if len(violators) == 1 else "use"
     word = _pluralize("probe or lifecycle host", len(hosts))
     violators.sort(key=lambda container: str(container.get("name", "")))
@@ -169,16 +169,17 @@ def _check_handler_hosts(spec: JsonObject) -> str:
 
 
 def _check_privileged(spec: JsonObject) -> str:
-    violators = _format_violators(spec, lambda container: _security_context(container).get("privileged"), pod=False)
+    violators = _format_violators(spec, lambda container: _get_security_context(container).get("privileged"), pod=False)
     return _format_violation("privileged", _format_detail(violators, "must not set securityContext.privileged=true"))
 
 
 def _check_proc_mount(spec: JsonObject) -> str:
     kinds = sorted(
-        {_security_context(container).get("procMount", "Default") for container in _iter_containers(spec)} - {"Default"}
+        {_get_security_context(container).get("procMount", "Default") for container in _iter_containers(spec)}
+        - {"Default"}
     )
     violators = _format_violators(
-        spec, lambda container: _security_context(container).get("procMount", "Default") != "Default", pod=False
+        spec, lambda container: _get_security_context(container).get("procMount", "Default") != "Default", pod=False
     )
     return _format_violation(
         "procMount", _format_detail(violators, f"must not set securityContext.procMount to {_join_quoted(kinds)}")
@@ -187,7 +188,7 @@ def _check_proc_mount(spec: JsonObject) -> str:
 
 def _check_se_linux(allowed: Sequence[str], spec: JsonObject) -> str:
     def get_options(owner: JsonObject) -> JsonObject:
-        options: JsonObject = _security_context(owner).get("seLinuxOptions") or {}
+        options: JsonObject = _get_security_context(owner).get("seLinuxOptions") or {}
         return options
 
     def violates(owner: JsonObject) -> bool:
@@ -205,7 +206,7 @@ def _check_se_linux(allowed: Sequence[str], spec: JsonObject) -> str:
 
 
 def _is_unconfined(owner: JsonObject) -> bool:
-    return bool((_security_context(owner).get("seccompProfile") or {}).get("type") == "Unconfined")
+    return bool((_get_security_context(owner).get("seccompProfile") or {}).get("type") == "Unconfined")
 
 
 def _check_seccomp_baseline(spec: JsonObject) -> str:
@@ -214,13 +215,13 @@ def _check_seccomp_baseline(spec: JsonObject) -> str:
 
 
 def _check_sysctls(allowed: frozenset[str], spec: JsonObject) -> str:
-    names = [sysctl.get("name", "") for sysctl in _security_context(spec).get("sysctls") or ()]
+    names = [sysctl.get("name", "") for sysctl in _get_security_context(spec).get("sysctls") or ()]
     return _format_violation("forbidden sysctls", ", ".join(name for name in names if name not in allowed))
 
 
 def _check_host_process(spec: JsonObject) -> str:
     violators = _format_violators(
-        spec, lambda owner: (_security_context(owner).get("windowsOptions") or {}).get("hostProcess")
+        spec, lambda owner: (_get_security_context(owner).get("windowsOptions") or {}).get("hostProcess")
     )
     return _format_violation(
         "hostProcess", _format_detail(violators, "must not set securityContext.windowsOptions.hostProcess=true")
@@ -229,7 +230,7 @@ def _check_host_process(spec: JsonObject) -> str:
 
 def _check_privilege_escalation(spec: JsonObject) -> str:
     violators = _format_violators(
-        spec, lambda container: _security_context(container).get("allowPrivilegeEscalation") is not False, pod=False
+        spec, lambda container: _get_security_context(container).get("allowPrivilegeEscalation") is not False, pod=False
     )
     text = "must set securityContext.allowPrivilegeEscalation=false"
     return _format_violation("allowPrivilegeEscalation != false", _format_detail(violators, text))
@@ -256,25 +257,29 @@ def _check_restricted_volumes(spec: JsonObject) -> str:
 
 
 def _check_run_as_non_root(spec: JsonObject) -> str:
-    violators = _format_violators(spec, lambda owner: _security_context(owner).get("runAsNonRoot") is False)
+    violators = _format_violators(spec, lambda owner: _get_security_context(owner).get("runAsNonRoot") is False)
     unset = [
-        container for container in _iter_containers(spec) if _security_context(container).get("runAsNonRoot") is None
+        container
+        for container in _iter_containers(spec)
+        if _get_security_context(container).get("runAsNonRoot") is None
     ]
     text = _format_detail(violators, "must not set securityContext.runAsNonRoot=false")
-    if not violators and unset and not _security_context(spec).get("runAsNonRoot"):
+    if not violators and unset and not _get_security_context(spec).get("runAsNonRoot"):
         text = f"pod or {_format_containers(unset)} must set securityContext.runAsNonRoot=true"
     return _format_violation("runAsNonRoot != true", text)
 
 
 def _check_run_as_user(spec: JsonObject) -> str:
-    violators = _format_violators(spec, lambda owner: _security_context(owner).get("runAsUser") == 0)
+    violators = _format_violators(spec, lambda owner: _get_security_context(owner).get("runAsUser") == 0)
     return _format_violation("runAsUser=0", _format_detail(violators, "must not set runAsUser=0"))
 
 
 def _check_seccomp_restricted(spec: JsonObject) -> str:
     violation = _check_seccomp_baseline(spec)
-    unset = [container for container in _iter_containers(spec) if "seccompProfile" not in _security_context(container)]
-    if not violation and unset and "seccompProfile" not in _security_context(spec):
+    unset = [
+        container for container in _iter_containers(spec) if "seccompProfile" not in _get_security_context(container)
+    ]
+    if not violation and unset and "seccompProfile" not in _get_security_context(spec):
         text = 'must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"'
         return _format_violation("seccompProfile", f"pod or {_format_containers(unset)} {text}")
     return violation
@@ -380,7 +385,7 @@ def validate(obj: JsonObject, context: WriteContext) -> None:
     level, version = _get_policy(context, "enforce")
     violations = format_violations(obj["spec"], level, version) if level else ""
     if violations:
-        raise forbidden_error(context, obj, f'violates PodSecurity "{level}:{version}": {violations}')
+        raise build_forbidden_error(context, obj, f'violates PodSecurity "{level}:{version}": {violations}')
 
 
 def is_significant_update(new: JsonObject, old: JsonObject) -> bool:
@@ -417,7 +422,7 @@ def validate_namespace(obj: JsonObject, old: JsonObject | None, context: WriteCo
         raise invalid("", "Namespace", context.name, errors)
 
 
-def namespace_warnings(obj: JsonObject, old: JsonObject, context: WriteContext) -> list[str]:
+def collect_namespace_warnings(obj: JsonObject, old: JsonObject, context: WriteContext) -> list[str]:
     """Return warnings about existing pods that violate a namespace's new enforced level, grouped by reason."""
     labels, old_labels = _get_security_labels(obj), _get_security_labels(old)
     level, old_level = (source.get(f"{_LABEL_PREFIX}enforce", "privileged") for source in (labels, old_labels))

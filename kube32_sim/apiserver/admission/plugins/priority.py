@@ -7,7 +7,7 @@ from typing import Any
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
 PRIORITY_CLASSES = ("scheduling.k8s.io", "priorityclasses")
 _PREEMPT_LOWER_PRIORITY = "PreemptLowerPriority"
@@ -36,7 +36,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     class_name = spec.get("priorityClassName")
     resolved = context.cluster.get(PRIORITY_CLASSES, "", class_name) if class_name else find_default_class(context)
     if class_name and resolved is None:
-        raise forbidden_error(context, obj, f"no PriorityClass with name {class_name} was found")
+        raise build_forbidden_error(context, obj, f"no PriorityClass with name {class_name} was found")
     if resolved is not None and not class_name:
         spec["priorityClassName"] = resolved["metadata"]["name"]
     value = resolved.get("value", 0) if resolved is not None else 0
@@ -48,7 +48,9 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
 
 def _set_or_reject(field: str, value: Any, subject: str, obj: JsonObject, context: WriteContext) -> None:
     if obj["spec"].setdefault(field, value) != value:
-        raise forbidden_error(context, obj, f"{subject} {_MISMATCH_MESSAGE} {value} from the given PriorityClass name")
+        raise build_forbidden_error(
+            context, obj, f"{subject} {_MISMATCH_MESSAGE} {value} from the given PriorityClass name"
+        )
 
 
 def validate(obj: JsonObject, context: WriteContext) -> None:
@@ -58,4 +60,4 @@ def validate(obj: JsonObject, context: WriteContext) -> None:
         if other is not None and other["metadata"]["name"] != obj["metadata"].get("name"):
             name = other["metadata"]["name"]
             reason = f"PriorityClass {name} is already marked as default. Only one default can exist"
-            raise forbidden_error(context, obj, reason)
+            raise build_forbidden_error(context, obj, reason)

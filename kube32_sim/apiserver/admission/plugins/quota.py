@@ -24,7 +24,7 @@ from kube32_sim.apis.core.quota_usage import (
     matches_scopes,
     parse_hard_limits,
 )
-from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
 QUOTAS = ("", "resourcequotas")
 
@@ -48,9 +48,9 @@ def check(
             continue
         if group_resource == PODS and (missing := find_missing_resources(hard, obj["spec"])):
             details = "; ".join(f"{resource} for: {','.join(containers)}" for resource, containers in missing.items())
-            raise forbidden_error(context, obj, f"failed quota: {name}: must specify {details}")
+            raise build_forbidden_error(context, obj, f"failed quota: {name}: must specify {details}")
         if by_status and hard.keys() - (status.get("used") or {}):
-            raise forbidden_error(context, obj, f"status unknown for quota: {name}, resources: {','.join(hard)}")
+            raise build_forbidden_error(context, obj, f"status unknown for quota: {name}, resources: {','.join(hard)}")
         applicable.append((quota, hard))
     for quota, hard in applicable:
         requested = _compute_increase(quota, hard, group_resource, obj, old)
@@ -96,7 +96,7 @@ def _check_limits(
             f"exceeded quota: {quota['metadata']['name']}, requested: {_format_amounts(exceeded, requested)}, "
             f"used: {_format_amounts(exceeded, used)}, limited: {_format_amounts(exceeded, hard)}"
         )
-        raise forbidden_error(context, obj, reason)
+        raise build_forbidden_error(context, obj, reason)
 
 
 def _format_amounts(names: Iterable[str], amounts: ResourceList) -> str:

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
 RUNTIME_CLASSES = ("node.k8s.io", "runtimeclasses")
 
@@ -20,7 +20,7 @@ def _get_runtime_class(obj: JsonObject, context: WriteContext) -> JsonObject:
         return {}
     runtime_class = context.cluster.get(RUNTIME_CLASSES, "", name)
     if runtime_class is None:
-        raise forbidden_error(context, obj, f'pod rejected: RuntimeClass "{name}" not found')
+        raise build_forbidden_error(context, obj, f'pod rejected: RuntimeClass "{name}" not found')
     return runtime_class
 
 
@@ -31,7 +31,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     overhead = _get_overhead(runtime_class)
     if overhead:
         if spec.get("overhead") and not _quantities_equal(spec["overhead"], overhead):
-            raise forbidden_error(context, obj, _OVERHEAD_MISMATCH)
+            raise build_forbidden_error(context, obj, _OVERHEAD_MISMATCH)
         spec["overhead"] = dict(overhead)
     scheduling = runtime_class.get("scheduling") or {}
     _merge_node_selector(obj, scheduling.get("nodeSelector") or {}, context)
@@ -65,7 +65,7 @@ def _merge_node_selector(obj: JsonObject, selector: JsonObject, context: WriteCo
                 f"conflict: runtimeClass.scheduling.nodeSelector[{key}] = {value}; pod.spec.nodeSelector[{key}] = "
                 f"{existing[key]}"
             )
-            raise forbidden_error(context, obj, reason)
+            raise build_forbidden_error(context, obj, reason)
     spec["nodeSelector"] = {**existing, **selector}
 
 
@@ -94,6 +94,6 @@ def validate(obj: JsonObject, context: WriteContext) -> None:
     """Raise a 403 ApiError if the pod's overhead differs from that of its RuntimeClass."""
     existing, overhead = obj["spec"].get("overhead") or {}, _get_overhead(_get_runtime_class(obj, context))
     if overhead and not _quantities_equal(existing, overhead):
-        raise forbidden_error(context, obj, _OVERHEAD_MISMATCH)
+        raise build_forbidden_error(context, obj, _OVERHEAD_MISMATCH)
     if existing and not overhead:
-        raise forbidden_error(context, obj, _OVERHEAD_WITHOUT_CLASS)
+        raise build_forbidden_error(context, obj, _OVERHEAD_WITHOUT_CLASS)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
 SERVICE_ACCOUNTS = ("", "serviceaccounts")
 DEFAULT_SERVICE_ACCOUNT = "default"
@@ -31,7 +31,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     if account is None:
         if name != DEFAULT_SERVICE_ACCOUNT:
             key = f"{context.namespace}/{name}"
-            raise forbidden_error(
+            raise build_forbidden_error(
                 context, obj, f'error looking up service account {key}: serviceaccount "{name}" not found'
             )
     elif account.get("imagePullSecrets") and not spec.get("imagePullSecrets"):

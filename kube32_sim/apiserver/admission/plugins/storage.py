@@ -14,7 +14,7 @@ from kube32_sim.apis.default_classes import (
     get_storage_class,
 )
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
 _PROTECTION_FINALIZERS = {
     "persistentvolumeclaims": "kubernetes.io/pvc-protection",
@@ -66,16 +66,16 @@ _RESIZE_FORBIDDEN = (
 
 def check_resize(obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
     """Reject the expansion of a claim that is unbound or whose StorageClass does not allow it."""
-    if _requested_storage(obj) <= _requested_storage(old):
+    if _get_requested_storage(obj) <= _get_requested_storage(old):
         return
     if (old.get("status") or {}).get("phase") != "Bound":
-        raise forbidden_error(context, obj, "Only bound persistent volume claims can be expanded")
+        raise build_forbidden_error(context, obj, "Only bound persistent volume claims can be expanded")
     name = get_storage_class(obj)
     storage_class = context.cluster.get(_STORAGE_CLASSES, "", name) if name and name == get_storage_class(old) else None
     if storage_class is None or not storage_class.get("allowVolumeExpansion"):
-        raise forbidden_error(context, obj, _RESIZE_FORBIDDEN)
+        raise build_forbidden_error(context, obj, _RESIZE_FORBIDDEN)
 
 
-def _requested_storage(claim: JsonObject) -> int:
+def _get_requested_storage(claim: JsonObject) -> int:
     requests = (claim["spec"].get("resources") or {}).get("requests") or {}
     return parse(requests["storage"]).nanos if "storage" in requests else 0

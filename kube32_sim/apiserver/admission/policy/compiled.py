@@ -21,7 +21,7 @@ from kube32_sim.apiserver.admission.matching import (
     EquivalentResourceMapper,
     RequestMatcher,
     build_policy_matcher,
-    namespace_name,
+    get_namespace_name,
 )
 from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
 from kube32_sim.apiserver.admission.request import AdmissionRequest
@@ -183,17 +183,17 @@ def find_invocations(
                 continue
             param_type = None if policy.param_kind is None else resolve_param_kind(policy.param_kind, request.table)
         except (ApiError, PolicyConfigurationError) as error:
-            yield PolicyFailure(policy, None, f"failed to configure policy: {_error_message(error)}")
+            yield PolicyFailure(policy, None, f"failed to configure policy: {_format_error(error)}")
             continue
         for binding in bindings:
             try:
                 for params in _collect_params(binding, param_type, request, equivalents):
                     yield Invocation(policy, binding, resource_type, params)
             except (ApiError, PolicyConfigurationError) as error:
-                yield PolicyFailure(policy, binding, f"failed to configure binding: {_error_message(error)}")
+                yield PolicyFailure(policy, binding, f"failed to configure binding: {_format_error(error)}")
 
 
-def _error_message(error: ApiError | PolicyConfigurationError) -> str:
+def _format_error(error: ApiError | PolicyConfigurationError) -> str:
     return error.message if isinstance(error, ApiError) else str(error)
 
 
@@ -212,10 +212,10 @@ def _collect_params(
         return ()
     if param_type is None or binding.param_ref is None:
         return (None,)
-    return find_params(param_type, binding.param_ref, namespace_name(request), request.cluster)
+    return find_params(param_type, binding.param_ref, get_namespace_name(request), request.cluster)
 
 
-def forbidden_error(request: AdmissionRequest, message: str) -> ApiError:
+def build_forbidden_error(request: AdmissionRequest, message: str) -> ApiError:
     """Build a 403 error for the request's object, with `message` repeated as its cause."""
     metadata = (request.obj or {}).get("metadata") or {}
     name = request.name or metadata.get("name") or metadata.get("generateName") or "Unknown"

@@ -26,12 +26,12 @@ from kube32_sim.apis.cel.types import BOOL
 from kube32_sim.apis.cel.values import (
     LazyObject,
 )
-from kube32_sim.apiserver.admission.matching import namespace_name
+from kube32_sim.apiserver.admission.matching import get_namespace_name
 from kube32_sim.apiserver.admission.request import (
     NAMESPACES,
     AdmissionRequest,
-    group_version_kind,
-    group_version_resource,
+    build_group_version_kind,
+    build_group_version_resource,
 )
 
 if TYPE_CHECKING:
@@ -56,10 +56,10 @@ def _build_request(request: AdmissionRequest, resource_type: ResourceType) -> Js
     """Build an `admission.k8s.io` AdmissionRequest without its UID, objects and empty fields."""
     kind, request_kind = request.object_type(resource_type), request.object_type()
     fields: JsonObject = {
-        "kind": group_version_kind(kind),
-        "resource": group_version_resource(resource_type),
-        "requestKind": group_version_kind(request_kind),
-        "requestResource": group_version_resource(request.resource_type),
+        "kind": build_group_version_kind(kind),
+        "resource": build_group_version_resource(resource_type),
+        "requestKind": build_group_version_kind(request_kind),
+        "requestResource": build_group_version_resource(request.resource_type),
         "operation": request.operation,
         "userInfo": request.user.info(),
         "dryRun": request.dry_run,
@@ -68,7 +68,7 @@ def _build_request(request: AdmissionRequest, resource_type: ResourceType) -> Js
         "subResource": request.subresource,
         "requestSubResource": request.subresource,
         "name": request.name,
-        "namespace": namespace_name(request),
+        "namespace": get_namespace_name(request),
         "options": request.options,
     }
     return fields | {name: value for name, value in optional.items() if value}
@@ -142,7 +142,7 @@ class Evaluation:
 
         request = self._request
         self._authorizer_value = AuthorizerValue(request.user, self._authorizer)
-        resource_type, namespace = request.resource_type, namespace_name(request)
+        resource_type, namespace = request.resource_type, get_namespace_name(request)
         gvr = resource_type.group, resource_type.version, resource_type.plural
         attributes = Attributes("", *gvr, request.subresource, namespace, request.name)
         self._values["authorizer"] = self._authorizer_value.as_opaque()

@@ -15,7 +15,7 @@ import orjson
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.managedfields.apply import merge_values
-from kube32_sim.apimachinery.managedfields.compare import child_shape, effective_kind
+from kube32_sim.apimachinery.managedfields.compare import get_child_shape, get_effective_kind
 from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, LEAF, Shape
 from kube32_sim.apimachinery.managedfields.validation import validate_value
 from kube32_sim.apimachinery.patch import apply_json_patch
@@ -39,9 +39,9 @@ from kube32_sim.apiserver.admission.policy.compiled import (
     Policy,
     PolicyFailure,
     PolicyWithBindings,
+    build_forbidden_error,
     compile_common_fields,
     find_invocations,
-    forbidden_error,
 )
 from kube32_sim.apiserver.admission.policy.evaluation import Evaluation
 from kube32_sim.apiserver.admission.request import AdmissionRequest
@@ -67,10 +67,10 @@ def _find_atomic_paths(shape: Shape, value: Any, path: str) -> list[str]:
     """Return the paths in a patch that set an atomic list or map, which cannot be merged."""
     if not isinstance(value, dict | list):
         return []
-    if effective_kind(shape, value) == LEAF:
+    if get_effective_kind(shape, value) == LEAF:
         return [path]
     if isinstance(value, dict):
-        children = [(child_shape(shape, name), item, f"{path}.{name}") for name, item in value.items()]
+        children = [(get_child_shape(shape, name), item, f"{path}.{name}") for name, item in value.items()]
     else:
         children = [(shape.item or FREE_SHAPE, item, f"{path}[{index}]") for index, item in enumerate(value)]
     return [atomic for child in children for atomic in _find_atomic_paths(*child)]
@@ -201,7 +201,7 @@ def mutate(
                 (_format_failure(PolicyFailure(policy, invocation.binding, reason)), "Invalid") for reason in errors
             ]
     if failures:
-        raise _denied_error(request, failures)
+        raise _build_denied_error(request, failures)
 
 
 def _format_failure(failure: PolicyFailure) -> str:
@@ -210,13 +210,13 @@ def _format_failure(failure: PolicyFailure) -> str:
     return f"{subject} denied request: {failure.message}"
 
 
-def _denied_error(request: AdmissionRequest, failures: Sequence[tuple[str, str]]) -> ApiError:
+def _build_denied_error(request: AdmissionRequest, failures: Sequence[tuple[str, str]]) -> ApiError:
     """Build the ApiError that denies a request, from the (message, reason) pairs of the failed policies.
 
     As in upstream, the status code is 403 even if the reason is Invalid.
     """
     message, reason = failures[0]
-    details = forbidden_error(request, message).details or {}
+    details = build_forbidden_error(request, message).details or {}
     details["causes"] = [{"message": message} for message, _ in failures]
     return ApiError(403, reason or "Forbidden", message, details)
 

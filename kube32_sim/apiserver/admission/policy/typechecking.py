@@ -41,7 +41,7 @@ _FORMATS = {"byte": BYTES, "date-time": TIMESTAMP}
 def collect_type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
     """Return the ExpressionWarnings for a policy's validations."""
     spec = policy["spec"]
-    params = _params_cel_type(spec.get("paramKind"), table)
+    params = _build_params_cel_type(spec.get("paramKind"), table)
     compilers = [
         (
             f"{resource_type.group}/{resource_type.version}, Kind={resource_type.kind}",
@@ -61,7 +61,7 @@ def collect_type_warnings(policy: JsonObject, table: ResourceTable) -> list[Json
 
 
 def _build_compiler(resource_type: ResourceType, params: CelType | None, spec: JsonObject) -> ExpressionCompiler:
-    kind = _resource_cel_type(resource_type)
+    kind = _build_resource_cel_type(resource_type)
     types = {"object": kind, "oldObject": kind, **({"params": params} if params is not None else {})}
     compiler = ExpressionCompiler(params=params is not None, composed=True, types=types)
     for variable in spec.get("variables") or ():
@@ -95,52 +95,52 @@ def _expand_rule(rule: JsonObject) -> Iterator[tuple[str, str, str]]:
     yield from product(sorted(groups), sorted(versions), sorted(plurals))
 
 
-def _params_cel_type(kind: JsonObject | None, table: ResourceTable) -> CelType | None:
+def _build_params_cel_type(kind: JsonObject | None, table: ResourceTable) -> CelType | None:
     """Return the CEL type of `params`: dyn if the kind is unknown, or None if there is no paramKind."""
     if kind is None:
         return None
     group, version = split_api_version(kind["apiVersion"])
     resource_type = table.by_kind(group, version, kind["kind"])
-    return DYN if resource_type is None else _resource_cel_type(resource_type)
+    return DYN if resource_type is None else _build_resource_cel_type(resource_type)
 
 
-def _resource_cel_type(resource_type: ResourceType) -> CelType:
+def _build_resource_cel_type(resource_type: ResourceType) -> CelType:
     if resource_type.custom is not None:
         sized = build_sized_type(resource_type.custom.openapi_schema, resource_root=True)
         return DYN if sized is None else to_cel_type(sized, f"{resource_type.kind}_type")
-    return _definition_cel_type(resource_type.schema) if resource_type.schema else DYN
+    return _build_definition_cel_type(resource_type.schema) if resource_type.schema else DYN
 
 
 @cache
-def _definition_cel_type(key: str) -> CelType:
-    return _object_cel_type(key, ())
+def _build_definition_cel_type(key: str) -> CelType:
+    return _build_object_cel_type(key, ())
 
 
-def _object_cel_type(key: str, ancestors: tuple[str, ...]) -> CelType:
+def _build_object_cel_type(key: str, ancestors: tuple[str, ...]) -> CelType:
     """Return the CEL type of a schema definition. A recursive reference to one of `ancestors` becomes dyn."""
     definition = schema.definition(key)
     properties = definition.get("properties")
     if key in ancestors:
         return DYN
     if not properties:
-        return _schema_cel_type(definition, (*ancestors, key))
+        return _build_schema_cel_type(definition, (*ancestors, key))
     escaped = ((escape_property_name(name), inner) for name, inner in properties.items())
-    fields = {name: _schema_cel_type(inner, (*ancestors, key)) for name, inner in escaped if name is not None}
+    fields = {name: _build_schema_cel_type(inner, (*ancestors, key)) for name, inner in escaped if name is not None}
     return build_object_type(key.replace(".", "_").replace("-", "_"), fields)
 
 
-def _schema_cel_type(definition: Mapping[str, Any], ancestors: tuple[str, ...]) -> CelType:
-    key = schema.ref_key(dict(definition))
+def _build_schema_cel_type(definition: Mapping[str, Any], ancestors: tuple[str, ...]) -> CelType:
+    key = schema.get_ref_key(dict(definition))
     for part in definition.get("allOf", ()):
-        key = key or schema.ref_key(part)
+        key = key or schema.get_ref_key(part)
     if key is not None:
-        return _object_cel_type(key, ancestors)
+        return _build_object_cel_type(key, ancestors)
     kind = schema.json_type(dict(definition))
     if kind == "array":
-        return list_of(_schema_cel_type(definition.get("items") or {}, ancestors))
+        return list_of(_build_schema_cel_type(definition.get("items") or {}, ancestors))
     if kind == "object":
         values = definition.get("additionalProperties")
-        return map_of(_schema_cel_type(values, ancestors)) if isinstance(values, dict) else DYN
+        return map_of(_build_schema_cel_type(values, ancestors)) if isinstance(values, dict) else DYN
     if kind == "string":
         return _FORMATS.get(definition.get("format", ""), STRING)
     return _SCALAR_TYPES.get(kind or "", DYN)

@@ -22,9 +22,9 @@ from kube32_sim.apiserver.admission.policy.compiled import (
     Policy,
     PolicyFailure,
     PolicyWithBindings,
+    build_forbidden_error,
     compile_common_fields,
     find_invocations,
-    forbidden_error,
 )
 from kube32_sim.apiserver.admission.policy.evaluation import Evaluation
 from kube32_sim.apiserver.admission.request import AdmissionRequest
@@ -103,15 +103,15 @@ def validate(
                 warnings.append(f"Validation failed for {subject}: {denial.message}")
         rejections += [(policy, binding, denial) for denial in annotation_errors]
     if rejections:
-        error = _denied_error(request, *rejections[0])
+        error = _build_denied_error(request, *rejections[0])
         error.warnings = warnings
         raise error
     return warnings
 
 
-def _denied_error(request: AdmissionRequest, policy: Policy, binding: Binding | None, denial: Denial) -> ApiError:
+def _build_denied_error(request: AdmissionRequest, policy: Policy, binding: Binding | None, denial: Denial) -> ApiError:
     subject = f"ValidatingAdmissionPolicy '{policy.name}'" + (f" with binding '{binding.name}'" if binding else "")
-    error = forbidden_error(request, f"{subject} denied request: {denial.message}")
+    error = build_forbidden_error(request, f"{subject} denied request: {denial.message}")
     error.reason = denial.reason or "Invalid"
     error.code = _CODES_BY_REASON.get(error.reason, 422)
     return error

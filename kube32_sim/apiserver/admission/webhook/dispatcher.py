@@ -122,12 +122,12 @@ class Dispatcher:
             return False
         warnings += response.warnings
         if not response.allowed:
-            raise review.denied_error(hook.name, response.status)
+            raise review.build_denied_error(hook.name, response.status)
         if not response.patch:
             return False
         obj = await run_with_conversions(request.versioned_object, resource_type)
         if obj is None:
-            raise review.patch_unsupported_error(hook.name)
+            raise review.build_patch_unsupported_error(hook.name)
         return await run_with_conversions(request.replace_object, _apply_patch(obj, response.patch), resource_type)
 
     async def validate(self, request: AdmissionRequest) -> Sequence[str]:
@@ -149,7 +149,7 @@ class Dispatcher:
         response = await self._call_with_failure_policy(hook, request, resource_type, mutating=False)
         if response is None or response.allowed:
             return response.warnings if response is not None else ()
-        error = review.denied_error(hook.name, response.status)
+        error = review.build_denied_error(hook.name, response.status)
         error.warnings = response.warnings
         raise error
 
@@ -181,7 +181,7 @@ class Dispatcher:
         request with a warning.
         """
         if request.dry_run and not hook.dry_run:
-            raise review.dry_run_unsupported_error(hook.name)
+            raise review.build_dry_run_unsupported_error(hook.name)
         if self._skip_simulated and (reason := self._client.explain_simulated_backend(hook.client, self._store)):
             return review.AdmissionResponse(True, {}, None, (f'skipped admission webhook "{hook.name}": {reason}',))
         try:
@@ -210,11 +210,13 @@ def _apply_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
     try:
         patched = apply_json_patch(obj, patch)
     except PatchNotApplicableError as error:
-        raise review.patch_failed_error(error.detail) from None
+        raise review.build_patch_failed_error(error.detail) from None
     except ApiError as error:
-        raise review.patch_failed_error(error.message) from None
+        raise review.build_patch_failed_error(error.message) from None
     if not isinstance(patched, dict):
-        raise review.patch_failed_error("json: cannot unmarshal array into Go value of type map[string]interface {}")
+        raise review.build_patch_failed_error(
+            "json: cannot unmarshal array into Go value of type map[string]interface {}"
+        )
     return patched
 
 

@@ -18,8 +18,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.request import (
     NAMESPACES,
     AdmissionRequest,
-    group_version_kind,
-    group_version_resource,
+    build_group_version_kind,
+    build_group_version_resource,
 )
 
 GROUP, KIND = "admission.k8s.io", "AdmissionReview"
@@ -48,10 +48,10 @@ def build_review(uid: str, version: str, request: AdmissionRequest, resource_typ
     object_type, requested_type = request.object_type(resource_type), request.object_type()
     body: JsonObject = {
         "uid": uid,
-        "kind": group_version_kind(object_type),
-        "resource": group_version_resource(resource_type),
-        "requestKind": group_version_kind(requested_type),
-        "requestResource": group_version_resource(request.resource_type),
+        "kind": build_group_version_kind(object_type),
+        "resource": build_group_version_resource(resource_type),
+        "requestKind": build_group_version_kind(requested_type),
+        "requestResource": build_group_version_resource(request.resource_type),
         "operation": request.operation,
         "userInfo": request.user.info(),
         "object": request.versioned_object(resource_type),
@@ -73,52 +73,54 @@ def parse_response(code: int, data: bytes, uid: str, version: str, *, mutating: 
     review = decode_review(code, data, GROUP, KIND)
     response = review.get("response")
     if response is None:
-        raise _invalid_response_error("webhook response was absent")
+        raise _build_invalid_response_error("webhook response was absent")
     if not isinstance(response, dict):
-        raise _failed_call_error(_format_type_error(response, "response", "AdmissionResponse"))
+        raise _build_failed_call_error(_format_type_error(response, "response", "AdmissionResponse"))
     if version == "v1":
         _check_v1_response(review, response, uid)
     return _convert_response(response, version, mutating=mutating)
 
 
-def _failed_call_error(reason: str) -> InvalidResponseError:
+def _build_failed_call_error(reason: str) -> InvalidResponseError:
     return InvalidResponseError(f"failed to call webhook: {reason}")
 
 
-def _invalid_response_error(reason: str) -> InvalidResponseError:
+def _build_invalid_response_error(reason: str) -> InvalidResponseError:
     return InvalidResponseError(f"received invalid webhook response: {reason}")
 
 
 def decode_review(code: int, data: bytes, group: str, kind: str) -> JsonObject:
     """Decode an HTTP response as a review of the given kind, or raise InvalidResponseError."""
     if not 200 <= code <= 206:
-        raise _failed_call_error(_format_http_error(code, data))
+        raise _build_failed_call_error(_format_http_error(code, data))
     if not data:
-        raise _failed_call_error(f"0-length response with status code: {code} and content type: application/json")
+        raise _build_failed_call_error(f"0-length response with status code: {code} and content type: application/json")
     try:
         review = jsontext.loads(data)
         jsontext.encode_within_limits(review)
     except jsontext.JsonError as error:
-        raise _failed_call_error(f"couldn't get version/kind; json parse error: {error}") from None
+        raise _build_failed_call_error(f"couldn't get version/kind; json parse error: {error}") from None
     if not isinstance(review, dict):
-        raise _failed_call_error("couldn't get version/kind; json parse error: json: cannot unmarshal a non-object")
+        raise _build_failed_call_error(
+            "couldn't get version/kind; json parse error: json: cannot unmarshal a non-object"
+        )
     for name, go_name in (("kind", "Kind"), ("apiVersion", "apiVersion")):
         if not isinstance(review.get(name), str) or not review[name]:
-            raise _failed_call_error(
+            raise _build_failed_call_error(
                 f"Object '{go_name}' is missing in '{data[:_MAX_ERROR_BODY_BYTES].decode('utf-8', 'replace')}'"
             )
     if review["kind"] != kind or not review["apiVersion"].startswith(f"{group}/"):
-        raise _failed_call_error(f'no kind "{review["kind"]}" is registered for version "{review["apiVersion"]}"')
+        raise _build_failed_call_error(f'no kind "{review["kind"]}" is registered for version "{review["apiVersion"]}"')
     return review
 
 
 def _check_v1_response(review: JsonObject, response: JsonObject, uid: str) -> None:
     actual = response.get("uid", "")
     if actual != uid:
-        raise _invalid_response_error(f"expected response.uid={go_value(uid)}, got {go_value(actual)}")
+        raise _build_invalid_response_error(f"expected response.uid={go_value(uid)}, got {go_value(actual)}")
     if review["apiVersion"] != f"{GROUP}/v1":
         expected = f"{GROUP}/v1, Kind={KIND}"
-        raise _invalid_response_error(
+        raise _build_invalid_response_error(
             f"expected webhook response of {expected}, got {review['apiVersion']}, Kind={review['kind']}"
         )
 
@@ -135,7 +137,7 @@ def _convert_response(response: JsonObject, version: str, *, mutating: bool) -> 
     for name, (kind, go_name) in _RESPONSE_FIELD_TYPES.items():
         value = response.get(name)
         if value is not None and not isinstance(value, kind):
-            raise _failed_call_error(_format_type_error(value, f"response.{name}", go_name))
+            raise _build_failed_call_error(_format_type_error(value, f"response.{name}", go_name))
     patch = _extract_patch(response, version, mutating=mutating)
     warnings = [text for text in response.get("warnings") or () if isinstance(text, str)]
     return AdmissionResponse(bool(response.get("allowed")), response.get("status") or {}, patch, warnings)
@@ -144,7 +146,7 @@ def _convert_response(response: JsonObject, version: str, *, mutating: bool) -> 
 def _extract_patch(response: JsonObject, version: str, *, mutating: bool) -> Any:
     encoded, kind = response.get("patch") or "", response.get("patchType")
     if not isinstance(encoded, str):
-        raise _failed_call_error(_format_type_error(encoded, "response.patch", "[]uint8"))
+        raise _build_failed_call_error(_format_type_error(encoded, "response.patch", "[]uint8"))
     if version == "v1":
         _check_patch_type(encoded, kind, mutating=mutating)
     if not mutating or not encoded:
@@ -152,23 +154,23 @@ def _extract_patch(response: JsonObject, version: str, *, mutating: bool) -> Any
     try:
         data = base64.b64decode(encoded, validate=True)
     except binascii.Error:
-        raise _failed_call_error("illegal base64 data in response.patch") from None
+        raise _build_failed_call_error("illegal base64 data in response.patch") from None
     return _decode_patch(data) if data else None
 
 
 def _check_patch_type(encoded: str, kind: object, *, mutating: bool) -> None:
     if not mutating:
         if encoded:
-            raise _invalid_response_error("validating webhook may not return response.patch")
+            raise _build_invalid_response_error("validating webhook may not return response.patch")
         if kind is not None:
-            raise _invalid_response_error("validating webhook may not return response.patchType")
+            raise _build_invalid_response_error("validating webhook may not return response.patchType")
         return
     if encoded and kind is None:
-        raise _invalid_response_error("webhook returned response.patch but not response.patchType")
+        raise _build_invalid_response_error("webhook returned response.patch but not response.patchType")
     if not encoded and kind is not None:
-        raise _invalid_response_error("webhook returned response.patchType but not response.patch")
+        raise _build_invalid_response_error("webhook returned response.patchType but not response.patch")
     if kind == "":
-        raise _invalid_response_error('webhook returned invalid response.patchType of ""')
+        raise _build_invalid_response_error('webhook returned invalid response.patchType of ""')
     if encoded and kind != "JSONPatch":
         raise InvalidResponseError(f"unsupported patch type {go_value(kind)}")
 
@@ -219,21 +221,21 @@ def call_failed_error(name: str, reason: str) -> ApiError:
     return errors.internal_error(f"failed calling webhook {go_value(name)}: {reason}")
 
 
-def dry_run_unsupported_error(name: str) -> ApiError:
+def build_dry_run_unsupported_error(name: str) -> ApiError:
     return errors.bad_request(f"admission webhook {go_value(name)} does not support dry run")
 
 
-def patch_unsupported_error(name: str) -> ApiError:
+def build_patch_unsupported_error(name: str) -> ApiError:
     reason = "attempted to modify the object, which is not supported for this operation"
     return errors.internal_error(f"admission webhook {go_value(name)} {reason}")
 
 
-def patch_failed_error(reason: str) -> ApiError:
+def build_patch_failed_error(reason: str) -> ApiError:
     """Build the error for a patch that cannot be applied. As in upstream, it does not name the webhook."""
     return errors.internal_error(reason)
 
 
-def denied_error(name: str, status: JsonObject) -> ApiError:
+def build_denied_error(name: str, status: JsonObject) -> ApiError:
     """Convert a webhook's denial to an ApiError. As in upstream, the code defaults to 400."""
     code, reason, details = status.get("code"), status.get("reason"), status.get("details")
     reason = reason if isinstance(reason, str) else ""

@@ -19,7 +19,7 @@ import orjson
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META, definition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVersion, custom_definition_key
+from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVersion, build_custom_definition_key
 
 LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"
 
@@ -62,11 +62,11 @@ class PublishedVersion:
 
     @property
     def key(self) -> str:
-        return custom_definition_key(self.group, self.version, self.kind)
+        return build_custom_definition_key(self.group, self.version, self.kind)
 
     @property
     def list_key(self) -> str:
-        return custom_definition_key(self.group, self.version, self.list_kind)
+        return build_custom_definition_key(self.group, self.version, self.list_kind)
 
 
 GroupVersionKind = tuple[str, str, str]

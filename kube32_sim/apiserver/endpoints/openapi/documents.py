@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import on_event_loop
-from kube32_sim.apiserver.endpoints.discovery import sorted_group_versions
+from kube32_sim.apiserver.endpoints.discovery import list_sorted_group_versions
 from kube32_sim.apiserver.endpoints.openapi.custom import (
     GroupVersionKind,
     PublishedVersion,
@@ -29,7 +29,7 @@ from kube32_sim.apiserver.endpoints.openapi.operations import (
     RESOURCE_LIST,
     RESPONSE_MEDIA_TYPES,
     OperationBuilder,
-    camel_case_group,
+    convert_group_to_camel_case,
     format_tag,
 )
 from kube32_sim.apiserver.endpoints.openapi.protobuf import encode
@@ -145,10 +145,10 @@ class DocumentCache:
         """Yield the name of each v3 document with a fingerprint of its inputs."""
         for name in ("version", "api", "apis"):
             yield name, GIT_VERSION.encode()
-        for group in sorted_group_versions(self._table):
+        for group in list_sorted_group_versions(self._table):
             if group and any(has_definition(resource_type) for resource_type in self._table.resource_types(group)):
                 yield f"apis/{group}", group.encode()
-        for group, version in self._group_versions():
+        for group, version in self._list_group_versions():
             resource_types = self._table.resource_types(group, version)
             source = [
                 (item.schema, item.plural, item.kind, item.namespaced, item.verbs, item.lenient)
@@ -161,10 +161,12 @@ class DocumentCache:
             name = f"apis/{group}/{version}" if group else f"api/{version}"
             yield name, orjson.dumps([GIT_VERSION, source, subs, custom])
 
-    def _group_versions(self) -> list[tuple[str, str]]:
+    def _list_group_versions(self) -> list[tuple[str, str]]:
         """Return every group version that is served or has a published CRD schema."""
         served = [
-            (group, version) for group, versions in sorted_group_versions(self._table).items() for version in versions
+            (group, version)
+            for group, versions in list_sorted_group_versions(self._table).items()
+            for version in versions
         ]
         custom = sorted((published.group, published.version) for published in self._custom.values())
         return list(dict.fromkeys(served + custom))
@@ -205,7 +207,7 @@ class DocumentCache:
         resource_types = list(self._table)
         custom = [
             published
-            for group, version in self._group_versions()
+            for group, version in self._list_group_versions()
             for published in self._list_published_versions(group, version)
         ]
         paths = OperationBuilder(2, _map_to_list_keys(custom)).paths(resource_types)
@@ -251,13 +253,13 @@ def _build_discovery_path(openapi_version: OpenAPIVersion, name: str, group: str
     elif name == "apis":
         args = ("getAPIVersions", name, "get available API versions", _GROUPS, RESPONSE_MEDIA_TYPES)
     else:
-        operation = f"get{camel_case_group(group)}APIGroup"
+        operation = f"get{convert_group_to_camel_case(group)}APIGroup"
         args = (operation, format_tag(group), "get information of a group", _GROUP, RESPONSE_MEDIA_TYPES)
     return f"/{name}/", operations.build_get_path(*args)
 
 
 def _build_resource_list_path(openapi_version: OpenAPIVersion, group: str, version: str) -> JsonObject:
-    group_version = f"{camel_case_group(group)}{version[:1].upper()}{version[1:]}"
+    group_version = f"{convert_group_to_camel_case(group)}{version[:1].upper()}{version[1:]}"
     description = "get available resources"
     return OperationBuilder(openapi_version).build_get_path(
         f"get{group_version}APIResources", format_tag(group, version), description, RESOURCE_LIST, RESPONSE_MEDIA_TYPES

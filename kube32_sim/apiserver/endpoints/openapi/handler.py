@@ -56,13 +56,13 @@ class OpenAPIHandler:
         if name == info.rest or name not in self._documents:
             return OpenAPIResponse(404, b"404 page not found\n", _TEXT, {})
         if _negotiate(accept, (JSON,)) is None:
-            return _not_acceptable()
+            return _build_not_acceptable_response()
         return self._handle_v3(name, query.get("hash", ("",))[0], if_none_match)
 
     def _handle_v2(self, accept: str, if_none_match: str) -> OpenAPIResponse:
         media_type = _negotiate(accept, (JSON, PROTOBUF, _DEPRECATED_PROTOBUF))
         if media_type is None:
-            return _not_acceptable()
+            return _build_not_acceptable_response()
         # As in upstream, both encodings share an ETag, and caches distinguish them through Vary.
         tag = self._documents.v2_etag()
         if media_type == JSON:
@@ -79,7 +79,7 @@ class OpenAPIHandler:
         return response._replace(headers={**response.headers, "Cache-Control": "public, immutable"}, immutable=True)
 
 
-def _not_acceptable() -> OpenAPIResponse:
+def _build_not_acceptable_response() -> OpenAPIResponse:
     return OpenAPIResponse(406, b"", _TEXT, {"Vary": "Accept"})
 
 

@@ -13,13 +13,13 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.paths import build_path
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
-from kube32_sim.apimachinery.schema import key_for
+from kube32_sim.apimachinery.schema import find_definition_key
 from kube32_sim.apimachinery.serializer.negotiation import JSON, PROTOBUF, STREAM, YAML
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.openapi.schemas import (
     REF_PREFIX,
     OpenAPIVersion,
-    definition_key,
+    get_definition_key,
     list_definition_key,
 )
 
@@ -28,22 +28,22 @@ METHODS = {"get": "get", "create": "post", "update": "put", "patch": "patch", "d
 _OPERATION_VERBS = {"get": "read", "update": "replace"}
 
 
-def camel_case_group(group: str) -> str:
+def convert_group_to_camel_case(group: str) -> str:
     """Convert an API group name to CamelCase for use in operation IDs.
 
     For example, `rbac.authorization.k8s.io` becomes `RbacAuthorization`. The empty group becomes `Core`.
     """
     base = group.removesuffix(".k8s.io") or "core"
-    return "".join(upper_first(part) for part in re.split(r"[.-]", base))
+    return "".join(capitalize_first(part) for part in re.split(r"[.-]", base))
 
 
-def upper_first(word: str) -> str:
+def capitalize_first(word: str) -> str:
     return word[:1].upper() + word[1:]
 
 
 def format_tag(group: str, version: str = "") -> str:
     """Format an operation tag such as `rbacAuthorization_v1`, or `rbacAuthorization` without a version."""
-    base = camel_case_group(group)
+    base = convert_group_to_camel_case(group)
     base = f"{base[:1].lower()}{base[1:]}"
     return f"{base}_{version}" if version else base
 
@@ -74,12 +74,12 @@ def describe_operation(resource_type: ResourceType, verb: str, sub: Subresource 
 def _build_operation_id(route: _Route) -> str:
     """Return a globally unique operationId."""
     resource_type, verb, sub, all_namespaces = route.resource_type, route.verb, route.sub, route.all_namespaces
-    group = f"{camel_case_group(resource_type.group)}{upper_first(resource_type.version)}"
+    group = f"{convert_group_to_camel_case(resource_type.group)}{capitalize_first(resource_type.version)}"
     scope = "Namespaced" if resource_type.namespaced and not all_namespaces else ""
-    suffix = upper_first(sub.name) if sub else ""
+    suffix = capitalize_first(sub.name) if sub else ""
     if route.connect:
         suffix += "WithPath" if route.has_subpath else ""
-        return f"connect{group}{upper_first(route.method)}{scope}{resource_type.kind}{suffix}"
+        return f"connect{group}{capitalize_first(route.method)}{scope}{resource_type.kind}{suffix}"
     if verb == "watchlist":
         return f"watch{group}{scope}{resource_type.kind}List{'ForAllNamespaces' if all_namespaces else ''}"
     if all_namespaces:
@@ -281,14 +281,14 @@ class OperationBuilder:
 
     def _build_operation(self, route: _Route, shared: Sequence[Parameter]) -> JsonObject:
         method = route.method if route.connect else ""
-        response_schema = self._response_schema(route)
+        response_schema = self._build_response_schema(route)
         query = sorted((param for param in route.query if param not in shared), key=lambda param: param.name)
         operation: JsonObject = {
             "description": describe_operation(route.resource_type, route.verb, route.sub, connect=method),
             "operationId": _build_operation_id(route),
             "parameters": [self._build_parameter(param) for param in query],
             "responses": self._build_responses(
-                _CODES.get(route.verb, ("200",)), response_schema, _response_media_types(route)
+                _CODES.get(route.verb, ("200",)), response_schema, _get_response_media_types(route)
             ),
             "tags": [format_tag(route.resource_type.group, route.resource_type.version)],
             "x-kubernetes-action": "connect" if route.connect else _ACTIONS.get(route.verb, route.verb),
@@ -299,9 +299,9 @@ class OperationBuilder:
 
     def _add_body(self, operation: JsonObject, route: _Route) -> None:
         """Add the request body to an operation, and for v2 also its media types."""
-        request_schema = self._request_schema(route)
+        request_schema = self._build_request_schema(route)
         consumes = (
-            _supported_patch_types(route.resource_type) if route.verb == "patch" and not route.connect else ("*/*",)
+            _get_supported_patch_types(route.resource_type) if route.verb == "patch" and not route.connect else ("*/*",)
         )
         required = route.verb not in ("delete", "deletecollection")
         if self.openapi_version == 3:
@@ -309,33 +309,37 @@ class OperationBuilder:
                 body: JsonObject = {"content": {media: {"schema": request_schema} for media in consumes}}
                 operation["requestBody"] = {**body, "required": True} if required else body
             return
-        operation |= {"consumes": list(consumes), "produces": list(_response_media_types(route)), "schemes": ["https"]}
+        operation |= {
+            "consumes": list(consumes),
+            "produces": list(_get_response_media_types(route)),
+            "schemes": ["https"],
+        }
         if request_schema is not None:
             body = {"name": "body", "in": "body", "schema": request_schema}
             operation["parameters"].insert(0, {**body, "required": True} if required else body)
 
-    def _request_schema(self, route: _Route) -> JsonObject | None:
+    def _build_request_schema(self, route: _Route) -> JsonObject | None:
         if route.connect or route.is_watch:
             return None
         if route.verb in ("create", "update"):
-            return self._build_ref(_schema_key(route.resource_type, route.sub))
+            return self._build_ref(_get_schema_key(route.resource_type, route.sub))
         key = {"patch": PATCH, "delete": DELETE_OPTIONS, "deletecollection": DELETE_OPTIONS}.get(route.verb)
         return None if key is None else self._build_ref(key)
 
-    def _response_schema(self, route: _Route) -> JsonObject:
+    def _build_response_schema(self, route: _Route) -> JsonObject:
         if route.connect or (route.sub is not None and route.sub.name == "log"):
             return {"type": "string"}
         if route.is_watch:
             return self._build_ref(WATCH_EVENT)
         if route.verb == "list":
             return self._build_ref(
-                self._list_keys.get(definition_key(route.resource_type)) or list_definition_key(route.resource_type)
+                self._list_keys.get(get_definition_key(route.resource_type)) or list_definition_key(route.resource_type)
             )
         if route.verb == "deletecollection" or (
             route.verb == "delete" and not _returns_deleted_object(route.resource_type)
         ):
             return self._build_ref(STATUS)
-        return self._build_ref(_schema_key(route.resource_type, route.sub))
+        return self._build_ref(_get_schema_key(route.resource_type, route.sub))
 
     def _build_responses(
         self, codes: Iterable[str], response_schema: JsonObject, media_types: Sequence[str]
@@ -410,7 +414,7 @@ def _returns_deleted_object(resource_type: ResourceType) -> bool:
     return strategy is not None and strategy.returns_deleted and resource_type.kind not in _FINALIZED_KINDS
 
 
-def _response_media_types(route: _Route) -> tuple[str, ...]:
+def _get_response_media_types(route: _Route) -> tuple[str, ...]:
     if route.connect:
         return ("*/*",)
     if route.sub is not None and route.sub.name == "log":
@@ -422,7 +426,7 @@ def _response_media_types(route: _Route) -> tuple[str, ...]:
     return RESPONSE_MEDIA_TYPES
 
 
-def _supported_patch_types(resource_type: ResourceType) -> tuple[str, ...]:
+def _get_supported_patch_types(resource_type: ResourceType) -> tuple[str, ...]:
     return (*_PATCHES, _APPLY) if _is_custom(resource_type) else (*_PATCHES, _STRATEGIC, _APPLY)
 
 
@@ -436,9 +440,9 @@ def _to_gvk(resource_type: ResourceType, sub: Subresource | None) -> JsonObject:
     }
 
 
-def _schema_key(resource_type: ResourceType, sub: Subresource | None) -> str:
+def _get_schema_key(resource_type: ResourceType, sub: Subresource | None) -> str:
     """Return the definition key of an operation's body, falling back to that of the parent resource."""
     if sub is None or (sub.kind == resource_type.kind and not sub.group):
-        return definition_key(resource_type)
+        return get_definition_key(resource_type)
     kind = _to_gvk(resource_type, sub)
-    return key_for(kind["group"], kind["version"], kind["kind"]) or definition_key(resource_type)
+    return find_definition_key(kind["group"], kind["version"], kind["kind"]) or get_definition_key(resource_type)

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import all_definitions, json_type
-from kube32_sim.apimachinery.serializer.decode.types import GoStruct, GoType, struct_for
+from kube32_sim.apimachinery.schema import get_all_definitions, json_type
+from kube32_sim.apimachinery.serializer.decode.types import GoStruct, GoType, get_struct
 from kube32_sim.apimachinery.types import JsonObject
 
 # In v3, non-pointer structs, scalars without omitempty, list items and map values default to their Go zero value. Types
@@ -44,7 +44,7 @@ _EXPLICIT_DEFAULTS: Mapping[str, Mapping[str, Any]] = {
 """Defaults that upstream declares with `+default` markers, by kind and field."""
 
 
-def field_default(struct: GoStruct, name: str) -> Any:
+def get_field_default(struct: GoStruct, name: str) -> Any:
     """Return the documented default of a struct field, or None."""
     explicit = _EXPLICIT_DEFAULTS.get(struct.name, {})
     if name in explicit:
@@ -166,7 +166,7 @@ ValidatingAdmissionPolicyBindingSpec.validationActions: Audit Deny Warn
 """)
 
 
-def field_enum(group: str, kind: str, name: str) -> list[str] | None:
+def get_field_enum(group: str, kind: str, name: str) -> list[str] | None:
     """Return the enum values of a string field, or None. `group` is the package name, such as `core`."""
     return FIELD_ENUMS.get((kind, name)) or FIELD_ENUMS.get((f"{group}.{kind}", name))
 
@@ -218,7 +218,7 @@ class _SchemaConverter:
         if kind is not None and "oneOf" not in override:
             converted["type"] = kind
         if "properties" in schema:
-            struct = struct_for(key)
+            struct = get_struct(key)
             converted["properties"] = {
                 name: self._convert_field(struct, name, part) for name, part in schema["properties"].items()
             }
@@ -232,7 +232,7 @@ class _SchemaConverter:
             converted.pop("enum", None)
         else:
             _add_enum(converted, struct, name)
-        return self._add_default_and_wrap_ref(converted, field_default(struct, name))
+        return self._add_default_and_wrap_ref(converted, get_field_default(struct, name))
 
     def _convert_schema(self, schema: JsonObject, kind: GoType | None) -> JsonObject:
         """Convert a schema whose Go type is `kind`, without adding its default."""
@@ -275,7 +275,7 @@ class _SchemaConverter:
 
 def _add_enum(converted: JsonObject, struct: GoStruct, name: str) -> None:
     """Add the enum values of a field or its items to the schema and its description."""
-    values = field_enum(struct.group, struct.name, name)
+    values = get_field_enum(struct.group, struct.name, name)
     if values is not None:
         converted["enum"] = values
     else:
@@ -295,7 +295,7 @@ def collect_definitions(
 
     `custom` holds definitions that are already converted. They take precedence over built-in ones.
     """
-    builtin = all_definitions()
+    builtin = get_all_definitions()
     collected: dict[str, JsonObject] = {}
     pending = [*roots]
     converter = _SchemaConverter(openapi_version, pending.append)
@@ -323,21 +323,21 @@ def find_references(schema: Any) -> list[str]:
 
 
 def has_definition(resource_type: ResourceType) -> bool:
-    return resource_type.schema in all_definitions()
+    return resource_type.schema in get_all_definitions()
 
 
-def custom_definition_key(group: str, version: str, kind: str) -> str:
+def build_custom_definition_key(group: str, version: str, kind: str) -> str:
     """Return the definition key of a custom kind in reverse domain form, such as `com.example.v1.Widget`."""
     return ".".join([*reversed(group.split(".")), version, kind])
 
 
-def definition_key(resource_type: ResourceType) -> str:
+def get_definition_key(resource_type: ResourceType) -> str:
     return (
         resource_type.schema
         if has_definition(resource_type)
-        else custom_definition_key(resource_type.group, resource_type.version, resource_type.kind)
+        else build_custom_definition_key(resource_type.group, resource_type.version, resource_type.kind)
     )
 
 
 def list_definition_key(resource_type: ResourceType) -> str:
-    return f"{definition_key(resource_type)}List"
+    return f"{get_definition_key(resource_type)}List"

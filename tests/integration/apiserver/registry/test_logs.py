@@ -151,7 +151,7 @@ async def test_only_running_container_log_can_be_followed(cluster: Cluster) -> N
     await create_pod(cluster, RUNNING, TERMINATED)
     log = read_log(cluster)
     assert log is not None
-    assert log.run == logs.current_run(await cluster.client.get(PODS, "default", "p"), "c")
+    assert log.run == logs.get_current_run(await cluster.client.get(PODS, "default", "p"), "c")
     for options in ({"previous": True}, {"limit_bytes": 3}):
         log = read_log(cluster, **options)
         assert log is not None

@@ -108,14 +108,14 @@ async def test_types_without_protobuf_support_return_406(wire: RawConnection) ->
 
 async def read_frames(wire: RawConnection) -> AsyncIterator[tuple[str, JsonObject]]:
     """Yield the type and object of each event of a protobuf watch."""
-    from kube32_sim.apimachinery.serializer.protobuf.messages import META, message_class
+    from kube32_sim.apimachinery.serializer.protobuf.messages import META, get_message_class
 
     rest = b""
     async for chunk in wire.chunks():
         rest += chunk
         while len(rest) >= 4 and len(rest) >= 4 + int.from_bytes(rest[:4], "big"):
             size = int.from_bytes(rest[:4], "big")
-            event: Any = message_class(f"{META}.WatchEvent").FromString(rest[4 : 4 + size])
+            event: Any = get_message_class(f"{META}.WatchEvent").FromString(rest[4 : 4 + size])
             rest = rest[4 + size :]
             yield event.f1, protobuf.decode(event.f2.f1)[2]
     assert rest == b""

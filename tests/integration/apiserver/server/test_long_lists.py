@@ -13,7 +13,12 @@ import yaml
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.serializer import protobuf
-from kube32_sim.apiserver.endpoints.list_stream import CHUNK_BYTES, STREAMING_THRESHOLD, join_in_chunks, joined_size
+from kube32_sim.apiserver.endpoints.list_stream import (
+    CHUNK_BYTES,
+    STREAMING_THRESHOLD,
+    compute_joined_size,
+    join_in_chunks,
+)
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.wire import RawConnection
@@ -37,7 +42,7 @@ def test_chunks_concatenate_to_the_joined_parts(parts: list[bytes]) -> None:
     sent = list(join_in_chunks(parts))
     whole = b",".join(parts)
     assert b"".join(sent) == whole
-    assert joined_size(parts) == len(whole)
+    assert compute_joined_size(parts) == len(whole)
     assert all(len(piece) >= CHUNK_BYTES for piece, _ in pairwise(sent))
 
 

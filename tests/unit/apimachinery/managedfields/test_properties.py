@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     sort_field_set,
     union,
 )
-from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, MAP, SET, Shape, shape_of
+from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, MAP, SET, Shape, compile_shape
 from kube32_sim.apimachinery.managedfields.update import FieldFilter, ManagedWrite, reconcile_with_schema, track_update
 from kube32_sim.apimachinery.managedfields.validation import validate_value
 from tests.support.properties import property_settings
@@ -29,7 +29,7 @@ TEXTS = {"type": "object", "additionalProperties": TEXT}
 NAMES = {"type": "array", "x-kubernetes-list-type": "set", "items": TEXT}
 ITEM = {"type": "object", "properties": {"k": TEXT, "p": {**TEXT, "default": "T"}, "v": TEXT, "m": TEXTS, "s": NAMES}}
 KEYS = {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["k", "p"]}
-SHAPE = shape_of(
+SHAPE = compile_shape(
     {
         "type": "object",
         "properties": {

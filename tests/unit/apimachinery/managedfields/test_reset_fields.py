@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.managedfields.fieldset import format_path, iter_paths
-from kube32_sim.apimachinery.managedfields.update import field_filter_for
+from kube32_sim.apimachinery.managedfields.update import get_field_filter
 from tests.unit.apimachinery.managedfields.helpers import TABLE, resource_type_of
 
 META = {"f:annotations": {}, "f:deletionTimestamp": {}, "f:labels": {}, "f:ownerReferences": {}}
@@ -20,7 +20,7 @@ STATUS = [".status.certificate", ".status.conditions"]
 
 
 def ownable_paths(kind: str, subresource: str) -> list[str]:
-    fields = field_filter_for(resource_type_of(kind), subresource).apply(FIELDS)
+    fields = get_field_filter(resource_type_of(kind), subresource).apply(FIELDS)
     return [format_path(path) for path in iter_paths(fields) if "containers" not in format_path(path).lower()]
 
 
@@ -60,5 +60,5 @@ def test_status_subresource_separates_spec_and_status_ownership():
     for resource_type in TABLE:
         if resource_type.subresource("status") is None:
             continue
-        assert "f:status" not in field_filter_for(resource_type, "").apply(FIELDS), resource_type.kind
-        assert "f:spec" not in field_filter_for(resource_type, "status").apply(FIELDS), resource_type.kind
+        assert "f:status" not in get_field_filter(resource_type, "").apply(FIELDS), resource_type.kind
+        assert "f:spec" not in get_field_filter(resource_type, "status").apply(FIELDS), resource_type.kind

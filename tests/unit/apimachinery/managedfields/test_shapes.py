@@ -10,11 +10,11 @@ from kube32_sim.apimachinery.managedfields.shapes import (
     LEAF,
     MAP,
     SET,
-    schemaless_resource_shape,
-    shape_of,
+    compile_shape,
+    get_schemaless_resource_shape,
 )
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.registry.field_manager import get_resource_shape, new_empty_object
+from kube32_sim.apiserver.registry.field_manager import build_empty_object, get_resource_shape
 
 TABLE = build_builtin_table()
 
@@ -64,7 +64,7 @@ def test_every_stored_kind_has_a_shape_and_an_empty_object():
     for resource_type in TABLE:
         if resource_type.stored:
             assert get_resource_shape(resource_type).kind == MAP
-            assert new_empty_object(resource_type)["metadata"] == {}
+            assert build_empty_object(resource_type)["metadata"] == {}
 
 
 def test_recursive_schema_compiles():
@@ -73,7 +73,7 @@ def test_recursive_schema_compiles():
 
 
 def test_schemaless_custom_resource_has_typed_metadata_only():
-    shape = schemaless_resource_shape()
+    shape = get_schemaless_resource_shape()
     assert shape.child("spec").kind == FREE
     assert shape.child("metadata").child("finalizers").kind == SET
 
@@ -89,10 +89,10 @@ def test_schemaless_custom_resource_has_typed_metadata_only():
     ],
 )
 def test_crd_schemas_have_expected_shape_kind(schema, kind):
-    assert shape_of(schema).kind == kind
+    assert compile_shape(schema).kind == kind
 
 
 def test_key_defaults_come_from_schema():
     item = {"type": "object", "properties": {"port": {"type": "integer"}, "net": {"type": "string", "default": "udp"}}}
     listed = {"type": "array", "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["port", "net"]}
-    assert shape_of({**listed, "items": item}).defaults == {"net": "udp"}
+    assert compile_shape({**listed, "items": item}).defaults == {"net": "udp"}

@@ -7,8 +7,8 @@ import pytest
 
 from kube32_sim.apimachinery.managedfields.compare import compare_values
 from kube32_sim.apimachinery.managedfields.fieldset import sort_field_set
-from kube32_sim.apimachinery.managedfields.shapes import shape_of_definition
-from kube32_sim.apimachinery.managedfields.update import field_filter_for
+from kube32_sim.apimachinery.managedfields.shapes import get_definition_shape
+from kube32_sim.apimachinery.managedfields.update import get_field_filter
 from tests.unit.apimachinery.managedfields.helpers import (
     T0,
     T1,
@@ -126,8 +126,8 @@ def test_create_fast_path_matches_metadata_comparison():
         "deletionGracePeriodSeconds": 0,
     }  # fmt: skip
     (entry,) = new("ConfigMap", {"metadata": dict(metadata)})["metadata"]["managedFields"]
-    fresh, _ = compare_values(shape_of_definition("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"), {}, metadata)
-    expected = field_filter_for(resource_type_of("ConfigMap"), "").apply({"f:metadata": fresh})
+    fresh, _ = compare_values(get_definition_shape("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"), {}, metadata)
+    expected = get_field_filter(resource_type_of("ConfigMap"), "").apply({"f:metadata": fresh})
     assert orjson.dumps(entry["fieldsV1"]) == orjson.dumps(sort_field_set(expected))
     assert new("ConfigMap", {"metadata": {"name": "c"}})["metadata"] == {"name": "c"}
 

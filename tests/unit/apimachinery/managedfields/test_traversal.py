@@ -6,11 +6,11 @@ import pytest
 
 from kube32_sim.apimachinery.managedfields.apply import merge_values, remove_fields
 from kube32_sim.apimachinery.managedfields.compare import compare_values, to_field_set
-from kube32_sim.apimachinery.managedfields.shapes import shape_of, shape_of_definition
+from kube32_sim.apimachinery.managedfields.shapes import compile_shape, get_definition_shape
 from kube32_sim.apimachinery.managedfields.update import reconcile_with_schema
 
-POD = shape_of_definition("io.k8s.api.core.v1.PodSpec")
-META = shape_of_definition("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta")
+POD = get_definition_shape("io.k8s.api.core.v1.PodSpec")
+META = get_definition_shape("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta")
 A, B = 'k:{"name":"a"}', 'k:{"name":"b"}'
 
 
@@ -131,7 +131,7 @@ def test_remove_fields_turns_emptied_containers_into_none():
     assert remove_fields(META, value, {"f:labels": {}, "f:finalizers": {}}) is None
 
 
-FREE = shape_of({"type": "object", "x-kubernetes-preserve-unknown-fields": True})
+FREE = compile_shape({"type": "object", "x-kubernetes-preserve-unknown-fields": True})
 CHILD = {"f:a": {}}
 
 

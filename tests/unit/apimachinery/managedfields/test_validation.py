@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.managedfields import gotext
-from kube32_sim.apimachinery.managedfields.shapes import shape_of, shape_of_definition
+from kube32_sim.apimachinery.managedfields.shapes import compile_shape, get_definition_shape
 from kube32_sim.apimachinery.managedfields.validation import validate_value
 
-POD = shape_of_definition("io.k8s.api.core.v1.PodSpec")
-SERVICE = shape_of_definition("io.k8s.api.core.v1.ServiceSpec")
-CLAIM = shape_of_definition("io.k8s.api.resource.v1.ResourceClaimStatus")
-META = shape_of_definition("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta")
+POD = get_definition_shape("io.k8s.api.core.v1.PodSpec")
+SERVICE = get_definition_shape("io.k8s.api.core.v1.ServiceSpec")
+CLAIM = get_definition_shape("io.k8s.api.resource.v1.ResourceClaimStatus")
+META = get_definition_shape("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta")
 NO_KEYS = 'omits all key fields ["name"] (and doesn\'t have default values for any key fields)'
 LIST = "associative list with keys"
 
@@ -102,7 +102,7 @@ def test_set_items_must_be_unique_scalars(value, expected):
 
 
 def test_schemaless_object_accepts_any_content():
-    free = shape_of({"type": "object", "x-kubernetes-preserve-unknown-fields": True})
+    free = compile_shape({"type": "object", "x-kubernetes-preserve-unknown-fields": True})
     assert validate_value(free, {"a": [None, {"b": 1}, [1]]}) == []
 
 
@@ -127,5 +127,5 @@ def test_values_are_formatted_like_go(value, plain, syntax):
 @pytest.mark.parametrize("value", [[1, {"a": 2}], "text", 5, True, {"a": [1]}, None])
 def test_untyped_field_accepts_any_value(value: object) -> None:
     """Go schema generators emit this schema for a field that holds arbitrary JSON."""
-    shape = shape_of({"type": "object", "properties": {"any": {"x-kubernetes-preserve-unknown-fields": True}}})
+    shape = compile_shape({"type": "object", "properties": {"any": {"x-kubernetes-preserve-unknown-fields": True}}})
     assert validate_value(shape, {"any": value}) == []

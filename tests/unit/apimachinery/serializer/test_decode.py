@@ -333,7 +333,7 @@ def test_decoding_is_idempotent_or_raises_decode_error(value: Any, key: str) -> 
 @given(JSON, st.sampled_from([POD, DEPLOYMENT, SERVICE]))
 def test_fast_decoder_matches_diagnostic_decoder(value: Any, key: str) -> None:
     try:
-        fast_result = fast.struct_decoder(key)(value)
+        fast_result = fast.get_struct_decoder(key)(value)
     except fast.SlowPathRequiredError:
         return
     diagnostic = DiagnosticDecoder()
@@ -343,7 +343,7 @@ def test_fast_decoder_matches_diagnostic_decoder(value: Any, key: str) -> None:
 
 
 def test_zero_value_of_every_kind_round_trips() -> None:
-    for key, definition in schema.all_definitions().items():
+    for key, definition in schema.get_all_definitions().items():
         if "x-kubernetes-group-version-kind" in definition and "properties" in definition:
             decoded = zero_value(key)
             assert decode_value(decoded, key) == (decoded, [])

@@ -155,16 +155,16 @@ def test_partial_metadata_form_must_match_list_or_object() -> None:
 
 
 def test_content_type_selects_body_encoding() -> None:
-    assert negotiation.body_encoding("") == "json"
-    assert negotiation.body_encoding("application/json; charset=utf-8") == "json"
-    assert negotiation.body_encoding("application/yaml") == "yaml"
-    assert negotiation.body_encoding("application/vnd.kubernetes.protobuf") == "protobuf"
+    assert negotiation.get_body_encoding("") == "json"
+    assert negotiation.get_body_encoding("application/json; charset=utf-8") == "json"
+    assert negotiation.get_body_encoding("application/yaml") == "yaml"
+    assert negotiation.get_body_encoding("application/vnd.kubernetes.protobuf") == "protobuf"
     for content_type in ("text/plain", "application/xml", "application/cbor"):
         with pytest.raises(ApiError, match="the body of the request was in an unknown format") as caught:
-            negotiation.body_encoding(content_type)
+            negotiation.get_body_encoding(content_type)
         assert caught.value.code == 415
     with pytest.raises(ApiError):
-        negotiation.body_encoding("application/vnd.kubernetes.protobuf", protobuf=False)
+        negotiation.get_body_encoding("application/vnd.kubernetes.protobuf", protobuf=False)
 
 
 @pytest.mark.parametrize(
@@ -183,7 +183,7 @@ def test_content_type_selects_body_encoding() -> None:
 )
 def test_content_type_syntax_is_validated(content_type: str, media_type: str) -> None:
     try:
-        assert negotiation.body_encoding(content_type) == media_type
+        assert negotiation.get_body_encoding(content_type) == media_type
     except ApiError as error:
         assert (error.code, media_type) == (415, "")  # noqa: PT017
 

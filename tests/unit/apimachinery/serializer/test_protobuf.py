@@ -17,7 +17,12 @@ from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.serializer.protobuf import decode, encode
-from kube32_sim.apimachinery.serializer.protobuf.messages import Field, _load_table, fields_of, message_for
+from kube32_sim.apimachinery.serializer.protobuf.messages import (
+    Field,
+    _load_table,
+    find_message_name,
+    get_message_fields,
+)
 from kube32_sim.apimachinery.types import JsonObject
 
 BODIES = orjson.loads((Path(__file__).parent / "protobuf_bodies.json").read_bytes())
@@ -30,7 +35,7 @@ def test_kubectl_bodies_decode_to_their_json_form(sent: JsonObject) -> None:
     expected = sent["object"]
     assert (api_version, kind) == (expected["apiVersion"], expected["kind"])
     group, _, version = api_version.rpartition("/")
-    key = schema.key_for(group, version, kind)
+    key = schema.find_definition_key(group, version, kind)
     assert key is not None
     result, unknown = decode_value(obj, key)
     assert ({name: value for name, value in result.items() if value is not None}, unknown) == (expected, [])
@@ -278,9 +283,10 @@ def test_encode_rejects_wrong_value_types(obj: JsonObject) -> None:
 def kinds() -> list[tuple[str, str]]:
     """Return the kinds that have both an OpenAPI schema and a protobuf message."""
     found = {
-        (f"{group}/{version}" if group else version, kind) for group, version, kind in schema.definition_keys_by_kind()
+        (f"{group}/{version}" if group else version, kind)
+        for group, version, kind in schema.get_definition_keys_by_kind()
     }
-    return sorted(pair for pair in found if message_for(*pair) is not None)
+    return sorted(pair for pair in found if find_message_name(*pair) is not None)
 
 
 def test_served_kinds_have_messages() -> None:
@@ -296,13 +302,13 @@ def test_served_kinds_have_messages() -> None:
 
 
 def test_field_names_match_openapi() -> None:
-    definitions = schema.all_definitions()
+    definitions = schema.get_all_definitions()
     mismatches = []
     for message in _load_table():
         key = message.replace("k8s.io", "io.k8s", 1).replace("_", "-")
         properties = definitions.get(key, {}).get("properties")
         if properties:
-            names = [(message, field.name) for field in fields_of(message) if field.shape != "embedded"]
+            names = [(message, field.name) for field in get_message_fields(message) if field.shape != "embedded"]
             mismatches += [(message, name) for message, name in names if name not in properties]
     assert mismatches == []
 
@@ -343,7 +349,7 @@ def values(draw: st.DrawFn, kind: str, depth: int) -> Any:
     if leaf is not None:
         return draw(leaf)
     result: JsonObject = {}
-    fields = fields_of(kind)
+    fields = get_message_fields(kind)
     chosen = draw(st.lists(st.sampled_from(fields), max_size=4, unique=True)) if fields and depth else []
     for descriptor in chosen:
         result.update(draw(field_values(descriptor, depth - 1)))
@@ -367,7 +373,7 @@ def field_values(draw: st.DrawFn, descriptor: Field, depth: int) -> JsonObject:
 @given(st.data())
 def test_generated_objects_round_trip(data: st.DataObject) -> None:
     api_version, kind = data.draw(st.sampled_from(kinds()))
-    message = message_for(api_version, kind)
+    message = find_message_name(api_version, kind)
     assert message is not None
     obj = data.draw(values(message, 6))
     for name in ("apiVersion", "kind"):  # JSON cannot distinguish these from the envelope's fields.
@@ -405,7 +411,7 @@ def test_protobuf_runtime_is_imported_lazily() -> None:
 
 
 def test_every_openapi_property_has_compatible_field() -> None:
-    definitions = schema.all_definitions()
+    definitions = schema.get_all_definitions()
     mismatches = []
     for message in _load_table():
         properties = definitions.get(message.replace("k8s.io", "io.k8s", 1).replace("_", "-"), {}).get("properties", {})
@@ -422,7 +428,7 @@ def test_every_openapi_property_has_compatible_field() -> None:
 def every_field(message: str) -> list[Field]:
     """Return a message's fields, including those of embedded structs."""
     found = []
-    for field in fields_of(message):
+    for field in get_message_fields(message):
         found += every_field(field.type) if field.shape == "embedded" else [field]
     return found
 

@@ -34,7 +34,7 @@ def build_object(key: str, within: tuple[str, ...] = ()) -> Any:
     if key in within:
         return None
     result = {}
-    for name, property_ in schema.all_definitions()[key]["properties"].items():
+    for name, property_ in schema.get_all_definitions()[key]["properties"].items():
         value = build_property(name, property_, (*within, key))
         if value is not None and name not in ("apiVersion", "kind"):
             result[name] = value
@@ -184,7 +184,7 @@ KINDS = sorted(
 def test_full_object_decodes_identically_from_protobuf_and_json(group: str, version: str, kind: str) -> None:
     body_type = build_body_type(group, version, kind)
     obj = build_object(body_type.schema)
-    message = messages.message_for(body_type.api_version, kind)
+    message = messages.find_message_name(body_type.api_version, kind)
     assert message is not None
     raw = body(body_type.api_version, kind, encode_message(message, obj))
     text = orjson.dumps({"apiVersion": body_type.api_version, "kind": kind, **obj})

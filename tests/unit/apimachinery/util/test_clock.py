@@ -12,9 +12,9 @@ from kube32_sim.apimachinery.util.clock import (
     MAX_TIME,
     RealClock,
     VirtualClock,
+    format_rfc3339,
+    format_rfc3339_micro,
     parse_time,
-    rfc3339,
-    rfc3339_micro,
     yield_to_loop,
 )
 from tests.support.waiting import WAIT_TIMEOUT
@@ -123,8 +123,8 @@ async def test_real_clock_fires_timers_and_wakes_sleepers() -> None:
 
 
 def test_timestamps_format_and_parse_as_rfc3339() -> None:
-    assert rfc3339(EPOCH + 1.999) == "2026-01-01T00:00:01Z"
-    assert rfc3339_micro(EPOCH + 0.25) == "2026-01-01T00:00:00.250000Z"
+    assert format_rfc3339(EPOCH + 1.999) == "2026-01-01T00:00:01Z"
+    assert format_rfc3339_micro(EPOCH + 0.25) == "2026-01-01T00:00:00.250000Z"
     assert parse_time("2026-01-01T02:00:00+02:00") == EPOCH
     with pytest.raises(ValueError, match="nonsense"):
         parse_time("nonsense")
@@ -163,7 +163,7 @@ async def test_small_advances_accumulate_without_drift(step: float, number: int)
     assert fired == []
     await clock.advance(step)
     assert fired == [clock.now()]
-    assert rfc3339_micro(clock.now()) == rfc3339_micro(round(EPOCH + step * number, 6))
+    assert format_rfc3339_micro(clock.now()) == format_rfc3339_micro(round(EPOCH + step * number, 6))
 
 
 async def test_external_wait_blocks_advance_but_not_wait_until_idle() -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.meta import conditions_of
+from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.naming import UsedNames, compute_status, is_condition_true
 from tests.support.crds import definition
@@ -25,7 +25,7 @@ def with_status(crd: JsonObject, others: list[JsonObject], now: str = NOW) -> Js
 
 
 def condition(crd: JsonObject, kind: str) -> tuple[str, str, str]:
-    (match,) = (item for item in conditions_of(crd) if item["type"] == kind)
+    (match,) = (item for item in get_conditions(crd) if item["type"] == kind)
     return match["status"], match["reason"], match["message"]
 
 

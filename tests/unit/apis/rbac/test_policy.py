@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.authorization import (
     Attributes,
     Decision,
     UnionAuthorizer,
-    forbidden_message,
+    format_forbidden_message,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
@@ -159,9 +159,9 @@ def test_anonymous_user_can_get_healthz_but_not_subpaths() -> None:
 
 def test_forbidden_messages_match_upstream() -> None:
     odd = User('<"&>')
-    assert forbidden_message(odd, Attributes("get", path="/x"), "why <") == (
+    assert format_forbidden_message(odd, Attributes("get", path="/x"), "why <") == (
         'User "&lt;\\"&amp;&gt;" cannot get path "/x": why <'
     )
-    assert forbidden_message(ANN, Attributes("get", "apps", resource="deployments", subresource="scale")) == (
+    assert format_forbidden_message(ANN, Attributes("get", "apps", resource="deployments", subresource="scale")) == (
         'User "ann" cannot get resource "deployments/scale" in API group "apps" at the cluster scope'
     )

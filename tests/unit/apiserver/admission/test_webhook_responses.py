@@ -41,7 +41,7 @@ def test_arbitrary_response_is_parsed_or_rejected_cleanly(
         parsed = review.parse_response(200, orjson.dumps(body), "u", version, mutating=mutating)
     except review.InvalidResponseError:
         return
-    error = review.denied_error("w", parsed.status)
+    error = review.build_denied_error("w", parsed.status)
     assert 400 <= error.code <= 599
     orjson.dumps(error.status())
     assert all(isinstance(text, str) for text in parsed.warnings)

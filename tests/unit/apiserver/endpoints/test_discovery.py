@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource
 from kube32_sim.apimachinery.serializer.negotiation import DEFAULT_FORMAT, NegotiatedFormat
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.endpoints.discovery import DiscoveryHandler, build_version_info, sorted_group_versions
+from kube32_sim.apiserver.endpoints.discovery import DiscoveryHandler, build_version_info, list_sorted_group_versions
 
 AGGREGATED = NegotiatedFormat("discovery", "v2")
 CUSTOM_VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
@@ -180,7 +180,7 @@ def test_custom_groups_sort_by_name_and_versions_by_priority(table: ResourceTabl
     for version in ("v1alpha1", "v1beta1", "v1", "other", "v2", "v1beta2"):
         table.add(widget(version, "zebra.example"))
     table.add(widget("v1", "ant.example"))
-    groups = sorted_group_versions(table)
+    groups = list_sorted_group_versions(table)
     assert list(groups)[-2:] == ["ant.example", "zebra.example"]
     assert groups["zebra.example"] == ["v2", "v1", "v1beta2", "v1beta1", "v1alpha1", "other"]
 

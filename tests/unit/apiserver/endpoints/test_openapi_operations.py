@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.paths import parse, resolve
-from kube32_sim.apimachinery.schema import all_definitions, json_type
+from kube32_sim.apimachinery.schema import get_all_definitions, json_type
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 from kube32_sim.apiserver.endpoints.openapi import schemas as enums
@@ -189,7 +189,7 @@ def test_enum_fields_list_their_values(name: str) -> None:
 
 def test_enum_tables_refer_to_existing_fields() -> None:
     kinds: dict[str, dict[str, Any]] = {}
-    for key, schema in all_definitions().items():
+    for key, schema in get_all_definitions().items():
         group, _, kind = key.rsplit(".", 3)[-3:]
         for name in (kind, f"{group}.{kind}"):
             kinds.setdefault(name, {}).update(schema.get("properties", {}))

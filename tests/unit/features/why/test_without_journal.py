@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import ObjectRef
-from kube32_sim.apimachinery.util.clock import EPOCH, rfc3339
+from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink
 from kube32_sim.features.why.resource import derive_links_from_events, derive_links_from_pod, merge_chains
 
@@ -16,7 +16,7 @@ POD_REF = ObjectRef("Pod", "default", "p", "u")
 
 
 def at(seconds: float) -> str:
-    return rfc3339(EPOCH + seconds)
+    return format_rfc3339(EPOCH + seconds)
 
 
 def pod(conditions: list[JsonObject] | None = None, node: str = "", **metadata: Any) -> JsonObject:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import RealClock, rfc3339
+from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.sqlite.journal import RETRY_HINT
 from tests.support.objects import MAPS, config_map
@@ -106,7 +106,7 @@ async def test_stored_time_ahead_of_system_clock_logs_warning(tmp_path: Path, ca
             await cluster.client.create(MAPS, "default", {"metadata": {"generateName": "a-"}})
         (record,) = caplog.records
         text = record.getMessage()
-        assert f"is {rfc3339(reached)}, but the system time is " in text
+        assert f"is {format_rfc3339(reached)}, but the system time is " in text
         assert "use --clock virtual to resume" in text
         caplog.clear()
     async with Cluster(store=store, clock="virtual", **BARE) as cluster:

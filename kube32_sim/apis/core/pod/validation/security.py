@@ -15,7 +15,11 @@ from kube32_sim.apimachinery.errors import (
     too_long,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import byte_length, validate_dns1123_subdomain, validate_user_or_group_id
+from kube32_sim.apimachinery.validation.names import (
+    count_utf8_bytes,
+    validate_dns1123_subdomain,
+    validate_user_or_group_id,
+)
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path
 from kube32_sim.apis.validation import validate_format
@@ -59,7 +63,7 @@ def validate_windows_options(options: JsonObject | None, path: str) -> list[Fiel
     if name is not None:
         errors += validate_format(name, validate_dns1123_subdomain, f"{path}.gmsaCredentialSpecName")
     if credential is not None:
-        size = byte_length(credential)
+        size = count_utf8_bytes(credential)
         if not size:
             reason = "gmsaCredentialSpec cannot be an empty string"
             errors.append(invalid_value(f"{path}.gmsaCredentialSpec", credential, reason))
@@ -268,7 +272,7 @@ def _validate_app_armor(profile: JsonObject | None, path: str) -> list[FieldErro
         errors.append(invalid_value(subpath, local, "must not be padded with whitespace"))
     elif not local:
         errors.append(required(subpath, "must be set when AppArmor type is Localhost"))
-    if byte_length(local) > _MAX_PROFILE_LENGTH:
+    if count_utf8_bytes(local) > _MAX_PROFILE_LENGTH:
         errors.append(too_long(subpath, _MAX_PROFILE_LENGTH))
     return errors
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import byte_length, range_error, validate_dns1123_label
+from kube32_sim.apimachinery.validation.names import count_utf8_bytes, range_error, validate_dns1123_label
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path, validate_no_backsteps
 from kube32_sim.apis.validation import validate_format
 
@@ -131,7 +131,7 @@ def _validate_initiator(name: str, path: str, prefix_error: str) -> list[FieldEr
 def validate_portal_length(source: JsonObject, volume: str, path: str, reported_value: str) -> list[FieldError]:
     """Validate the length of `<volume name>:<targetPortal>` if `initiatorName` is set."""
     text = f"{volume}:{source.get('targetPortal', '')}"
-    if source.get("initiatorName") is None or byte_length(text) <= _MAX_PORTAL_LENGTH:
+    if source.get("initiatorName") is None or count_utf8_bytes(text) <= _MAX_PORTAL_LENGTH:
         return []
     reason = (
         "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if iscsi.initiatorName is "
@@ -162,7 +162,7 @@ def _validate_quobyte(source: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if not registry:
         errors.append(required(f"{path}.registry", _PAIRS_MSG))
-    elif byte_length(source.get("tenant", "")) > _MAX_TENANT_LENGTH:
+    elif count_utf8_bytes(source.get("tenant", "")) > _MAX_TENANT_LENGTH:
         errors.append(required(f"{path}.tenant", "must be a UUID and may not exceed a length of 64 characters"))
     else:
         malformed = [pair for pair in registry.split(",") if pair.count(":") != 1 and not pair.startswith("[")]

@@ -110,17 +110,17 @@ def test_shapes_follow_list_types_and_map_types() -> None:
     }
     assert shape.child("other") is None
     assert shape.child("apiVersion") is not None
-    typed, expected = shape.child("metadata"), shapes.schemaless_resource_shape().child("metadata")
+    typed, expected = shape.child("metadata"), shapes.get_schemaless_resource_shape().child("metadata")
     assert typed is expected
 
 
 def test_unknown_fields_are_free_form_and_embedded_metadata_is_typed() -> None:
-    assert StructuralSchema({}).shape() is shapes.schemaless_resource_shape()
+    assert StructuralSchema({}).shape() is shapes.get_schemaless_resource_shape()
     preserving = StructuralSchema({"type": "object", **PRESERVE}).shape()
     assert preserving.child("anything") is shapes.FREE_SHAPE
     schema = {"type": "object", "properties": {"list": {"type": "array", "items": {**EMBEDDED, **PRESERVE}}}}
     lists = StructuralSchema(schema).shape().child("list")
     assert lists is not None
     assert lists.item is not None
-    assert lists.item.child("metadata") is shapes.schemaless_resource_shape().child("metadata")
+    assert lists.item.child("metadata") is shapes.get_schemaless_resource_shape().child("metadata")
     assert lists.item.child("spec") is shapes.FREE_SHAPE

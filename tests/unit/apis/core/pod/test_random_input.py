@@ -53,7 +53,7 @@ class RandomValueGenerator:
         self.random = random.Random(seed)
 
     def value(self, node: JsonObject, depth: int) -> Any:
-        key = schema.ref_key(node)
+        key = schema.get_ref_key(node)
         node = schema.resolve_ref(node)
         kind = schema.json_type(node)
         if key and key.endswith("Quantity"):
