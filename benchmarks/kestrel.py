@@ -21,7 +21,7 @@ from kube32_sim.kestrel import run
 from kube32_sim.kestrel.models import PodSpec, Request
 from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.kube32 import pod_request
+from kube32_sim.scheduler.kube32 import compute_pod_request
 
 Operations = list[Any]
 Measure = Callable[[Bench], Awaitable[list[Measurement]]]
@@ -186,7 +186,7 @@ def _cost_of_choices(nodes: int, pods: int) -> float:
     cache = framework.cache
     for number in range(nodes):
         cache.put_node(_board(f"n{number:05}"), number + 1)
-    requests = [pod_request(_spec(number)) for number in range(WARM_UP + pods)]
+    requests = [compute_pod_request(_spec(number)) for number in range(WARM_UP + pods)]
 
     def place(batch: list[Request]) -> None:
         for request in batch:

@@ -64,11 +64,11 @@ def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Sca
     disrupted, requeue_at = build_disrupted_pod_map(pods, old.get("disruptedPods") or {}, now)
     events = [] if pods else [Emit(reference, "Normal", "NoPods", "No matching pods found", COMPONENT)]
     try:
-        expected = expected_pod_count(budget["spec"], pods, scales)
+        expected = count_expected_pods(budget["spec"], pods, scales)
     except UnknownScaleError as error:
         message = f"Failed to calculate the number of expected pods: {error}"
         events.append(Emit(reference, "Warning", "CalculateExpectedPodCountFailed", message, COMPONENT))
-        status, requeue_at = _fail_safe_status(old, str(error), now), None
+        status, requeue_at = _build_fail_safe_status(old, str(error), now), None
     else:
         if expected.unmanaged:
             message = _UNMANAGED_MESSAGE.format(label_selector(budget["spec"].get("selector")).text)
@@ -103,7 +103,7 @@ def build_disrupted_pod_map(
     return disrupted, min(due, default=None)
 
 
-def expected_pod_count(spec: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid) -> ExpectedCounts:
+def count_expected_pods(spec: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid) -> ExpectedCounts:
     """Return how many pods the budget expects in total, and how many of them must be healthy.
 
     The total is the number of selected pods if minAvailable is an integer. For a percentage or maxUnavailable, it is
@@ -111,15 +111,15 @@ def expected_pod_count(spec: JsonObject, pods: Sequence[JsonObject], scales: Sca
     """
     max_unavailable, min_available = spec.get("maxUnavailable"), spec.get("minAvailable")
     if max_unavailable is not None:
-        count, unmanaged = expected_scale(pods, scales)
+        count, unmanaged = compute_expected_scale(pods, scales)
         return ExpectedCounts(count, max(0, count - resolve_int_or_percent(max_unavailable, count, up=True)), unmanaged)
     if isinstance(min_available, str):
-        count, unmanaged = expected_scale(pods, scales)
+        count, unmanaged = compute_expected_scale(pods, scales)
         return ExpectedCounts(count, resolve_int_or_percent(min_available, count, up=True), unmanaged)
     return ExpectedCounts(0, 0) if min_available is None else ExpectedCounts(len(pods), min_available)
 
 
-def expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tuple[int, bool]:
+def compute_expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tuple[int, bool]:
     """Return the total replicas of the pods' controllers, and whether any pod has no controller."""
     counted: dict[str, int] = {}
     unmanaged = False
@@ -158,7 +158,7 @@ def calculate_status(
     return status
 
 
-def _fail_safe_status(old: JsonObject, reason: str, now: float) -> JsonObject:
+def _build_fail_safe_status(old: JsonObject, reason: str, now: float) -> JsonObject:
     """Return a status that blocks all evictions while the expected pod count is unknown."""
     conditions = _update_conditions(old, "False", "SyncFailed", reason, old.get("observedGeneration", 0), now)
     return {**old, "disruptionsAllowed": 0, "conditions": conditions}
@@ -202,7 +202,7 @@ class DisruptionController(Controller):
             return ()
         pod_metadata = metadata if resource == PODS else ((obj["spec"].get("template") or {}).get("metadata") or {})
         labels = pod_metadata.get("labels") or {}
-        return [_budget_key(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
+        return [_get_budget_key(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
@@ -239,5 +239,5 @@ def _parse_selector(budget: JsonObject) -> Any:
     return label_selector(budget["spec"].get("selector"))
 
 
-def _budget_key(budget: JsonObject) -> str:
+def _get_budget_key(budget: JsonObject) -> str:
     return f"{budget['metadata']['namespace']}/{budget['metadata']['name']}"

@@ -13,7 +13,7 @@ from kube32_controllers.topology_hints import (
     is_topology_aware,
     with_local_hints,
 )
-from kube32_controllers.util.ownership import controller_reference
+from kube32_controllers.util.ownership import build_controller_reference
 from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.selectors import selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
@@ -146,14 +146,14 @@ class EndpointsController(Controller):
                 return lister.get(SLICES, namespace, slice_name) is not None
 
             entries, actions = selection.add_hints(service, selection.refresh(lister), lister)
-            slices = _owned_slices(service, MANAGER, lister)
+            slices = _list_owned_slices(service, MANAGER, lister)
             actions += _plan_writes(SLICES, slices, build_slices(service, entries, slices, is_taken))
             actions += _plan_writes(
                 ENDPOINTS, [endpoints] if endpoints else (), [_build_endpoints(service, entries, endpoints)]
             )
         if endpoints is not None:
             mirrored = () if service["spec"].get("selector") else _build_mirrored_slices(endpoints)
-            actions += _plan_writes(SLICES, _owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
+            actions += _plan_writes(SLICES, _list_owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
         if any(
             owner and is_terminating(owner) for owner in (service, endpoints, lister.get(NAMESPACES, "", namespace))
         ):
@@ -171,7 +171,7 @@ class EndpointsController(Controller):
         return selections[name]
 
 
-def _owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonObject]:
+def _list_owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonObject]:
     return [obj for obj in lister.owned(SLICES, owner["metadata"]["uid"]) if get_labels(obj).get(MANAGED_BY) == manager]
 
 
@@ -245,7 +245,7 @@ def _build_mirrored_slices(endpoints: JsonObject) -> Iterator[JsonObject]:
         "namespace": meta["namespace"],
         "labels": {**labels, SERVICE_LABEL: meta["name"], MANAGED_BY: MIRRORING_MANAGER},
         "annotations": {key: value for key, value in annotations.items() if key not in _UNMIRRORED_ANNOTATIONS},
-        "ownerReferences": [controller_reference("v1", "Endpoints", endpoints)],
+        "ownerReferences": [build_controller_reference("v1", "Endpoints", endpoints)],
     }
     for name, group in zip(generate_names(meta, set()), groups.values(), strict=False):
         yield {"metadata": {"name": name, **metadata}, **group}

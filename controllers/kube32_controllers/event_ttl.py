@@ -13,9 +13,9 @@ from kube32_sim.client.runtime.controller import Controller, Delete, Lister, Rec
 from kube32_sim.client.runtime.recorder import TTL
 
 
-def last_observed_time(event: JsonObject) -> float:
+def get_last_observed_time(event: JsonObject) -> float:
     """Return the latest valid timestamp of an event as Unix time, or 0 if it has none."""
-    return _latest_timestamp(
+    return _find_latest_timestamp(
         event.get("lastTimestamp"),
         event.get("eventTime"),
         (event.get("series") or {}).get("lastObservedTime"),
@@ -24,7 +24,7 @@ def last_observed_time(event: JsonObject) -> float:
 
 
 @lru_cache(maxsize=16)
-def _latest_timestamp(*timestamps: str | None) -> float:
+def _find_latest_timestamp(*timestamps: str | None) -> float:
     return max(0.0, *(parse_optional_time(text) or 0.0 for text in timestamps))
 
 
@@ -44,10 +44,10 @@ class EventTTLController(Controller):
         self._early_deadlines: dict[str, float] = {}  # for the keys of future-dated Events
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        key, name = self._expiry_key(obj), obj["metadata"]["name"]
+        key, name = self._build_expiry_key(obj), obj["metadata"]["name"]
         events = self._expiring.setdefault(key, {})
         current = lister.get(EVENTS, obj["metadata"].get("namespace", ""), name)
-        if current is not None and (current is obj or self._expiry_key(current) == key):
+        if current is not None and (current is obj or self._build_expiry_key(current) == key):
             events[name] = current["metadata"].get("uid", "")
             self._early_deadlines.pop(key, None)
         else:
@@ -56,8 +56,8 @@ class EventTTLController(Controller):
                 del self._expiring[key]
         return (key,)
 
-    def _expiry_key(self, event: JsonObject) -> str:
-        return f"{event['metadata'].get('namespace', '')}/{ceil(last_observed_time(event) + self._ttl)}"
+    def _build_expiry_key(self, event: JsonObject) -> str:
+        return f"{event['metadata'].get('namespace', '')}/{ceil(get_last_observed_time(event) + self._ttl)}"
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, expiry = key.partition("/")

@@ -45,11 +45,11 @@ class FirmwareRolloutController(Controller):
         rollouts = lister.list(FIRMWARE_ROLLOUTS)
         active = sorted(filter(is_rollout_active, rollouts), key=lambda rollout: "phase" not in rollout["status"])
         nodes = sorted(lister.list(NODES), key=lambda n: kube32.CONTROL_PLANE_LABEL in n["metadata"].get("labels", ()))
-        digests = {rollout["metadata"]["uid"]: _digest_of(rollout) for rollout in rollouts}
+        digests = {rollout["metadata"]["uid"]: _get_digest(rollout) for rollout in rollouts}
         # Release the nodes of rollouts that were deleted or superseded.
         abandoned = {digest for uid, digest in self._digests.items() if active or uid not in digests}
-        abandoned -= set(map(_digest_of, active[:1]))
-        if stale := [node for node in nodes if _pending_target(node) in abandoned]:
+        abandoned -= set(map(_get_digest, active[:1]))
+        if stale := [node for node in nodes if _get_pending_target(node) in abandoned]:
             return ReconcileResult(tuple(_build_firmware_target_patch(node, None) for node in stale), now)
         self._digests = digests
         if not active:
@@ -61,13 +61,13 @@ class FirmwareRolloutController(Controller):
             )
         if "phase" not in rollout["status"]:
             actions.append(
-                _build_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {_digest_of(rollout)[:12]}")
+                _build_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {_get_digest(rollout)[:12]}")
             )
         result = self._advance(rollout, nodes, lister, now)
         return replace(result, actions=(*actions, *result.actions))
 
     def _advance(self, rollout: JsonObject, nodes: Sequence[JsonObject], lister: Lister, now: float) -> ReconcileResult:
-        digest, current = _digest_of(rollout), rollout["status"].get("node")
+        digest, current = _get_digest(rollout), rollout["status"].get("node")
         image = (lister.get(BLOBS, "", kube32.FIRMWARE_BLOB) or {}).get("status", {})
         staged = (image.get("phase"), image.get("sha256")) == ("Staged", digest)
         confirmed = {kube32.FIRMWARE_SHA256: digest, kube32.FIRMWARE_STATE: "Confirmed"}
@@ -107,11 +107,11 @@ class FirmwareRolloutController(Controller):
         return ReconcileResult((progress, *actions), deadline)
 
 
-def _digest_of(rollout: JsonObject) -> str:
+def _get_digest(rollout: JsonObject) -> str:
     return str(rollout["spec"].get("sha256", "")).lower()
 
 
-def _pending_target(node: JsonObject) -> str | None:
+def _get_pending_target(node: JsonObject) -> str | None:
     target: str | None = get_annotations(node).get(kube32.FIRMWARE_TARGET)
     return None if target == get_annotations(node).get(kube32.FIRMWARE_SHA256) else target
 

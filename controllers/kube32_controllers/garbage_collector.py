@@ -17,7 +17,7 @@ from itertools import islice
 from typing import Any, Protocol
 
 from kube32_controllers.util.pod_control import BURST
-from kube32_controllers.util.source import AllResourcesSource, resource_of
+from kube32_controllers.util.source import AllResourcesSource, to_resource
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
@@ -91,7 +91,7 @@ class GarbageCollector(SweepingController):
         """Yield the UIDs of existing objects that need to be checked at startup."""
         for group_resource in self._store.group_resources():
             for stored in self._store.list(group_resource):
-                yield from self._affected_keys(stored)
+                yield from self._iter_affected_keys(stored)
 
     def keys_for_event(self, event: Any) -> Iterator[str]:
         """Yield the UIDs to reconcile after a store event. This runs on every write and must be cheap."""
@@ -103,10 +103,10 @@ class GarbageCollector(SweepingController):
             yield from dependents
             yield from self._iter_terminating_owners(stored.owners)
             return
-        yield from self._affected_keys(stored)
+        yield from self._iter_affected_keys(stored)
         if previous is not None and previous.owners:
             deleting = list(self._iter_terminating_owners(previous.owners))
-            if deleting and _owner_references(previous) != _owner_references(stored):
+            if deleting and _get_owner_references(previous) != _get_owner_references(stored):
                 yield from deleting
 
     def _record_absent_owner(self, owner: ObjectRevision) -> None:
@@ -118,7 +118,7 @@ class GarbageCollector(SweepingController):
             self._prune_threshold = max(PRUNE_THRESHOLD, 2 * len(self._absent_owners))
         self._absent_owners[owner.uid] = owner.group_resource[0], owner.name
 
-    def _affected_keys(self, stored: ObjectRevision) -> Iterator[str]:
+    def _iter_affected_keys(self, stored: ObjectRevision) -> Iterator[str]:
         if stored.group_resource in self._computed:
             return
         if stored.deleting or not all(self._is_solid_owner(uid, stored.namespace) for uid in stored.owners):
@@ -204,7 +204,7 @@ class GarbageCollector(SweepingController):
 
     def _attempt_to_delete(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
         owners = ClassifiedOwners()
-        for reference in _owner_references(stored):
+        for reference in _get_owner_references(stored):
             self._classify_reference(stored, resource_type, reference, owners)
         yield from (_build_invalid_namespace_event(stored, resource_type, owner) for owner in owners.invalid_namespace)
         if owners.solid:
@@ -226,7 +226,7 @@ class GarbageCollector(SweepingController):
             policy = "Foreground"
         cause = _build_deletion_cause(stored, (owners.waiting or owners.dangling)[0], foreground=foreground)
         return Delete(
-            resource_of(resource_type), stored.namespace, stored.name, stored.uid, propagation=policy, cause=cause
+            to_resource(resource_type), stored.namespace, stored.name, stored.uid, propagation=policy, cause=cause
         )
 
     def _classify_reference(
@@ -271,28 +271,28 @@ def _limit_batch(actions: Iterator[Action], now: float) -> ReconcileResult:
     return ReconcileResult(batch, now + BATCH_DELAY if len(batch) == BURST else None)
 
 
-def _owner_references(stored: ObjectRevision) -> list[JsonObject]:
+def _get_owner_references(stored: ObjectRevision) -> list[JsonObject]:
     references: list[JsonObject] = stored.object()["metadata"].get("ownerReferences", [])
     return references
 
 
 def _blocks_owner_deletion(dependent: ObjectRevision, uid: str) -> bool:
-    return any(owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _owner_references(dependent))
+    return any(owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _get_owner_references(dependent))
 
 
 def _build_unblock_owners_patch(stored: ObjectRevision, resource_type: ResourceType) -> Patch:
-    owners = [{**owner, "blockOwnerDeletion": False} for owner in _owner_references(stored)]
+    owners = [{**owner, "blockOwnerDeletion": False} for owner in _get_owner_references(stored)]
     return _build_metadata_patch(stored, resource_type, {"ownerReferences": owners})
 
 
 def _build_metadata_patch(stored: ObjectRevision, resource_type: ResourceType, changes: JsonObject) -> Patch:
     """Build a metadata patch with preconditions on the UID and resourceVersion."""
     metadata = {"uid": stored.uid, "resourceVersion": str(stored.revision), **changes}
-    return Patch(resource_of(resource_type), stored.namespace, stored.name, {"metadata": metadata})
+    return Patch(to_resource(resource_type), stored.namespace, stored.name, {"metadata": metadata})
 
 
 def _build_remove_owners_patch(stored: ObjectRevision, resource_type: ResourceType, uids: set[str]) -> Patch:
-    remaining = [owner for owner in _owner_references(stored) if owner["uid"] not in uids]
+    remaining = [owner for owner in _get_owner_references(stored) if owner["uid"] not in uids]
     return _build_metadata_patch(stored, resource_type, {"ownerReferences": remaining or None})
 
 

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.util.source import AllResourcesSource, resource_of
+from kube32_controllers.util.source import AllResourcesSource, to_resource
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -57,7 +57,7 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
         COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", build_object_ref("Namespace", namespace)
     )
     deletes: list[Action] = [
-        Delete(resource_of(kind.resource_type), name, meta["name"], meta["uid"], continue_on_error=True, cause=cause)
+        Delete(to_resource(kind.resource_type), name, meta["name"], meta["uid"], continue_on_error=True, cause=cause)
         for kind in content
         for obj in kind.objects
         if "deletionTimestamp" not in (meta := obj["metadata"])

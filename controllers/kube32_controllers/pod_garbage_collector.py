@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from heapq import nsmallest
 
 from kube32_controllers.util.pod_conditions import build_disruption_condition, with_condition
-from kube32_controllers.util.pod_control import creation_time
+from kube32_controllers.util.pod_control import get_creation_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -85,7 +85,7 @@ def gc_terminated(excess: Iterable[JsonObject], threshold: int) -> ReconcileResu
 def _rank_for_deletion(pod: JsonObject) -> _Rank:
     """Return a sort key for finished pods that puts evicted pods first, then the oldest."""
     metadata = pod["metadata"]
-    return pod["status"].get("reason") != "Evicted", creation_time(pod), metadata["name"], metadata["namespace"]
+    return pod["status"].get("reason") != "Evicted", get_creation_time(pod), metadata["name"], metadata["namespace"]
 
 
 class PodGarbageCollector(Controller):
@@ -103,9 +103,9 @@ class PodGarbageCollector(Controller):
         metadata = obj["metadata"]
         if resource == NODES:
             return (f"node/{metadata['name']}",)
-        return self._pod_keys(obj, lister.get(PODS, metadata["namespace"], metadata["name"]), lister)
+        return self._iter_pod_keys(obj, lister.get(PODS, metadata["namespace"], metadata["name"]), lister)
 
-    def _pod_keys(self, obj: JsonObject, current: JsonObject | None, lister: Lister) -> Iterable[str]:
+    def _iter_pod_keys(self, obj: JsonObject, current: JsonObject | None, lister: Lister) -> Iterable[str]:
         namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
         if current is None or not is_finished(current) or is_terminating(current):
             self._finished.pop((namespace, name), None)

@@ -10,14 +10,14 @@ from dataclasses import replace
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
 from kube32_controllers.util.pod_control import (
     BURST,
-    available_at,
     build_pod_creation,
     build_pod_deletion_with_event,
-    creation_budget,
-    creation_time,
-    earliest_after,
+    build_pod_from_template,
+    compute_available_time,
+    compute_creation_budget,
+    find_earliest_after,
+    get_creation_time,
     get_workload,
-    pod_from_template,
 )
 from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import get_annotations
@@ -51,14 +51,14 @@ class ReplicaSetController(AdoptingController):
         if claims := self.build_pod_ownership_patches(owner, _filter_active(orphans), mismatched, now):
             return ReconcileResult(claims)
 
-        due = [available_at(pod, owner["spec"].get("minReadySeconds", 0)) for pod in active]
+        due = [compute_available_time(pod, owner["spec"].get("minReadySeconds", 0)) for pod in active]
         available = sum(at is not None and at <= now for at in due)
-        due += [creation_time(pod) + MIN_AGE for pod in mismatched]
+        due += [get_creation_time(pod) + MIN_AGE for pod in mismatched]
         missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - len(active)
         actions: list[Action] = []
         if missing > 0:
             delayed, retry_at = _compute_replacement_backoff(pods, now)
-            budget, resume_at = creation_budget(active, now)
+            budget, resume_at = compute_creation_budget(active, now)
             due += [retry_at, resume_at]
             actions = self._plan_pod_creations(owner, len(active), min(missing - delayed, budget))
         elif missing < 0:
@@ -68,7 +68,7 @@ class ReplicaSetController(AdoptingController):
         status = self._build_status_patch(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
         if actions or status.patch:
             actions.append(status)
-        return ReconcileResult(tuple(actions), earliest_after(now, due))
+        return ReconcileResult(tuple(actions), find_earliest_after(now, due))
 
     def _plan_pod_creations(self, owner: JsonObject, active: int, count: int) -> list[Action]:
         metadata, reference = owner["metadata"], object_reference(self.api_version, self.kind, owner)
@@ -77,7 +77,7 @@ class ReplicaSetController(AdoptingController):
         next_burst = active >= status.get("replicas", 0) + BURST
         cause = self._build_cause(owner, "ScaledUp" if scaled or next_burst else "Missing", active)
         prefix = f"{metadata['name']}-"[:253]
-        pods = (pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count))
+        pods = (build_pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count))
         return [build_pod_creation(pod, reference, self.component, emit_success=True, cause=cause) for pod in pods]
 
     def _plan_pod_deletions(self, owner: JsonObject, active: int, pods: Iterable[JsonObject]) -> list[Action]:
@@ -142,7 +142,7 @@ def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject],
     """
     per_node = Counter(pod["spec"].get("nodeName", "") for pod in related)
 
-    def log2_age(timestamp: str | None) -> int:
+    def compute_log2_age(timestamp: str | None) -> int:
         return int(max(0.0, now - parse_time(timestamp)) * 1e9).bit_length() if timestamp else -1
 
     def rank(pod: JsonObject) -> tuple[int | str, ...]:
@@ -152,12 +152,12 @@ def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject],
             bool(node),
             _PHASE_ORDER.get(status.get("phase"), 0),
             ready is not None,
-            _deletion_cost(pod),
+            _get_deletion_cost(pod),
             -per_node[node],
-            log2_age((ready or {}).get("lastTransitionTime")),
-            -_max_restarts(status.get("containerStatuses", ())),
-            -_max_restarts(item for item in status.get("initContainerStatuses", ()) if item["name"] in sidecars),
-            log2_age(pod["metadata"].get("creationTimestamp")),
+            compute_log2_age((ready or {}).get("lastTransitionTime")),
+            -_get_max_restarts(status.get("containerStatuses", ())),
+            -_get_max_restarts(item for item in status.get("initContainerStatuses", ()) if item["name"] in sidecars),
+            compute_log2_age(pod["metadata"].get("creationTimestamp")),
             node,
             pod["metadata"]["name"],
         )
@@ -165,11 +165,11 @@ def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject],
     return sorted(pods, key=rank)
 
 
-def _max_restarts(statuses: Iterable[JsonObject]) -> int:
+def _get_max_restarts(statuses: Iterable[JsonObject]) -> int:
     return max((int(status.get("restartCount", 0)) for status in statuses), default=0)
 
 
-def _deletion_cost(pod: JsonObject) -> int:
+def _get_deletion_cost(pod: JsonObject) -> int:
     with suppress(ValueError):
         return int(get_annotations(pod).get(DELETION_COST, 0))
     return 0
@@ -185,7 +185,7 @@ def _compute_replacement_backoff(pods: Iterable[JsonObject], now: float) -> tupl
     Return (0, None) if there is no backoff. Kubernetes relies on its client's rate limit instead, but without a
     backoff, a kubelet that rejects every pod would stall a virtual clock.
     """
-    attempts = Counter(creation_time(pod) for pod in pods if is_finished(pod) and not is_terminating(pod))
+    attempts = Counter(get_creation_time(pod) for pod in pods if is_finished(pod) and not is_terminating(pod))
     if not attempts:
         return 0, None
     latest = max(attempts)

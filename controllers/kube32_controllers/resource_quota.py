@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from kube32_controllers.util.source import AllResourcesSource, resource_of
+from kube32_controllers.util.source import AllResourcesSource, to_resource
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.quota_usage import (
@@ -76,7 +76,7 @@ class ResourceQuotaController(SweepingController):
             else:
                 yield self._cache_quota(stored)
         for name, quota in self._quotas.get(stored.namespace, {}).items():
-            if self._usage_changed(quota, event):
+            if self._has_usage_changed(quota, event):
                 yield f"{stored.namespace}/{name}"
 
     def _cache_quota(self, stored: Any) -> str:
@@ -90,21 +90,21 @@ class ResourceQuotaController(SweepingController):
             self._quotas.pop(stored.namespace, None)
 
     @staticmethod
-    def _usage_changed(quota: JsonObject, event: Any) -> bool:
+    def _has_usage_changed(quota: JsonObject, event: Any) -> bool:
         """Return whether the event changes the object's usage under the quota."""
         group_resource = event.stored.group_resource
         names = group_limits_by_resource(quota).get(group_resource)
         if not names:
             return False
 
-        def usage_of(stored: Any) -> dict[str, Any]:
+        def compute_usage(stored: Any) -> dict[str, Any]:
             return (
                 compute_scoped_usage(quota["spec"], names, group_resource, stored.object())
                 if stored is not None
                 else {}
             )
 
-        return usage_of(event.previous) != usage_of(None if event.type == "DELETED" else event.stored)
+        return compute_usage(event.previous) != compute_usage(None if event.type == "DELETED" else event.stored)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
@@ -113,7 +113,7 @@ class ResourceQuotaController(SweepingController):
             return ReconcileResult()
         served = frozenset(self._table.group_resources())
         types = {
-            key: resource_of(self._table.by_group_resource(key))
+            key: to_resource(self._table.by_group_resource(key))
             for key in group_limits_by_resource(quota)
             if key in served
         }

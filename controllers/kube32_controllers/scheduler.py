@@ -30,7 +30,7 @@ from kube32_sim.client.runtime.controller import (
     Update,
     object_reference,
 )
-from kube32_sim.scheduler.cache import PodInfo, needs_scheduling, pod_key, scheduled_condition
+from kube32_sim.scheduler.cache import PodInfo, get_pod_key, get_scheduled_condition, needs_scheduling
 from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE, Decision, PluginSet
 
 COMPONENT = "default-scheduler"
@@ -63,7 +63,7 @@ def build_failed_scheduling_event(pod: JsonObject, message: str) -> Emit:
 
 def build_creation_events(pod: JsonObject) -> list[Emit]:
     """Return the events for the result of `bind_on_create`, using the pod's final name."""
-    condition = scheduled_condition(pod)
+    condition = get_scheduled_condition(pod)
     if condition.get("status") == "True" and pod["spec"].get("nodeName"):
         return [build_scheduled_event(pod, pod["spec"]["nodeName"])]
     if condition.get("status") == "False" and condition.get("reason") == "Unschedulable":
@@ -116,7 +116,7 @@ def build_bind_actions(
 def build_unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
     """Return a FailedScheduling event, preceded by a status update if the condition has changed."""
     event = build_failed_scheduling_event(pod, message)
-    old = scheduled_condition(pod)
+    old = get_scheduled_condition(pod)
     new = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
     if all(old.get(key) == value for key, value in new.items() if key != "lastTransitionTime"):
         return (event,)
@@ -127,7 +127,7 @@ def build_unschedulable_actions(pod: JsonObject, message: str, now: str) -> tupl
     return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status", cause), event
 
 
-def retry_period(tries: int, waiting: int, interval: float) -> float:
+def get_retry_period(tries: int, waiting: int, interval: float) -> float:
     """Return the seconds until an unschedulable pod is retried if nothing changes."""
     period = interval if tries < FAST_RETRIES else max(interval, MAX_BACKOFF)
     return max(period, waiting / RETRIES_PER_SECOND)
@@ -194,7 +194,7 @@ class Scheduler(SweepingController):
 
     def node_results(self, pod: JsonObject) -> dict[str, str]:
         """Return each node's reason for rejecting a pod, or "" if it fits, sorted by node name."""
-        info = self.cache.waiting.get(pod_key(pod)) or self.cache.read_pod(pod)
+        info = self.cache.waiting.get(get_pod_key(pod)) or self.cache.read_pod(pod)
         return dict(sorted(self.framework.explain(info, self.cache.table.nodes.values()).items()))
 
     def handle_heartbeat(self, event: Any) -> bool:
@@ -227,18 +227,18 @@ class Scheduler(SweepingController):
                 yield pod.key
             elif pod.attempt not in self._attempt_counts or decision.message != pod.message:
                 rejected.append(pod)
-        yield from self._next_rejected_batch(rejected)
+        yield from self._select_next_rejected_batch(rejected)
         if self.framework.plugins.reclaims_pods:
-            yield from self._pods_of_missing_nodes(lister)
+            yield from self._find_pods_of_missing_nodes(lister)
 
-    def _pods_of_missing_nodes(self, lister: Lister) -> list[str]:
+    def _find_pods_of_missing_nodes(self, lister: Lister) -> list[str]:
         """Return the keys of the pods that are bound to nodes that do not exist.
 
         The previous pass's nodes are checked too, because the cache omits finished pods.
         """
         previous, self._known_nodes = self._known_nodes, self.cache.referenced_nodes()
         missing = sorted((previous | self._known_nodes).difference(self.cache.table.nodes))
-        return [pod_key(pod) for node in missing for pod in lister.by_field(PODS, "spec.nodeName", node)]
+        return [get_pod_key(pod) for node in missing for pod in lister.by_field(PODS, "spec.nodeName", node)]
 
     def _unbind_if_node_is_missing(self, pod: JsonObject, now: str) -> tuple[Action, ...]:
         """Return the actions that unbind a pod from a missing node and mark the pod as unschedulable.
@@ -258,7 +258,7 @@ class Scheduler(SweepingController):
             pod, message
         )
 
-    def _next_rejected_batch(self, rejected: list[PodInfo]) -> list[str]:
+    def _select_next_rejected_batch(self, rejected: list[PodInfo]) -> list[str]:
         """Return the keys of up to `MAX_FAILURES_PER_PASS` rejected pods, resuming after the last pass.
 
         If pods are left over, `reconcile` requeues the last returned pod to guarantee another pass.
@@ -286,7 +286,7 @@ class Scheduler(SweepingController):
             )
             return ReconcileResult((*self._reserve_volumes(namespace, decision), *bind))
         tries = self._attempt_counts[record.attempt] = self._attempt_counts.get(record.attempt, 0) + 1
-        requeue_at = now + retry_period(tries, len(self.cache.waiting), self._retry_interval)
+        requeue_at = now + get_retry_period(tries, len(self.cache.waiting), self._retry_interval)
         if self._has_backlog and record.order == self._last_reported:
             requeue_at = now + self._interval
         return ReconcileResult(self._handle_failure(pod, decision, lister, format_rfc3339(now)), requeue_at)

@@ -42,7 +42,7 @@ def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[JsonObject
         HintsUnavailableError: Zone information is missing, or there are too few zones or endpoints.
     """
     ready = sorted((entry for entry in entries if entry.serving), key=lambda entry: entry.order)
-    desired = _desired_counts(_cpu_by_zone(nodes), len(ready))
+    desired = _compute_desired_counts(_sum_cpu_by_zone(nodes), len(ready))
     zones = [entry.endpoint.get("zone", "") for entry in ready]
     if not all(zones):
         raise HintsUnavailableError("One or more Endpoints do not have a zone specified")
@@ -59,7 +59,7 @@ def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[JsonObject
     return hinted + [entry for entry in entries if not entry.serving]
 
 
-def _cpu_by_zone(nodes: Iterable[JsonObject]) -> Counter[str]:
+def _sum_cpu_by_zone(nodes: Iterable[JsonObject]) -> Counter[str]:
     """Sum the ready worker nodes' allocatable CPU by zone. The result is empty if one of them has no zone or CPU."""
     totals = Counter[str]()
     for node in nodes:
@@ -73,7 +73,7 @@ def _cpu_by_zone(nodes: Iterable[JsonObject]) -> Counter[str]:
     return totals
 
 
-def _desired_counts(cpu: Counter[str], endpoints: int) -> dict[str, float]:
+def _compute_desired_counts(cpu: Counter[str], endpoints: int) -> dict[str, float]:
     """Return the number of endpoints that each zone should have, or raise `HintsUnavailableError`."""
     if len(cpu) < 2:
         raise HintsUnavailableError(

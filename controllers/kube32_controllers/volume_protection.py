@@ -39,7 +39,7 @@ def _plan_finalizer_removal(resource: Resource, obj: JsonObject) -> ReconcileRes
     return ReconcileResult((Patch(resource, metadata.get("namespace", ""), metadata["name"], {"metadata": changes}),))
 
 
-def pod_claim_names(pod: JsonObject) -> Iterable[str]:
+def iter_pod_claim_names(pod: JsonObject) -> Iterable[str]:
     """Yield the names of the pod's claims, including those for ephemeral volumes."""
     for volume in (pod.get("spec") or {}).get("volumes") or ():
         if "persistentVolumeClaim" in volume:
@@ -57,9 +57,9 @@ class PodsByClaim:
     def observe(self, pod: JsonObject, lister: Lister) -> None:
         """Update the entries for the claims of `pod`, which may have been deleted or replaced since."""
         namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
-        if not (claims := set(pod_claim_names(pod))):
+        if not (claims := set(iter_pod_claim_names(pod))):
             return
-        current_claims = set(pod_claim_names(lister.get(PODS, namespace, name) or {}))
+        current_claims = set(iter_pod_claim_names(lister.get(PODS, namespace, name) or {}))
         for claim in claims:
             names = self._pod_names.setdefault((namespace, claim), set())
             if claim in current_claims:
@@ -72,7 +72,7 @@ class PodsByClaim:
     def iter_pods(self, namespace: str, claim: str, lister: Lister) -> Iterable[JsonObject]:
         """Yield the pods that refer to a claim, ordered by name."""
         for name in sorted(self._pod_names.get((namespace, claim), ())):
-            if (pod := lister.get(PODS, namespace, name)) and claim in pod_claim_names(pod):
+            if (pod := lister.get(PODS, namespace, name)) and claim in iter_pod_claim_names(pod):
                 yield pod
 
 
@@ -88,7 +88,7 @@ def _uses_claim(pod: JsonObject, claim: JsonObject) -> bool:
     """
     name, volumes = claim["metadata"]["name"], pod["spec"].get("volumes") or ()
     named = any(volume.get("persistentVolumeClaim", {}).get("claimName") == name for volume in volumes)
-    return named or (name in pod_claim_names(pod) and is_controlled_by(claim, pod) and not _is_shut_down(pod))
+    return named or (name in iter_pod_claim_names(pod) and is_controlled_by(claim, pod) and not _is_shut_down(pod))
 
 
 def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
@@ -107,7 +107,7 @@ def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
     return ReconcileResult() if used else _plan_finalizer_removal(VOLUMES, volume)
 
 
-def attributes_class_names(obj: JsonObject) -> list[str]:
+def list_attributes_class_names(obj: JsonObject) -> list[str]:
     """Return the VolumeAttributesClasses that a claim or volume requests, has, or is being changed to."""
     status = obj.get("status") or {}
     target = status.get("modifyVolumeStatus", {}).get("targetVolumeAttributesClassName")
@@ -123,7 +123,7 @@ def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[
     if volume_class is None or not _is_deletion_candidate(CLASSES, volume_class):
         return ReconcileResult()
     name = volume_class["metadata"]["name"]
-    used = any(name in attributes_class_names(user) for user in users)
+    used = any(name in list_attributes_class_names(user) for user in users)
     return ReconcileResult() if used else _plan_finalizer_removal(CLASSES, volume_class)
 
 
@@ -140,7 +140,7 @@ class VolumeProtectionController(Controller):
         metadata = obj["metadata"]
         if resource == PODS:
             self._pods.observe(obj, lister)
-            names = list(pod_claim_names(obj))
+            names = list(iter_pod_claim_names(obj))
             if names and (_is_shut_down(obj) or lister.get(PODS, metadata["namespace"], metadata["name"]) is None):
                 yield from (f"claim/{metadata['namespace']}/{name}" for name in names)
         elif resource == CLASSES:
@@ -148,7 +148,7 @@ class VolumeProtectionController(Controller):
         else:
             prefix = f"claim/{metadata['namespace']}" if resource == CLAIMS else "volume"
             yield f"{prefix}/{metadata['name']}"
-            yield from (f"class/{name}" for name in attributes_class_names(obj))
+            yield from (f"class/{name}" for name in list_attributes_class_names(obj))
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         kind, _, rest = key.partition("/")

@@ -28,7 +28,7 @@ from kube32_sim.cluster.controller_manager import ControllerManager, create_reco
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
-from kube32_sim.kubelet.resume import local_nodes, running_nodes
+from kube32_sim.kubelet.resume import iter_running_nodes, list_local_nodes
 from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -79,7 +79,7 @@ class LocalKubelets:
         if self._options.boards:
             await self._ensure_kubelet_group().start()
         if self._resuming:
-            await self._ensure_kubelet_group().resume(running_nodes(self._store, self._clock.now()))
+            await self._ensure_kubelet_group().resume(iter_running_nodes(self._store, self._clock.now()))
         self._unsubscribe = self._store.subscribe(self._on_event, [NODE_RESOURCE])
         self._pending.update(
             (stored.name, None) for stored in self._store.list(NODE_RESOURCE) if _has_runs_as_annotation(stored)
@@ -103,7 +103,7 @@ class LocalKubelets:
     def _ensure_kubelet_group(self) -> KubeletGroup:
         if self._kubelets is None:
             options, client = self._options, self._client
-            nodes, node_types = local_nodes(options, self._store), self._profile.load_node_types()
+            nodes, node_types = list_local_nodes(options, self._store), self._profile.load_node_types()
             self._kubelets = KubeletGroup(
                 lambda name: client.with_identity(KUBELET, build_node_user(name), shared_results=True),
                 self._clock,

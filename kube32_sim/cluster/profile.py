@@ -129,9 +129,9 @@ def _load_upstream_node_lifecycle(now: Callable[[], float], timeouts: NodeTimeou
 
 
 def _load_builtin_node_types() -> Mapping[str, NodeType]:
-    from kube32_sim.kubelet.node_types import builtin_node_types
+    from kube32_sim.kubelet.node_types import get_builtin_node_types
 
-    return builtin_node_types()
+    return get_builtin_node_types()
 
 
 _UPSTREAM_ONLY = {

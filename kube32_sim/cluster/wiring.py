@@ -32,7 +32,7 @@ from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.kubelet.resume import local_nodes
+from kube32_sim.kubelet.resume import list_local_nodes
 from kube32_sim.kubelet.usage import simulate_usage
 from kube32_sim.options import OptionError, ServeOptions
 
@@ -259,7 +259,7 @@ class _LazySnapshotResource:
 
             options, deps = self._dependencies.options, self._dependencies
             computed = COMPUTED_RESOURCES if resolve_profile(options).api.computed_endpoints else ()
-            names = [name for name, _ in local_nodes(options, deps.registry.store)]
+            names = [name for name, _ in list_local_nodes(options, deps.registry.store)]
             max_bytes = options.limits.max_object_bytes
             profile = resolve_profile(options)
             self._snapshots = SnapshotResource(

@@ -255,7 +255,7 @@ def satisfies_affinity(affinity_info: PodAffinityInfo, node: Node) -> bool:
     return rules is None or not rules.reason(node)
 
 
-def affinity_sensitive_nodes(affinity: AffinityFilter) -> set[str]:
+def find_affinity_sensitive_nodes(affinity: AffinityFilter) -> set[str]:
     """Return the nodes whose affinity result can change when their own pods are evicted."""
     sensitive: set[str] = set()
     for topology, counts in [(topology, counts) for topology, counts, _ in affinity.blocked] + affinity.required:

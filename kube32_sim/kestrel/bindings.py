@@ -21,17 +21,17 @@ class Pod:
     node: Node | None = None
 
 
-def victim_sort_key(pod: Pod) -> tuple[int, int]:
+def get_victim_sort_key(pod: Pod) -> tuple[int, int]:
     """Return the sort key for choosing victims: lowest priority first, then newest."""
     return pod.spec.priority, -pod.seq
 
 
-def reschedule_sort_key(pod: Pod) -> tuple[int, int]:
+def get_reschedule_sort_key(pod: Pod) -> tuple[int, int]:
     """Return the sort key for rescheduling: highest priority first, then oldest."""
     return -pod.spec.priority, pod.seq
 
 
-def eviction_sort_key(pod: Pod) -> tuple[int, int]:
+def get_eviction_sort_key(pod: Pod) -> tuple[int, int]:
     """Return the sort key for evicting victims: lowest priority first, then oldest."""
     return pod.spec.priority, pod.seq
 
@@ -77,7 +77,7 @@ class Bindings:
         """Return a node's pods in victim selection order. The list is cached and must not be modified."""
         pods = self._sorted_pods.get(node)
         if pods is None:
-            pods = self._sorted_pods[node] = sorted(self._pods_on[node].values(), key=victim_sort_key)
+            pods = self._sorted_pods[node] = sorted(self._pods_on[node].values(), key=get_victim_sort_key)
         return pods
 
     def bind(self, pod: Pod, node: Node) -> None:

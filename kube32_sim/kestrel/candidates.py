@@ -15,7 +15,7 @@ from numpy.typing import NDArray
 
 from kube32_sim.kestrel.affinity import AffinityFilter
 from kube32_sim.kestrel.bindings import Bindings, Pod
-from kube32_sim.kestrel.columns import MAX_INSERTED_ROWS, Mask, NodeColumns, in_safe_range
+from kube32_sim.kestrel.columns import MAX_INSERTED_ROWS, Mask, NodeColumns, are_in_safe_range
 from kube32_sim.kestrel.models import PreemptionCost
 
 Matrix = NDArray[np.int64]
@@ -97,7 +97,7 @@ class CandidateIndex:
         pods = pods[: self._width]
         count = len(pods)
         priorities = [pod.spec.priority for pod in pods]
-        if pods and not in_safe_range((priorities[0], priorities[-1])):
+        if pods and not are_in_safe_range((priorities[0], priorities[-1])):
             self._overflowing.add(name)
             return
         self._overflowing.discard(name)
@@ -112,7 +112,7 @@ class CandidateIndex:
     def supports(self, pod: Pod) -> bool:
         """Refresh the index, and return whether all priorities are safe for 64-bit arithmetic."""
         self._refresh()
-        return not self._overflowing and in_safe_range((pod.spec.priority,))
+        return not self._overflowing and are_in_safe_range((pod.spec.priority,))
 
     def lower_bounds(self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]) -> Iterator[PreemptionCost]:
         """Return an iterator over lower bounds on each node's preemption cost, in ascending order.

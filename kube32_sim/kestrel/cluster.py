@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from kube32_sim.kestrel.affinity import build_affinity_filter
-from kube32_sim.kestrel.bindings import Bindings, Pod, eviction_sort_key, reschedule_sort_key
+from kube32_sim.kestrel.bindings import Bindings, Pod, get_eviction_sort_key, get_reschedule_sort_key
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.policies import KESTREL, SchedulingPolicy
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
@@ -45,7 +45,7 @@ class Cluster:
 
     def pending(self) -> list[Pod]:
         """Return the evicted pods that are waiting for a node, by priority and then age."""
-        return sorted(self._pending.values(), key=reschedule_sort_key)
+        return sorted(self._pending.values(), key=get_reschedule_sort_key)
 
     def add_node(self, node: Node) -> None:
         self._bindings.add_node(node)
@@ -102,13 +102,13 @@ class Cluster:
 
     def _preempt(self, pod: Pod, node: Node, victims: Iterable[Pod]) -> tuple[Pod, ...]:
         """Evict the victims, bind the pod, and reschedule the victims without preemption. Return the victims."""
-        victims = sorted(victims, key=eviction_sort_key)
+        victims = sorted(victims, key=get_eviction_sort_key)
         for victim in victims:
             self._bindings.unbind(victim)
             self.log.append(f"evict {victim.name} {node.name} for {pod.name}")
         self.evictions += len(victims)
         self._bind(pod, node)
-        for victim in sorted(victims, key=reschedule_sort_key):
+        for victim in sorted(victims, key=get_reschedule_sort_key):
             new_node = self.find_best_node(victim)
             if new_node is not None:
                 self._bind(victim, new_node)

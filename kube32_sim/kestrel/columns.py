@@ -1,7 +1,7 @@
 """Filter and score all nodes at once with NumPy arrays.
 
-Rows are sorted by node name, so `argmax` breaks ties like `score.rank_key`. Values are 64-bit integers; callers must
-check `NodeColumns.supports` to rule out overflow.
+Rows are sorted by node name, so `argmax` breaks ties like `score.build_rank_key`. Values are 64-bit integers; callers
+must check `NodeColumns.supports` to rule out overflow.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from kube32_sim.kestrel.filters import (
     REASON_NODE_NAME,
     REASON_NODE_SELECTOR,
     REASON_TAINT,
+    compute_free_percentages,
     find_untolerated_taint,
-    free_percentages,
 )
 from kube32_sim.kestrel.models import ZONE, Node, Request, Taint
 from kube32_sim.kestrel.nodes import NodeTable
-from kube32_sim.kestrel.score import mean, percent_of
+from kube32_sim.kestrel.score import compute_mean, compute_percent
 
 MAX_SAFE_AMOUNT = 2**54
 """Largest amount for which the sum of two differences, each multiplied by 100, fits in 64 bits.
@@ -39,16 +39,16 @@ Mask = NDArray[np.bool_]
 IntArray = NDArray[np.int64]
 
 
-def in_safe_range(amounts: Iterable[int]) -> bool:
+def are_in_safe_range(amounts: Iterable[int]) -> bool:
     return all(-MAX_SAFE_AMOUNT <= amount <= MAX_SAFE_AMOUNT for amount in amounts)
 
 
-def _percent_of_allocatable(free: IntArray, divisors: IntArray, minimums: IntArray) -> IntArray:
-    """Apply `score.percent_of_allocatable` to each row.
+def _compute_percent_of_allocatable(free: IntArray, divisors: IntArray, minimums: IntArray) -> IntArray:
+    """Apply `score.compute_percent_of_allocatable` to each row.
 
     A row with nothing allocatable has a huge divisor and a minimum of 100, which is faster than masking it.
     """
-    percentages: IntArray = np.maximum(percent_of(free, divisors), minimums)
+    percentages: IntArray = np.maximum(compute_percent(free, divisors), minimums)
     return percentages
 
 
@@ -139,7 +139,7 @@ class NodeColumns:
             self._write_row(row, node)
 
     def _write_row(self, row: int, node: Node) -> None:
-        if not (in_safe_range(node.free) and in_safe_range(node.capacity + node.allocatable)):
+        if not (are_in_safe_range(node.free) and are_in_safe_range(node.capacity + node.allocatable)):
             self._overflowing.add(node.name)
             return
         self._overflowing.discard(node.name)
@@ -168,7 +168,7 @@ class NodeColumns:
 
     def supports(self, request: Request) -> bool:
         """Return whether the request and all nodes are safe for 64-bit arithmetic."""
-        return not self._overflowing and in_safe_range(request.amounts)
+        return not self._overflowing and are_in_safe_range(request.amounts)
 
     def choose(self, request: Request, affinity: AffinityFilter | None = None) -> tuple[int, Node] | None:
         """Return the highest score and its node, or None if no node is feasible."""
@@ -193,7 +193,7 @@ class NodeColumns:
 
     def _score_feasible_nodes(self, request: Request, affinity: AffinityFilter | None) -> IntArray:
         """Return each node's score, or INFEASIBLE_SCORE if a filter rejects it."""
-        rejected = self._static_rejections(request).copy()
+        rejected = self._get_static_rejections(request).copy()
         if affinity is not None:
             self._apply_affinity(rejected, affinity)
         for index, minimum, _ in request.checks:
@@ -207,18 +207,22 @@ class NodeColumns:
         remaining = self.free[first] - amounts[first], self.free[second] - amounts[second]
         scores: IntArray
         if self._policy.scores_by_allocatable:
-            scores = mean(*map(_percent_of_allocatable, remaining, self._allocatable, self._min_percent))
+            scores = compute_mean(
+                *map(_compute_percent_of_allocatable, remaining, self._allocatable, self._min_percent)
+            )
             return scores
-        scores = mean(percent_of(remaining[0], self._capacity[0]), percent_of(remaining[1], self._capacity[1]))
+        scores = compute_mean(
+            compute_percent(remaining[0], self._capacity[0]), compute_percent(remaining[1], self._capacity[1])
+        )
         for name, node in self._zero_capacity.items():
-            scores[self.rows[name]] = mean(*free_percentages(self._policy, request, node))
+            scores[self.rows[name]] = compute_mean(*compute_free_percentages(self._policy, request, node))
         return scores
 
     def reasons(self, request: Request, affinity: AffinityFilter | None = None) -> Counter[str]:
         """Count the rejected nodes by the reason of their first failing filter."""
         reasons = Counter(self._table.unschedulable_counts)
         remaining = ~self._unschedulable
-        for reason, fails in self._static_filters(request):
+        for reason, fails in self._run_static_filters(request):
             reasons[reason] += int(np.count_nonzero(remaining & fails))
             remaining &= ~fails
         for index, minimum, reason in request.checks:
@@ -231,10 +235,10 @@ class NodeColumns:
         return Counter({reason: count for reason, count in reasons.items() if reason and count})
 
     def static_feasibility_mask(self, request: Request) -> Mask:
-        mask: Mask = ~self._static_rejections(request)
+        mask: Mask = ~self._get_static_rejections(request)
         return mask
 
-    def _static_rejections(self, request: Request) -> Mask:
+    def _get_static_rejections(self, request: Request) -> Mask:
         """Return the cached, read-only mask of nodes that fail a filter regardless of their pods."""
         key = request[2:]
         mask = self._static_masks.get(key)
@@ -242,25 +246,25 @@ class NodeColumns:
             if len(self._static_masks) >= MAX_CACHED_MASKS:
                 self._static_masks.clear()
             mask = self._unschedulable.copy()
-            for _, fails in self._static_filters(request):
+            for _, fails in self._run_static_filters(request):
                 mask |= fails
             self._static_masks[key] = mask
         return mask
 
-    def _static_filters(self, request: Request) -> Iterator[tuple[str, Mask]]:
+    def _run_static_filters(self, request: Request) -> Iterator[tuple[str, Mask]]:
         """Yield (reason, mask of rejected nodes) for the node name, node selector and taint filters.
 
-        The order matches `filters.static_rejection_reason`. Callers check for unschedulable nodes separately.
+        The order matches `filters.find_static_rejection_reason`. Callers check for unschedulable nodes separately.
         """
         if request.node_name:
             yield REASON_NODE_NAME, ~self.mask_of(name for name in [request.node_name] if name in self.rows)
         for item in request.selector:
-            yield REASON_NODE_SELECTOR, ~self._label_mask(item)
+            yield REASON_NODE_SELECTOR, ~self._get_label_mask(item)
         if self._policy.taints and self._taints.keys() != {()}:
             fails = [find_untolerated_taint(taints, request.tolerations) is not None for taints in self._taints]
             yield REASON_TAINT, np.array(fails, np.bool_)[self._taint_ids]
 
-    def _label_mask(self, item: tuple[str, str]) -> Mask:
+    def _get_label_mask(self, item: tuple[str, str]) -> Mask:
         mask = self._label_masks.get(item)
         if mask is None:
             if len(self._label_masks) >= MAX_CACHED_MASKS:
@@ -271,15 +275,15 @@ class NodeColumns:
     def _apply_affinity(self, rejected: Mask, affinity: AffinityFilter) -> None:
         for topology, counts, _ in affinity.blocked:
             if topology == ZONE:
-                rejected |= self._in_zones(counts.zones)
+                rejected |= self._select_nodes_in_zones(counts.zones)
             else:
-                rejected[self._rows_of(counts.nodes())] = True
+                rejected[self._get_rows(counts.nodes())] = True
         self._apply_required_affinity(rejected, affinity)
 
     def _apply_required_affinity(self, rejected: Mask, affinity: AffinityFilter) -> None:
         for topology, counts in affinity.required:
             if topology == ZONE:
-                rejected |= ~self._in_zones(counts.zones)
+                rejected |= ~self._select_nodes_in_zones(counts.zones)
             else:
                 rejected |= ~self.mask_of(counts.nodes())
 
@@ -288,14 +292,14 @@ class NodeColumns:
         rejected = np.zeros(len(self.names), np.bool_)
         for topology, counts, _ in affinity.blocked:
             if topology == ZONE:
-                blocked = self._in_zones(counts.zones)
+                blocked = self._select_nodes_in_zones(counts.zones)
                 sole_blockers = [self.rows[next(iter(nodes))] for nodes in counts.zones.values() if len(nodes) == 1]
                 blocked[sole_blockers] = False
                 rejected |= blocked
         self._apply_required_affinity(rejected, affinity)
         return rejected
 
-    def _in_zones(self, zones: Mapping[str, object]) -> Mask:
+    def _select_nodes_in_zones(self, zones: Mapping[str, object]) -> Mask:
         flags = np.zeros(len(self._zones), np.bool_)
         flags[[self._zones[zone] for zone in zones]] = True
         mask: Mask = flags[self._zone_ids]
@@ -303,8 +307,8 @@ class NodeColumns:
 
     def mask_of(self, names: Iterable[str]) -> Mask:
         mask = np.zeros(len(self.names), np.bool_)
-        mask[self._rows_of(names)] = True
+        mask[self._get_rows(names)] = True
         return mask
 
-    def _rows_of(self, names: Iterable[str]) -> list[int]:
+    def _get_rows(self, names: Iterable[str]) -> list[int]:
         return list(map(self.rows.__getitem__, names))

@@ -6,7 +6,12 @@ from collections.abc import Iterable, Mapping
 
 from kube32_sim.kestrel.models import Labels, Node, Request, Taint, Toleration
 from kube32_sim.kestrel.policies import SchedulingPolicy
-from kube32_sim.kestrel.score import mean, percent_of_allocatable, percent_or_zero, rank_key
+from kube32_sim.kestrel.score import (
+    build_rank_key,
+    compute_mean,
+    compute_percent_of_allocatable,
+    compute_percent_or_zero,
+)
 
 REASON_NODE_NAME = "node(s) didn't match the requested node name"
 REASON_NODE_SELECTOR = "node(s) didn't match Pod's node affinity/selector"
@@ -36,7 +41,7 @@ def find_untolerated_taint(taints: Iterable[Taint], tolerations: tuple[Toleratio
     return None
 
 
-def static_rejection_reason(policy: SchedulingPolicy, request: Request, node: Node) -> str:
+def find_static_rejection_reason(policy: SchedulingPolicy, request: Request, node: Node) -> str:
     """Return the reason for rejecting a node regardless of its pods, or "". `NodeColumns` mirrors this."""
     if node.unschedulable_reason:
         return node.unschedulable_reason
@@ -50,10 +55,10 @@ def static_rejection_reason(policy: SchedulingPolicy, request: Request, node: No
 
 
 def passes_static_filters(policy: SchedulingPolicy, request: Request, node: Node) -> bool:
-    return not static_rejection_reason(policy, request, node)
+    return not find_static_rejection_reason(policy, request, node)
 
 
-def insufficient_resource_reason(request: Request, node: Node) -> str:
+def find_insufficient_resource_reason(request: Request, node: Node) -> str:
     """Return the reason for the first resource that the node lacks, or "" if the request fits."""
     free = node.free
     for index, minimum, reason in request.checks:
@@ -64,26 +69,30 @@ def insufficient_resource_reason(request: Request, node: Node) -> str:
 
 def evaluate_node(policy: SchedulingPolicy, request: Request, node: Node) -> int | str:
     """Return the node's score, or the reason of its first failing filter."""
-    reason = static_rejection_reason(policy, request, node) or insufficient_resource_reason(request, node)
-    return reason or mean(*free_percentages(policy, request, node))
+    reason = find_static_rejection_reason(policy, request, node) or find_insufficient_resource_reason(request, node)
+    return reason or compute_mean(*compute_free_percentages(policy, request, node))
 
 
-def free_percentages(policy: SchedulingPolicy, request: Request, node: Node) -> tuple[int, int]:
+def compute_free_percentages(policy: SchedulingPolicy, request: Request, node: Node) -> tuple[int, int]:
     """Return the percentages of the two scored resources that would remain free after binding."""
     first, second = policy.scored_indexes
     free, requested = node.free, request.amounts
     share, total = (
-        (percent_of_allocatable, node.allocatable) if policy.scores_by_allocatable else (percent_or_zero, node.capacity)
+        (compute_percent_of_allocatable, node.allocatable)
+        if policy.scores_by_allocatable
+        else (compute_percent_or_zero, node.capacity)
     )
     return share(free[first] - requested[first], total[first]), share(free[second] - requested[second], total[second])
 
 
 def rank_fitting_nodes(policy: SchedulingPolicy, request: Request, nodes: Iterable[Node]) -> list[tuple[int, str]]:
-    """Return the `rank_key` of each node that has enough free resources. No other filter is applied."""
+    """Return the rank key of each node that has enough free resources. No other filter is applied."""
     for index, minimum, _ in request.checks:
         nodes = [node for node in nodes if node.free[index] >= minimum]
     if policy.scores_by_allocatable:
-        return [rank_key(node.name, mean(*free_percentages(policy, request, node))) for node in nodes]
+        return [
+            build_rank_key(node.name, compute_mean(*compute_free_percentages(policy, request, node))) for node in nodes
+        ]
     first, second = policy.scored_indexes
     first_amount, second_amount = request.amounts[first], request.amounts[second]
     keys = []

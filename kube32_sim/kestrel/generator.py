@@ -114,7 +114,7 @@ class GroupTerms:
         return terms
 
 
-def fingerprint(values: Iterable[tuple[str, str]]) -> str:
+def compute_fingerprint(values: Iterable[tuple[str, str]]) -> str:
     """Return the hex SHA-256 digest of the lines `<pod>=<value>`."""
     digest = hashlib.sha256()
     for pod, value in values:

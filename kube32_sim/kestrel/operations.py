@@ -8,7 +8,7 @@ from typing import Any
 from kube32_sim.kestrel import generator
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.cluster import Cluster
-from kube32_sim.kestrel.generator import InvalidParamsError, fingerprint
+from kube32_sim.kestrel.generator import InvalidParamsError, compute_fingerprint
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
 
 ProgressCallback = Callable[[int], None]  # receives the number of steps completed since the last call
@@ -161,8 +161,8 @@ class OperationRunner:
             "unschedulable": params.count - bound,
             "evictions": cluster.evictions - evictions,
             "pending": len(cluster.pending()),
-            "digest": fingerprint(results),
-            "final": fingerprint(
+            "digest": compute_fingerprint(results),
+            "final": compute_fingerprint(
                 (name, "-" if result == UNSCHEDULABLE else self.where(name)) for name, result in results
             ),
         }

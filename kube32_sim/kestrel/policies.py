@@ -20,7 +20,7 @@ class SchedulingPolicy:
         fitted: Resources that must fit, in the order of the checks and of every `Amounts` tuple.
         scored: The two resources whose free percentages determine the score.
         defaults: Amounts to assume for resources that a pod does not request.
-        scores_by_allocatable: Compute the percentages with `score.percent_of_allocatable` instead of from capacity.
+        scores_by_allocatable: Use `score.compute_percent_of_allocatable` instead of percentages of capacity.
     """
 
     name: str

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from kube32_sim.kestrel.affinity import (
     AffinityFilter,
     PodAffinityInfo,
-    affinity_sensitive_nodes,
     build_affinity_filter,
+    find_affinity_sensitive_nodes,
     satisfies_affinity,
 )
 from kube32_sim.kestrel.bindings import Bindings, Pod
@@ -41,7 +41,7 @@ class PreemptionEvaluator:
     def find_preemption(self, pod: Pod) -> tuple[Node, list[Pod]] | None:
         """Return the node with the lowest preemption cost and its victims, or None if preemption cannot help."""
         rules = build_affinity_filter(pod.affinity_info) if self._policy.affinity else None
-        sensitive = affinity_sensitive_nodes(rules) if rules is not None else set()
+        sensitive = find_affinity_sensitive_nodes(rules) if rules is not None else set()
         conflicts_with = cache(rules.conflicts_with) if rules is not None else lambda other: False
         deferred: list[PreemptionCost] = []
         best: Candidate | None = None

@@ -8,7 +8,7 @@ from heapq import heapify, heappop, heappush
 from kube32_sim.kestrel.filters import evaluate_node
 from kube32_sim.kestrel.models import Node, Request
 from kube32_sim.kestrel.nodes import NodeTable
-from kube32_sim.kestrel.score import rank_key
+from kube32_sim.kestrel.score import build_rank_key
 
 
 class Ranking:
@@ -73,7 +73,9 @@ class Ranking:
         self._rebuild_heap()
 
     def _rebuild_heap(self) -> None:
-        self._heap = [rank_key(name, value) for name, value in self._results.items() if not isinstance(value, str)]
+        self._heap = [
+            build_rank_key(name, value) for name, value in self._results.items() if not isinstance(value, str)
+        ]
         heapify(self._heap)
 
     def _update(self, name: str) -> None:
@@ -87,6 +89,6 @@ class Ranking:
         if isinstance(new, str):
             self._reasons[new] += 1
         elif new != old:
-            heappush(self._heap, rank_key(name, new))
+            heappush(self._heap, build_rank_key(name, new))
             if len(self._heap) > 2 * len(self._results) + 64:
                 self._rebuild_heap()

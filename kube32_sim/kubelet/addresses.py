@@ -18,7 +18,7 @@ MACHINE_CIDR_COUNT = 16384  # /24 subnets in 100.64.0.0/10
 _BOARD_PREFIXES = [NODE_PREFIX, *(f"{name}-" for name in BOARDS if name != LINUX)]
 
 
-def node_cidr_index(name: str, *, linux: bool = False) -> int:
+def compute_node_cidr_index(name: str, *, linux: bool = False) -> int:
     """Return a node's subnet index: 0 to 32767 for boards, and the next 16384 values for Linux nodes.
 
     A node named `linux-N` counts as a Linux node even if `linux` is false.
@@ -35,11 +35,11 @@ def node_cidr_index(name: str, *, linux: bool = False) -> int:
     return (zlib.crc32(prefix.encode()) + number) % BOARD_CIDR_COUNT
 
 
-def node_ip(cidr_index: int) -> str:
+def format_node_ip(cidr_index: int) -> str:
     return f"172.16.{cidr_index // 250}.{cidr_index % 250 + 1}"
 
 
-def pod_cidr(cidr_index: int) -> str:
+def format_pod_cidr(cidr_index: int) -> str:
     if cidr_index >= BOARD_CIDR_COUNT:
         machine = cidr_index - BOARD_CIDR_COUNT
         return f"100.{64 + machine // 256}.{machine % 256}.0/24"
@@ -48,6 +48,6 @@ def pod_cidr(cidr_index: int) -> str:
 
 def allocate_pod_ip(cidr_index: int, in_use: Container[str]) -> str:
     """Return the lowest free address in a node's subnet. Pods beyond the 254th share the last address."""
-    prefix = pod_cidr(cidr_index).removesuffix("0/24")
+    prefix = format_pod_cidr(cidr_index).removesuffix("0/24")
     free = (f"{prefix}{host}" for host in range(1, 255))
     return next((address for address in free if address not in in_use), f"{prefix}254")

@@ -82,7 +82,7 @@ class ResourceLedger:
 
     def restore(self, pod: JsonObject) -> Grant:
         """Return the grant of a pod that is already running, without checking or adding it."""
-        return Grant(compute_effective_pod_requests(pod["spec"], _container_requests, {}))
+        return Grant(compute_effective_pod_requests(pod["spec"], _get_container_requests, {}))
 
     def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
         """Return the resources to grant to a new pod, or a rejection if it does not fit. Nothing is reserved.
@@ -93,7 +93,7 @@ class ResourceLedger:
         for name, requested in sorted(grant.amounts.items()):
             if requested > 0 and name not in IGNORED_RESOURCES:
                 used = self._used.get(name, 0)
-                capacity = self._total[name] if name in self._total else _advertised_amount(node or {}, name)
+                capacity = self._total[name] if name in self._total else _get_advertised_amount(node or {}, name)
                 if requested + used > capacity:
                     return build_out_of_resource_rejection(name, requested, used, capacity)
         return grant
@@ -120,7 +120,7 @@ class BoardLedger(ResourceLedger):
                     "memory", needed, self._used.get(name, 0), self._total.get(name, 0)
                 )
         for name, needed in memory.items():
-            if needed > self._free_amount(name):
+            if needed > self._compute_free_amount(name):
                 message = f"the pod needs {-(-needed // KIB)}Ki of {name}, which is more than the node has free"
                 return Rejection(INSUFFICIENT_MEMORY, message)
         claims = read_claims(pod["spec"])
@@ -144,12 +144,12 @@ class BoardLedger(ResourceLedger):
             free[name] -= free[name] % KIB
         return free
 
-    def _free_amount(self, name: str) -> int:
+    def _compute_free_amount(self, name: str) -> int:
         return self._total.get(name, 0) - self._used.get(name, 0)
 
     def _compute_memory_usage(self, spec: JsonObject) -> Amounts:
         """Return the bytes that a pod takes from memory and from PSRAM."""
-        memory, psram = _memory_requests(spec)
+        memory, psram = _get_memory_requests(spec)
         if PSRAM not in self._total:
             return {"memory": max(memory, psram)}
         if self._node_type.chip is not None and self._node_type.chip.shared_pool:
@@ -162,8 +162,10 @@ class BoardLedger(ResourceLedger):
         chip, metadata = self._node_type.chip, pod["metadata"]
         if chip is None:
             for name, count in () if running else claims.totals().items():
-                if count > self._free_amount(name):
-                    raise FirewallError(f"Insufficient {name}: requested {count}, available {self._free_amount(name)}")
+                if count > self._compute_free_amount(name):
+                    raise FirewallError(
+                        f"Insufficient {name}: requested {count}, available {self._compute_free_amount(name)}"
+                    )
             return Grant({**memory, **claims.totals()})
         allocator = UnitAllocator(self._node_type.name, chip, self._owners, running=running)
         counts = allocator.allocate(claims, get_annotations(pod))
@@ -175,7 +177,7 @@ def create_ledger(node_type: NodeType) -> ResourceLedger:
     return BoardLedger(node_type) if node_type.reports_free else ResourceLedger(node_type)
 
 
-def grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
+def get_grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
     """Return a sort key that orders running pods for restoring their resource grants, oldest first.
 
     Pods that request GPIOs or ADC channels by count come last, so that they cannot take a pin or channel that another
@@ -185,7 +187,7 @@ def grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
     return "esp32.io/gpio" in counted or "esp32.io/adc" in counted, (pod.get("status") or {}).get("startTime") or ""
 
 
-def board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -> Amounts:
+def compute_board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -> Amounts:
     """Return the total resources that the given running pods use on a board.
 
     Without `node_type`, the pins that their buses occupy are unknown and are not counted.
@@ -195,7 +197,7 @@ def board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -
         if ledger is not None:
             amounts = ledger.restore(pod).amounts
         else:
-            memory, psram = _memory_requests(pod["spec"])
+            memory, psram = _get_memory_requests(pod["spec"])
             amounts = {"memory": memory, PSRAM: psram, **read_claims(pod["spec"]).totals()}
         for name, amount in amounts.items():
             used[name] = used.get(name, 0) + amount
@@ -211,7 +213,7 @@ def check_image(pod: JsonObject) -> Rejection | None:
     return Rejection(IMAGE_ERROR, f"image {image}: not found, because boards cannot pull from a registry; {remedy}")
 
 
-def _memory_requests(spec: JsonObject) -> tuple[int, int]:
+def _get_memory_requests(spec: JsonObject) -> tuple[int, int]:
     """Return a pod's memory (its limit, else its request, else one Wasm page) and its PSRAM request."""
     limit = request = psram = 0
     for container in spec.get("containers") or ():
@@ -223,11 +225,11 @@ def _memory_requests(spec: JsonObject) -> tuple[int, int]:
     return limit or request or WASM_PAGE, psram
 
 
-def _container_requests(container: JsonObject) -> Amounts:
+def _get_container_requests(container: JsonObject) -> Amounts:
     return {name: parse_amount(text) for name, text in get_container_requests_or_limits(container).items()}
 
 
-def _advertised_amount(node: JsonObject, name: str) -> int:
+def _get_advertised_amount(node: JsonObject, name: str) -> int:
     status = node.get("status") or {}
     return parse_amount((status.get("allocatable") or {}).get(name) or (status.get("capacity") or {}).get(name))
 

@@ -17,8 +17,8 @@ from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_fre
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.apis.sim.annotations import RUNS_AS
-from kube32_sim.kubelet.admission import IGNORED_RESOURCES, board_usage
-from kube32_sim.kubelet.node_types import PSRAM, NodeType, builtin_node_types, node_type_of
+from kube32_sim.kubelet.admission import IGNORED_RESOURCES, compute_board_usage
+from kube32_sim.kubelet.node_types import PSRAM, NodeType, get_builtin_node_types, node_type_of
 
 
 @dataclass(frozen=True)
@@ -59,14 +59,14 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ())
     if reports_free_resources(node):
         running = (pod for pod in pods if not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}))
         reported = parse_runs_as_annotation(orjson.dumps(allocatable).decode(), node)
-        for name, used in board_usage(running, reported).items():
+        for name, used in compute_board_usage(running, reported).items():
             if name in allocatable and used:
                 total = quantity.value(allocatable[name]) + used
                 allocatable[name] = str(min(total, quantity.value(capacity[name])) if name in capacity else total)
     return orjson.dumps(allocatable).decode()
 
 
-def annotated_node_type(node: JsonObject) -> NodeType | None:
+def get_annotated_node_type(node: JsonObject) -> NodeType | None:
     """Return the node type in the runs-as annotation, or None if it is missing or invalid."""
     return parse_runs_as_annotation((node["metadata"].get("annotations") or {}).get(RUNS_AS, ""), node)
 
@@ -74,7 +74,7 @@ def annotated_node_type(node: JsonObject) -> NodeType | None:
 def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
     """Parse a runs-as annotation value into a node type. Return None if it is invalid."""
     own_type = node_type_of(node)
-    named = own_type if own_type and own_type.name == text else builtin_node_types().get(text)
+    named = own_type if own_type and own_type.name == text else get_builtin_node_types().get(text)
     if named is not None:
         return named.with_role_of(node)
     allocatable = _parse_amounts(text)
@@ -91,7 +91,7 @@ def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
     return ImportedNodeType(
         name=own_type.name if own_type else "imported",
         chip=chip,
-        host_ip=_host_ip(status),
+        host_ip=_get_host_ip(status),
         is_board=is_board,
         total=total or allocatable,
         allocatable_amounts={name: amount for name, amount in allocatable.items() if name not in IGNORED_RESOURCES},
@@ -105,6 +105,6 @@ def _parse_amounts(text: str) -> Amounts | None:
         return None
 
 
-def _host_ip(status: JsonObject) -> str:
+def _get_host_ip(status: JsonObject) -> str:
     addresses = status.get("addresses") or ()
     return next((str(address.get("address")) for address in addresses if address.get("type") == "InternalIP"), "")

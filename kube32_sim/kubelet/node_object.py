@@ -48,7 +48,7 @@ _FACTORY_FIRMWARE = {
 }
 
 
-def node_labels(name: str, node_type: NodeType) -> dict[str, str]:
+def build_node_labels(name: str, node_type: NodeType) -> dict[str, str]:
     """Return the labels that a kubelet sets on its Node."""
     labels = {"kubernetes.io/hostname": name, "kubernetes.io/arch": node_type.arch, **node_type.labels}
     if node_type.chip is None:
@@ -57,7 +57,7 @@ def node_labels(name: str, node_type: NodeType) -> dict[str, str]:
     return labels | {BOARD_LABEL: node_type.name, role: "", "kube32.io/simulator": "true"}
 
 
-def _node_annotations(node_type: NodeType) -> dict[str, str]:
+def _build_node_annotations(node_type: NodeType) -> dict[str, str]:
     definition = {BOARD_DEFINITION: node_type.definition} if node_type.definition else {}
     return _FACTORY_FIRMWARE | definition if node_type.chip else {}
 
@@ -67,9 +67,9 @@ def build_metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
     meta = node["metadata"]
     labels, annotations = meta.get("labels") or {}, meta.get("annotations") or {}
     previous = node_type_of(node)
-    old = node_labels(meta["name"], previous) if previous else {}
-    new_labels = {key: None for key in old if labels.get(key) == old[key]} | node_labels(meta["name"], node_type)
-    new_annotations = dict.fromkeys((*_FACTORY_FIRMWARE, BOARD_DEFINITION)) | _node_annotations(node_type)
+    old = build_node_labels(meta["name"], previous) if previous else {}
+    new_labels = {key: None for key in old if labels.get(key) == old[key]} | build_node_labels(meta["name"], node_type)
+    new_annotations = dict.fromkeys((*_FACTORY_FIRMWARE, BOARD_DEFINITION)) | _build_node_annotations(node_type)
     if node_type.chip:  # Installed firmware survives a restart.
         new_annotations |= {key: annotations[key] for key in _FACTORY_FIRMWARE if key in annotations}
     patch = {
@@ -99,12 +99,12 @@ def build_full_status_patch(node: JsonObject, node_type: NodeType, free: Mapping
 
 def build_node(name: str, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
     """Build the Node object that a kubelet registers."""
-    metadata = {"name": name, "labels": node_labels(name, node_type)}
+    metadata = {"name": name, "labels": build_node_labels(name, node_type)}
     spec: JsonObject = {"providerID": f"{PROVIDER}{node_type.name}/{name}"}
     if node_type.chip:
-        metadata["annotations"] = _node_annotations(node_type)
+        metadata["annotations"] = _build_node_annotations(node_type)
     else:
-        cidr = addresses.pod_cidr(addresses.node_cidr_index(name, linux=True))
+        cidr = addresses.format_pod_cidr(addresses.compute_node_cidr_index(name, linux=True))
         spec |= {"podCIDR": cidr, "podCIDRs": [cidr]}
     status = build_node_status(name, node_type, free, None, now)
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
@@ -116,21 +116,23 @@ def build_node_status(
     """Build the full node status, preserving the transition times of unchanged conditions in `node`."""
     status: JsonObject = {
         "capacity": _format_resources(node_type, node_type.capacity()),
-        "addresses": [{"type": "InternalIP", "address": addresses.node_ip(addresses.node_cidr_index(name))}],
+        "addresses": [
+            {"type": "InternalIP", "address": addresses.format_node_ip(addresses.compute_node_cidr_index(name))}
+        ],
         "daemonEndpoints": {"kubeletEndpoint": {"Port": 7000 if node_type.chip else 10250}},
         "nodeInfo": _preserve_boot_id(_BOARD_INFO if node_type.chip else _build_linux_info(name, node_type), node),
         **build_heartbeat_patch(node_type, free, node, now),
     }
     if node_type.chip is None:
         status["addresses"].append({"type": "Hostname", "address": name})
-    elif "FirmwareUpdate" not in _conditions_by_type(node):
+    elif "FirmwareUpdate" not in _index_conditions_by_type(node):
         status["conditions"].append(
             {"type": "FirmwareUpdate", "status": "False", "reason": "UpToDate", "message": "firmware is up to date"}
         )
     return status
 
 
-def heartbeat_conditions(node_type: NodeType, free: Mapping[str, int]) -> tuple[Condition, ...]:
+def build_heartbeat_conditions(node_type: NodeType, free: Mapping[str, int]) -> tuple[Condition, ...]:
     """Return the conditions that a kubelet reports with each heartbeat."""
     if not node_type.reports_free:
         return _LINUX_CONDITIONS
@@ -138,7 +140,7 @@ def heartbeat_conditions(node_type: NodeType, free: Mapping[str, int]) -> tuple[
     return _FULL_BOARD_CONDITIONS if full else _BOARD_CONDITIONS
 
 
-def _conditions_by_type(node: JsonObject | None) -> dict[str, JsonObject]:
+def _index_conditions_by_type(node: JsonObject | None) -> dict[str, JsonObject]:
     return {item.get("type"): item for item in ((node or {}).get("status") or {}).get("conditions") or ()}
 
 
@@ -146,7 +148,7 @@ def build_heartbeat_patch(
     node_type: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float
 ) -> JsonObject:
     """Build a strategic merge patch of the node status with allocatable resources and conditions."""
-    before = _conditions_by_type(node)
+    before = _index_conditions_by_type(node)
     return {
         "allocatable": _format_resources(node_type, free),
         "conditions": [
@@ -156,14 +158,14 @@ def build_heartbeat_patch(
                 "reason": reason,
                 "message": message,
                 "lastHeartbeatTime": format_rfc3339(now),
-                "lastTransitionTime": _transition_time(before.get(kind), status, now),
+                "lastTransitionTime": _get_transition_time(before.get(kind), status, now),
             }
-            for kind, status, reason, message in heartbeat_conditions(node_type, free)
+            for kind, status, reason, message in build_heartbeat_conditions(node_type, free)
         ],
     }
 
 
-def extended_capacity_changes(old: JsonObject, new: JsonObject) -> dict[str, str | None]:
+def find_extended_capacity_changes(old: JsonObject, new: JsonObject) -> dict[str, str | None]:
     """Return the new capacity of each extended resource whose capacity changed while its allocatable amount did not.
 
     A resource that was removed maps to None.
@@ -180,7 +182,7 @@ def extended_capacity_changes(old: JsonObject, new: JsonObject) -> dict[str, str
     }
 
 
-def last_report_time(node: JsonObject, node_type: NodeType, free: Mapping[str, int]) -> str:
+def get_last_report_time(node: JsonObject, node_type: NodeType, free: Mapping[str, int]) -> str:
     """Return the Node's last heartbeat timestamp, or "" if it has none or its status is outdated.
 
     The status is outdated if reporting `free` as allocatable would change more than the heartbeat times.
@@ -195,7 +197,7 @@ def last_report_time(node: JsonObject, node_type: NodeType, free: Mapping[str, i
     return timestamp if same and all(condition in conditions for condition in expected["conditions"]) else ""
 
 
-def _transition_time(before: JsonObject | None, status: str, now: float) -> str:
+def _get_transition_time(before: JsonObject | None, status: str, now: float) -> str:
     if before is not None and before.get("status") == status and before.get("lastTransitionTime"):
         return str(before["lastTransitionTime"])
     return format_rfc3339(now)
@@ -248,7 +250,7 @@ def _preserve_boot_id(info: JsonObject, node: JsonObject | None) -> JsonObject:
     return info | ({"bootID": reported["bootID"]} if same else {})
 
 
-def boot_id(name: str, now: float) -> str:
+def derive_boot_id(name: str, now: float) -> str:
     """Derive a boot ID from the node name and boot time."""
     return _format_uuid(hashlib.sha256(f"{name} booted {format_rfc3339_micro(now)}".encode()).hexdigest())
 

@@ -19,16 +19,16 @@ from kube32_sim.client.runtime.controller import Emit, object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node_object import (
     LEASE_NAMESPACE,
-    boot_id,
     build_full_status_patch,
+    build_heartbeat_conditions,
     build_heartbeat_patch,
     build_lease,
     build_lease_spec,
     build_metadata_patch,
     build_node,
-    extended_capacity_changes,
-    heartbeat_conditions,
-    last_report_time,
+    derive_boot_id,
+    find_extended_capacity_changes,
+    get_last_report_time,
 )
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.retry import list_and_watch
@@ -115,7 +115,7 @@ class NodeStatusManager:
             return 0.0, 0.0
         self._warnings = validate_sim_annotations("Node", node["metadata"])
         self.fault = get_node_fault(node)
-        reported_at = last_report_time(node, self.node_type, free)
+        reported_at = get_last_report_time(node, self.node_type, free)
         self.reported = free if reported_at else None
         self._set_node(node)
         if self.fault.kind:
@@ -177,7 +177,7 @@ class NodeStatusManager:
     async def on_boot(self) -> None:
         """Finish a reboot: generate a boot ID, force a full status report and renew the Lease."""
         self.booting, self.reported = False, None
-        self._boot_id = boot_id(self.name, self._clock.now())
+        self._boot_id = derive_boot_id(self.name, self._clock.now())
         await self.renew()
 
     async def renew(self) -> None:
@@ -274,7 +274,7 @@ class NodeStatusManager:
 
     def _on_event(self, event: WatchEvent) -> None:
         """Handle a Node event. As with a real kubelet, a deleted Node is not recreated."""
-        before, self._last_revision = self._last_revision, _revision(event.object)
+        before, self._last_revision = self._last_revision, _get_revision(event.object)
         if event.type == "DELETED":
             self._set_node(None)
         else:
@@ -283,12 +283,12 @@ class NodeStatusManager:
     def _observe(self, node: JsonObject, *, rolled_back: bool = False) -> None:
         """Process a new Node version. Older revisions are ignored unless the store `rolled_back` to them."""
         same_node = self.node is not None and self.node["metadata"]["uid"] == node["metadata"]["uid"]
-        if same_node and not rolled_back and _revision(node) < _revision(self.node):
+        if same_node and not rolled_back and _get_revision(node) < _get_revision(self.node):
             return  # The watch already delivered a newer version.
-        if self.report_deferred and _revision(node) > _revision(self.node):
+        if self.report_deferred and _get_revision(node) > _get_revision(self.node):
             self.reported = None  # The scheduler treats any write as a status report, so report now.
             self._on_change()
-        if not self.node_type.reports_free and (changes := extended_capacity_changes(self.node or node, node)):
+        if not self.node_type.reports_free and (changes := find_extended_capacity_changes(self.node or node, node)):
             self.reported, self._capacity_changes = None, self._capacity_changes | changes
             self._on_change()
         fault = self.fault
@@ -310,8 +310,10 @@ class NodeStatusManager:
         self._node_heartbeat = None
         if node is None or self.reported is None or not self._heartbeats:
             return
-        if text := last_report_time(node, self.node_type, self.reported):
-            heartbeat = Heartbeat("lastHeartbeatTime", text, len(heartbeat_conditions(self.node_type, self.reported)))
+        if text := get_last_report_time(node, self.node_type, self.reported):
+            heartbeat = Heartbeat(
+                "lastHeartbeatTime", text, len(build_heartbeat_conditions(self.node_type, self.reported))
+            )
             version = node["metadata"]["resourceVersion"]
             self._node_heartbeat = self._heartbeats.heartbeat_writer(NODES, "", self.name, version, heartbeat)
 
@@ -333,7 +335,7 @@ def get_node_fault(node: JsonObject) -> NodeFault:
     return (parse_fault(text) if text else None) or NO_FAULT
 
 
-def _revision(node: JsonObject | None) -> int:
+def _get_revision(node: JsonObject | None) -> int:
     return int(node["metadata"]["resourceVersion"]) if node is not None else 0
 
 

@@ -141,7 +141,7 @@ class NodeType:
         return self if control_plane == self.control_plane else replace(self, control_plane=control_plane)
 
 
-def builtin_node_types() -> dict[str, NodeType]:
+def get_builtin_node_types() -> dict[str, NodeType]:
     """Return all built-in node types by name."""
     return load_board_types() | load_machine_types()
 
@@ -168,7 +168,7 @@ def load_machine_types() -> dict[str, NodeType]:
 
 def load_node_types(board_file: Path | None) -> dict[str, NodeType]:
     """Return the built-in node types and those in `board_file`. Raise OptionError if the file is invalid."""
-    node_types = builtin_node_types()
+    node_types = get_builtin_node_types()
     for name, table in read_board_file(board_file).items():
         try:
             node_types[name] = replace(_BoardParser(name, table).parse(), definition=orjson.dumps(table).decode())
@@ -188,7 +188,7 @@ def node_type_of(node: JsonObject) -> NodeType | None:
 @lru_cache
 def _find_node_type(name: str, definition: str) -> NodeType | None:
     if not definition:
-        return builtin_node_types().get(name)
+        return get_builtin_node_types().get(name)
     try:
         return replace(_BoardParser(name, orjson.loads(definition)).parse(), definition=definition)
     except ValueError:

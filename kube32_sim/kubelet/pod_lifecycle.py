@@ -196,12 +196,12 @@ def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
     if state.stopping_since is None and pod["metadata"].get("deletionTimestamp"):
         state = replace(state, stopping_since=now)
         events.extend(build_killing_events(pod, state))
-    while (due := _next_transition_time(pod, state, behavior)) is not None and due <= now:
+    while (due := _find_next_transition_time(pod, state, behavior)) is not None and due <= now:
         state = _step_pod(pod, state, behavior, max(due, state.updated_at), events)
     state = replace(state, updated_at=max(now, state.updated_at))
     if state.stopping_since is not None and state.is_terminal:
         return AdvanceResult(state, tuple(events), can_delete=True)
-    times = [time for time in (due, state.admit_at, _next_ready_time(state, behavior)) if time is not None]
+    times = [time for time in (due, state.admit_at, _find_next_ready_time(state, behavior)) if time is not None]
     return AdvanceResult(state, tuple(events), min(times, default=None))
 
 
@@ -227,7 +227,7 @@ def _power_off_container(container: ContainerState, stopped_at: float) -> Contai
     return replace(container, running_since=None, terminated=terminated)
 
 
-def state_after_board_reboot(state: PodState, stopped_at: float, now: float, message: str = "") -> PodState:
+def compute_state_after_board_reboot(state: PodState, stopped_at: float, now: float, message: str = "") -> PodState:
     """Return a pod's state after its board has rebooted.
 
     An unfinished pod waits to be admitted again, regardless of its restart policy. A finished pod is unchanged.
@@ -252,7 +252,7 @@ def restart_after_reset(
     policies allow. The restart backoff is reset in both cases.
     """
     if state.on_board:
-        return state_after_board_reboot(state, reset_at, now, message), ()
+        return compute_state_after_board_reboot(state, reset_at, now, message), ()
     if state.is_terminal or state.blocked is not None:
         return state, ()
     events = [PodLifecycleEvent("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")]
@@ -283,14 +283,14 @@ def is_sidecar(container: JsonObject) -> bool:
     return container.get("restartPolicy") == "Always"
 
 
-def _next_transition_time(pod: JsonObject, state: PodState, behavior: PodBehavior) -> float | None:
+def _find_next_transition_time(pod: JsonObject, state: PodState, behavior: PodBehavior) -> float | None:
     return None if state.is_terminal else min(_iter_transition_times(pod, state, behavior), default=None)
 
 
 def _iter_transition_times(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iterator[float]:
     if state.stopping_since is not None:
-        yield state.stopping_since + _pre_stop_seconds(pod, state)
-    deadline = _deadline(pod, state)
+        yield state.stopping_since + _compute_pre_stop_seconds(pod, state)
+    deadline = _compute_deadline(pod, state)
     if deadline is not None:
         yield deadline
     for spec, container in zip(pod["spec"]["containers"], state.containers, strict=True):
@@ -301,17 +301,17 @@ def _iter_transition_times(pod: JsonObject, state: PodState, behavior: PodBehavi
             yield container.running_since + seconds
 
 
-def _next_ready_time(state: PodState, behavior: PodBehavior) -> float | None:
+def _find_next_ready_time(state: PodState, behavior: PodBehavior) -> float | None:
     times = [c.running_since + behavior.ready_after for c in state.containers if c.running_since is not None]
     return min((time for time in times if time > state.updated_at), default=None)
 
 
-def _deadline(pod: JsonObject, state: PodState) -> float | None:
+def _compute_deadline(pod: JsonObject, state: PodState) -> float | None:
     seconds = pod["spec"].get("activeDeadlineSeconds")
     return None if seconds is None else state.started + float(seconds)
 
 
-def _pre_stop_seconds(pod: JsonObject, state: PodState) -> float:
+def _compute_pre_stop_seconds(pod: JsonObject, state: PodState) -> float:
     """Return the longest preStop sleep of a pod's containers, limited to its grace period.
 
     Return 0 if a temporary rejection is keeping the containers from starting.
@@ -330,11 +330,11 @@ def _step_pod(
     pod: JsonObject, state: PodState, behavior: PodBehavior, now: float, events: list[PodLifecycleEvent]
 ) -> PodState:
     """Apply the transitions that are due at `now`."""
-    if state.stopping_since is not None and state.stopping_since + _pre_stop_seconds(pod, state) <= now:
+    if state.stopping_since is not None and state.stopping_since + _compute_pre_stop_seconds(pod, state) <= now:
         return _stop_pod(state, now)
     if state.on_board:
         return _exit_on_board(pod, state, behavior.exit_code, now, events)
-    deadline = _deadline(pod, state)
+    deadline = _compute_deadline(pod, state)
     if deadline is not None and deadline <= now:
         message = "Pod was active on the node longer than the specified deadline"
         events.append(PodLifecycleEvent("Normal", "DeadlineExceeded", message))
@@ -412,17 +412,17 @@ def _restart_container(
     first_delay: float = 0.0,
 ) -> ContainerState:
     """Restart a container immediately or start its backoff."""
-    delay = _next_backoff(container, terminated.finished - terminated.started) or first_delay
+    delay = _compute_next_backoff(container, terminated.finished - terminated.started) or first_delay
     container = replace(container, last_terminated=terminated, backoff=delay)
     if delay == 0.0:
         events.extend(_build_start_events(spec))
         return replace(container, running_since=terminated.finished, restarts=container.restarts + 1)
     message = f"Back-off restarting failed container {container.name} in pod {format_pod(pod)}"
-    events.append(PodLifecycleEvent("Warning", "BackOff", message, _field_path(spec)))
+    events.append(PodLifecycleEvent("Warning", "BackOff", message, _format_field_path(spec)))
     return replace(container, running_since=None, waiting_until=terminated.finished + delay)
 
 
-def _next_backoff(container: ContainerState, run_seconds: float) -> float:
+def _compute_next_backoff(container: ContainerState, run_seconds: float) -> float:
     if container.backoff is None or run_seconds >= BACKOFF_RESET_SECONDS:
         return 0.0
     return min(MAX_BACKOFF, container.backoff * 2 or INITIAL_BACKOFF)
@@ -452,7 +452,7 @@ def _stop_container(container: ContainerState, now: float, code: int = EXIT_SIGT
 
 
 def _build_start_events(spec: JsonObject, init: bool = False) -> Iterator[PodLifecycleEvent]:
-    field = _field_path(spec, init)
+    field = _format_field_path(spec, init)
     present = f'Container image "{spec.get("image", "")}" already present on machine and can be accessed by the pod'
     yield PodLifecycleEvent("Normal", "Pulled", present, field)
     yield PodLifecycleEvent("Normal", "Created", "Container created", field)
@@ -466,10 +466,12 @@ def build_killing_events(pod: JsonObject, state: PodState) -> Iterator[PodLifecy
     for index, (container, container_state) in enumerate(zip(specs, (*state.init, *state.containers), strict=True)):
         if container_state.running_since is not None:
             message = f"Stopping container {container['name']}"
-            yield PodLifecycleEvent("Normal", "Killing", message, _field_path(container, index < len(state.init)))
+            yield PodLifecycleEvent(
+                "Normal", "Killing", message, _format_field_path(container, index < len(state.init))
+            )
 
 
-def _field_path(spec: JsonObject, init: bool = False) -> str:
+def _format_field_path(spec: JsonObject, init: bool = False) -> str:
     section = "initContainers" if init else "containers"
     return f"spec.{section}{{{spec['name']}}}"
 
@@ -480,7 +482,7 @@ def format_pod(pod: JsonObject) -> str:
     return f"{meta['name']}_{meta.get('namespace', '')}({meta.get('uid', '')})"
 
 
-def backoff_message(pod: JsonObject, container: ContainerState) -> str:
+def format_backoff_message(pod: JsonObject, container: ContainerState) -> str:
     """Return the CrashLoopBackOff message of a waiting container."""
     delay = format_duration(container.backoff or 0.0)
     return f"back-off {delay} restarting failed container={container.name} pod={format_pod(pod)}"

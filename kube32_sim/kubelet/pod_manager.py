@@ -21,7 +21,7 @@ from kube32_sim.kubelet.admission import (
     ResourceLedger,
     check_image,
     create_ledger,
-    grant_restore_sort_key,
+    get_grant_restore_sort_key,
 )
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.environment import check_environment, check_volumes
@@ -32,15 +32,20 @@ from kube32_sim.kubelet.pod_lifecycle import (
     PodState,
     advance,
     build_killing_events,
+    compute_state_after_board_reboot,
     fail_after_power_loss,
     reject_pod,
     restart_after_reset,
     start_on_board,
     start_pod,
-    state_after_board_reboot,
     trim_pod_for_board,
 )
-from kube32_sim.kubelet.pod_status import build_status_patch, generate_pod_status, restore_pod_state, status_change_key
+from kube32_sim.kubelet.pod_status import (
+    build_status_change_key,
+    build_status_patch,
+    generate_pod_status,
+    restore_pod_state,
+)
 from kube32_sim.options import KubeletRules
 
 COMPONENT = "kubelet"
@@ -58,7 +63,7 @@ class PodEntry:
 
     Attributes:
         grant: The resources that the pod holds.
-        published: On a board, the `status_change_key` of the last status write.
+        published: On a board, the `build_status_change_key` of the last status write.
         due: Time of the next sync, or None to wait for a change.
         warnings: Annotation problems that were already reported.
         backoff: Seconds to wait before retrying a failed sync.
@@ -99,8 +104,8 @@ class PodManager:
         self._on_board = node_type.reports_free
         self._rules = rules
         self._wasm_only = rules.wasm_only and self._on_board
-        self._cidr_index = addresses.node_cidr_index(name, linux=not self._on_board)
-        self._host_ip = node_type.host_ip or addresses.node_ip(addresses.node_cidr_index(name))
+        self._cidr_index = addresses.compute_node_cidr_index(name, linux=not self._on_board)
+        self._host_ip = node_type.host_ip or addresses.format_node_ip(addresses.compute_node_cidr_index(name))
         self._entries: dict[PodKey, PodEntry] = {}
         self._addresses: set[str] = set()
 
@@ -123,15 +128,15 @@ class PodManager:
 
     def replace_all(self, pods: list[JsonObject]) -> None:
         """Replace the tracked pods with the result of a list request."""
-        for key in self._entries.keys() - {_pod_key(pod) for pod in pods}:
+        for key in self._entries.keys() - {_get_pod_key(pod) for pod in pods}:
             self._forget(key)
         for pod in pods:
             self._observe(CachedPod(pod))
-            self._entries[_pod_key(pod)].published = None
+            self._entries[_get_pod_key(pod)].published = None
 
     def resume_all(self) -> None:
         """Restore the state of pods that a previous kubelet started."""
-        for entry in sorted(self._entries.values(), key=lambda entry: grant_restore_sort_key(entry.pod)):
+        for entry in sorted(self._entries.values(), key=lambda entry: get_grant_restore_sort_key(entry.pod)):
             if entry.state is None:
                 self._restore(entry)
 
@@ -149,7 +154,7 @@ class PodManager:
                 continue
             entry.pending_events.clear()
             if self._on_board:
-                entry.state = state_after_board_reboot(entry.state, stopped_at, self._clock.now())
+                entry.state = compute_state_after_board_reboot(entry.state, stopped_at, self._clock.now())
                 self._set_grant(entry, None)
             elif self._rules.survives_power_loss:
                 entry.state, events = restart_after_reset(entry.pod, entry.state, stopped_at, self._clock.now(), "")
@@ -178,10 +183,10 @@ class PodManager:
     def on_event(self, event: WatchEvent) -> bool:
         """Handle a pod event. Return False if the pod's revision was already known."""
         pod = event.object
-        entry = self._entries.get(_pod_key(pod))
+        entry = self._entries.get(_get_pod_key(pod))
         if event.type == "DELETED":
-            if entry is not None and _uid(entry.pod) == _uid(pod):
-                self._forget(_pod_key(pod))
+            if entry is not None and _get_uid(entry.pod) == _get_uid(pod):
+                self._forget(_get_pod_key(pod))
         elif entry is not None and entry.cached.resource_version == pod["metadata"]["resourceVersion"]:
             entry.cached.encoded = event.stored_json or entry.cached.encoded  # The kubelet's own write needs no sync.
             return False
@@ -191,12 +196,12 @@ class PodManager:
 
     def _observe(self, cached: CachedPod) -> None:
         pod = cached.object()
-        entry = self._entries.get(_pod_key(pod))
-        if entry is not None and _uid(entry.pod) != _uid(pod):
-            self._forget(_pod_key(pod))
+        entry = self._entries.get(_get_pod_key(pod))
+        if entry is not None and _get_uid(entry.pod) != _get_uid(pod):
+            self._forget(_get_pod_key(pod))
             entry = None
         if entry is None:
-            entry = self._entries[_pod_key(pod)] = PodEntry(cached)
+            entry = self._entries[_get_pod_key(pod)] = PodEntry(cached)
         elif is_finished(pod) and entry.state is not None and not entry.state.is_terminal:
             entry.state = None  # Another client finished the pod. The next sync adopts its status.
             self._set_grant(entry, None)
@@ -206,7 +211,7 @@ class PodManager:
             self._advance(entry, entry.state)  # The old annotations apply up to now.
         entry.cached, entry.due = cached, 0.0
 
-    def _effective_pod(self, entry: PodEntry) -> JsonObject:
+    def _get_effective_pod(self, entry: PodEntry) -> JsonObject:
         return trim_pod_for_board(entry.pod) if self._on_board else entry.pod
 
     def _set_grant(self, entry: PodEntry, grant: Grant | None) -> None:
@@ -217,7 +222,7 @@ class PodManager:
         entry.grant = grant
 
     def _advance(self, entry: PodEntry, state: PodState) -> AdvanceResult:
-        step = advance(self._effective_pod(entry), state, self._clock.now())
+        step = advance(self._get_effective_pod(entry), state, self._clock.now())
         entry.state = step.state
         entry.pending_events.extend(step.events)
         if not _holds_resources(step.state):
@@ -231,17 +236,17 @@ class PodManager:
 
     async def sync(self, entry: PodEntry, node: JsonObject | None, *, silent: bool = False) -> None:
         """Advance a pod and publish its status. If `silent`, defer all API writes."""
-        if self._entries.get(_pod_key(entry.pod)) is not entry:
+        if self._entries.get(_get_pod_key(entry.pod)) is not entry:
             return  # The pod was deleted after it became due.
         entry.due = None
         if entry.state is None:
             self._restore(entry)
         admit_at = 0.0 if entry.state is None else entry.state.admit_at
         if admit_at is not None and admit_at <= self._clock.now() and not is_terminating(entry.pod):
-            pod = self._effective_pod(entry)
+            pod = self._get_effective_pod(entry)
             config_error = await check_volumes(self._client, pod) if self._rules.waits_for_volumes else None
             config_error = config_error or await check_environment(self._client, pod)
-            if self._entries.get(_pod_key(entry.pod)) is not entry or is_finished(entry.pod):
+            if self._entries.get(_get_pod_key(entry.pod)) is not entry or is_finished(entry.pod):
                 return  # The pod changed during the requests.
             self._admit(entry, node, config_error)
         if entry.state is None:  # The pod was deleted before it started.
@@ -256,7 +261,7 @@ class PodManager:
 
     def _restore(self, entry: PodEntry) -> None:
         """Adopt a pod's stored status, if it has one from a kubelet."""
-        pod = self._effective_pod(entry)
+        pod = self._get_effective_pod(entry)
         state = entry.state = restore_pod_state(pod, self._clock.now(), on_board=self._on_board)
         if state is None:
             return
@@ -270,7 +275,7 @@ class PodManager:
 
     def _admit(self, entry: PodEntry, node: JsonObject | None, config_error: Rejection | None) -> None:
         """Start or reject a pod. Resources are checked first, then the environment, then the image."""
-        pod, now = self._effective_pod(entry), self._clock.now()
+        pod, now = self._get_effective_pod(entry), self._clock.now()
         entry.ip = entry.ip or self._allocate_ip(pod)
         result = entry.grant or self._ledger.check(entry.pod, node)
         if isinstance(result, Grant):
@@ -299,7 +304,7 @@ class PodManager:
             if not self._on_board:
                 await self._write_status(entry, state)
             elif not can_delete or entry.pod["metadata"].get("finalizers"):
-                inputs = status_change_key(entry.pod, state)
+                inputs = build_status_change_key(entry.pod, state)
                 if inputs != entry.published:  # A board reports transitions, and leaves other clients' edits alone.
                     await self._write_status(entry, state)
                     entry.published = inputs
@@ -325,7 +330,7 @@ class PodManager:
             return
         old = pod.get("status") or {}
         changes = build_status_patch(
-            old, generate_pod_status(self._effective_pod(entry), state, self._host_ip, entry.ip)
+            old, generate_pod_status(self._get_effective_pod(entry), state, self._host_ip, entry.ip)
         )
         if not changes:
             return
@@ -367,9 +372,9 @@ def _warn_invalid_annotations(entry: PodEntry) -> None:
     entry.warnings = problems
 
 
-def _pod_key(pod: JsonObject) -> PodKey:
+def _get_pod_key(pod: JsonObject) -> PodKey:
     return pod["metadata"]["namespace"], pod["metadata"]["name"]
 
 
-def _uid(pod: JsonObject) -> str:
+def _get_uid(pod: JsonObject) -> str:
     return str(pod["metadata"]["uid"])

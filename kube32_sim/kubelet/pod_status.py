@@ -20,7 +20,7 @@ from kube32_sim.kubelet.pod_lifecycle import (
     ContainerState,
     PodState,
     TerminatedState,
-    backoff_message,
+    format_backoff_message,
     is_sidecar,
 )
 from kube32_sim.version import PROVIDER
@@ -110,7 +110,7 @@ def _is_initializing(state: PodState) -> bool:
     return state.blocked is not None and any(container.name == state.blocked.container for container in state.init)
 
 
-def status_change_key(pod: JsonObject, state: PodState) -> object:
+def build_status_change_key(pod: JsonObject, state: PodState) -> object:
     """Return a value that changes whenever a board would write the pod's status."""
     return state.containers, state.failure, state.blocked, _is_ready(state.containers[0], parse_behavior(pod), state)
 
@@ -178,9 +178,9 @@ def _restore_on_board(state: PodState, statuses: dict[str, JsonObject]) -> PodSt
     Unlike the upstream kubelet, a board also delays a container's first restart.
     """
     (container,) = state.containers
-    delay, until = _restart_backoff(container.restarts + 1), None
+    delay, until = _compute_restart_backoff(container.restarts + 1), None
     if container.waiting_until is not None and container.last_terminated is not None:
-        delay = _restart_backoff(container.restarts + 2)
+        delay = _compute_restart_backoff(container.restarts + 2)
         until = container.last_terminated.finished + delay
     image = statuses.get(container.name, {}).get("image", "")
     container = replace(container, backoff=delay, waiting_until=until, image=image)
@@ -233,13 +233,13 @@ def _build_container_status(
     status: JsonObject = {
         "name": container.name,
         "image": image,
-        "imageID": f"{image.partition('@')[0]}@sha256:{_digest(image)}",
+        "imageID": f"{image.partition('@')[0]}@sha256:{_compute_digest(image)}",
         "ready": ready,
         "restartCount": container.restarts,
         "started": container.running_since is not None,
         "state": _build_container_state(pod, state, container, container.restarts),
         "lastState": {},
-        "containerID": _container_id(pod, state, container.name, container.restarts),
+        "containerID": _derive_container_id(pod, state, container.name, container.restarts),
     }
     if container.last_terminated is not None:
         attempt = container.restarts if container.waiting_until is not None else container.restarts - 1
@@ -254,7 +254,7 @@ def _build_container_state(pod: JsonObject, state: PodState, container: Containe
         return {"running": {"startedAt": format_rfc3339(container.running_since)}}
     if container.terminated is not None:
         return {"terminated": _build_terminated_status(pod, state, container.name, container.terminated, attempt)}
-    return {"waiting": {"reason": "CrashLoopBackOff", "message": backoff_message(pod, container)}}
+    return {"waiting": {"reason": "CrashLoopBackOff", "message": format_backoff_message(pod, container)}}
 
 
 def _build_terminated_status(
@@ -266,16 +266,16 @@ def _build_terminated_status(
         **({"message": terminated.message} if terminated.message else {}),
         "startedAt": format_rfc3339(terminated.started),
         "finishedAt": format_rfc3339(terminated.finished),
-        "containerID": _container_id(pod, state, name, attempt),
+        "containerID": _derive_container_id(pod, state, name, attempt),
     }
 
 
-def _container_id(pod: JsonObject, state: PodState, name: str, attempt: int) -> str:
+def _derive_container_id(pod: JsonObject, state: PodState, name: str, attempt: int) -> str:
     runtime = "kube32://" if state.on_board else PROVIDER
-    return f"{runtime}{_digest(pod['metadata'].get('uid', ''), name, str(attempt))}"
+    return f"{runtime}{_compute_digest(pod['metadata'].get('uid', ''), name, str(attempt))}"
 
 
-def _digest(*parts: str) -> str:
+def _compute_digest(*parts: str) -> str:
     return hashlib.sha256("/".join(parts).encode()).hexdigest()
 
 
@@ -293,7 +293,7 @@ def _build_conditions(pod: JsonObject, state: PodState, behavior: PodBehavior) -
     unready = [c.name for c in state.containers if not _is_ready(c, behavior, state)]
     message = f"containers with unready status: [{' '.join(unready)}]"
     containers = Condition("ContainersReady", not unready, *(("ContainersNotReady", message) if unready else ()))
-    gates = _readiness_gate_message(pod)
+    gates = _format_readiness_gate_message(pod)
     if unready or not gates:
         yield replace(containers, type="Ready")
     else:
@@ -301,7 +301,7 @@ def _build_conditions(pod: JsonObject, state: PodState, behavior: PodBehavior) -
     yield containers
 
 
-def _readiness_gate_message(pod: JsonObject) -> str:
+def _format_readiness_gate_message(pod: JsonObject) -> str:
     """Describe the unsatisfied readiness gates, or return "" if there are none."""
     gates = [gate.get("conditionType") for gate in pod["spec"].get("readinessGates") or ()]
     statuses = {c.get("type"): c.get("status") for c in (pod.get("status") or {}).get("conditions") or ()}
@@ -369,12 +369,12 @@ def _restore_container(spec: JsonObject, status: JsonObject | None, now: float, 
     restarts = int(status.get("restartCount") or 0)
     last = _parse_terminated((status.get("lastState") or {}).get("terminated"), now)
     container = ContainerState(
-        name, last_terminated=last, restarts=restarts, backoff=_restart_backoff(restarts) if restarts else None
+        name, last_terminated=last, restarts=restarts, backoff=_compute_restart_backoff(restarts) if restarts else None
     )
     if state.get("terminated"):
         return replace(container, terminated=_parse_terminated(state["terminated"], now))
     if state.get("waiting") and last is not None:
-        delay = _restart_backoff(restarts + 1)
+        delay = _compute_restart_backoff(restarts + 1)
         return replace(container, backoff=delay, waiting_until=last.finished + delay)
     return replace(container, running_since=_parse_time_or((state.get("running") or {}).get("startedAt"), now))
 
@@ -389,6 +389,6 @@ def _parse_terminated(terminated: Any, now: float) -> TerminatedState | None:
     return TerminatedState(code, started, finished, message, "" if reason in ("Completed", "Error") else reason)
 
 
-def _restart_backoff(restart: int) -> float:
+def _compute_restart_backoff(restart: int) -> float:
     """Return the delay before the nth restart, assuming that the backoff was never reset."""
     return 0.0 if restart < 2 else min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(restart - 2, 10))

@@ -15,9 +15,9 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.client import CLOCKS, Client, UnreachableError
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.kubelet.imported_nodes import annotated_node_type
+from kube32_sim.kubelet.imported_nodes import get_annotated_node_type
 from kube32_sim.kubelet.kubelet import Kubelet
-from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
+from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types
 from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, HeartbeatConfig, KubeletRules
 
 START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
@@ -47,7 +47,7 @@ class KubeletGroup:
         control_plane: str = "",
         rules: KubeletRules = DEFAULT_KUBELET_RULES,
     ) -> None:
-        node_types = node_types or builtin_node_types()
+        node_types = node_types or get_builtin_node_types()
         self._client_factory = client_factory
         self._clock = clock
         self._ids = ids
@@ -87,7 +87,7 @@ class KubeletGroup:
     async def start_imported(self, nodes: Iterable[JsonObject]) -> int:
         """Start kubelets for imported nodes that have none, waiting as `start` does. Return their number."""
         running = self.names
-        imported = [(node["metadata"]["name"], annotated_node_type(node)) for node in nodes]
+        imported = [(node["metadata"]["name"], get_annotated_node_type(node)) for node in nodes]
         new = [
             self._create_kubelet(name, node_type)
             for name, node_type in imported

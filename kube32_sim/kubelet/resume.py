@@ -18,7 +18,7 @@ from kube32_sim.storage.interface import Store
 NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases")
 
 
-def local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str]]:
+def list_local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str]]:
     """Return the name and type of each `--nodes` node.
 
     Older stores have `esp32-0` instead of `esp32-node-01`. Such a node keeps its name, so that its pods keep running,
@@ -36,7 +36,7 @@ def local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str]]:
     return nodes
 
 
-def running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:
+def iter_running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:
     """Yield the name and type of each node that has a kubelet, in name order.
 
     These are the nodes with a valid Lease, a runs-as annotation or an injected fault.

@@ -126,7 +126,7 @@ class ResourceModel:
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
 
 
-def pod_key(pod: JsonObject) -> str:
+def get_pod_key(pod: JsonObject) -> str:
     return f"{pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
 
 
@@ -142,7 +142,7 @@ def needs_scheduling(pod: JsonObject, schedules_all_pods: bool = False) -> bool:
     )
 
 
-def scheduled_condition(pod: JsonObject) -> JsonObject:
+def get_scheduled_condition(pod: JsonObject) -> JsonObject:
     """Return the pod's PodScheduled condition, or an empty dict."""
     for condition in (pod.get("status") or {}).get("conditions") or ():
         if condition.get("type") == "PodScheduled":
@@ -346,7 +346,7 @@ class SchedulerCache:
         requirements = self.model.read_pod(obj, previous if same_spec else None)
         arrival = previous.order[2] if previous else next(self._sequence)
         return PodInfo(
-            pod_key(obj) if "name" in metadata else "",
+            get_pod_key(obj) if "name" in metadata else "",
             metadata.get("uid", ""),
             (-requirements.spec.priority, metadata.get("creationTimestamp", ""), arrival),
             generation,
@@ -357,7 +357,7 @@ class SchedulerCache:
             is_pending_or_waiting(status),
             pending,
             "deletionTimestamp" in metadata,
-            scheduled_condition(obj).get("message", "") if pending else "",
+            get_scheduled_condition(obj).get("message", "") if pending else "",
             str(status.get("startTime") or ""),
         )
 
@@ -368,7 +368,7 @@ class SchedulerCache:
         return pod
 
     def put_pod(self, obj: JsonObject, revision: int) -> None:
-        key = pod_key(obj)
+        key = get_pod_key(obj)
         previous, self._incoming = self.pods.get(key) or self._incoming, None
         if is_finished(obj):
             self.drop_pod(key)
@@ -444,7 +444,7 @@ class SchedulerCache:
 
     def _bind_stored(self, pod: PodInfo, node: Node) -> None:
         ordinary = None if self._nodes[node.name].reports_free else pod.requirements.ordinary_spec
-        spec = effective_spec(ordinary or pod.requirements.spec, node)
+        spec = get_effective_spec(ordinary or pod.requirements.spec, node)
         self._bind(Pod(pod.key, spec, self.bindings.affinity.get_info(spec), pod.seq), node.name)
 
     def _bind(self, pod: Pod, node: str) -> None:
@@ -460,7 +460,7 @@ class SchedulerCache:
         self.position += 1
 
 
-def effective_spec(spec: PodSpec, node: Node) -> PodSpec:
+def get_effective_spec(spec: PodSpec, node: Node) -> PodSpec:
     """Drop the zone anti-affinity of a pod whose node has no zone."""
     if spec.anti_terms and ZONE_LABEL not in node.labels:
         return replace(spec, anti_terms=tuple(term for term in spec.anti_terms if term.topology != ZONE))

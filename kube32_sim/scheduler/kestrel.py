@@ -15,7 +15,7 @@ from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toler
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel, SchedulerCache
 from kube32_sim.scheduler.framework import PluginSet
-from kube32_sim.scheduler.kube32 import container_memory
+from kube32_sim.scheduler.kube32 import get_container_memory
 from kube32_sim.scheduler.plugins.inter_pod_affinity import check_topology, filter_inter_pod_affinity
 from kube32_sim.scheduler.plugins.node_constraints import (
     filter_node_name,
@@ -28,26 +28,26 @@ from kube32_sim.scheduler.plugins.preemption import PriorityPreemption
 from kube32_sim.scheduler.translation.affinity import (
     NAMESPACE,
     ParsedTerm,
+    build_labels_with_namespace,
     check_preferred_terms,
-    labels_with_namespace,
-    namespaced_name,
-    required_terms,
+    format_namespaced_name,
+    parse_required_terms,
 )
 from kube32_sim.scheduler.translation.resources import (
     RESOURCES,
-    effective_requests,
+    compute_effective_requests,
+    find_quantity_error,
+    get_node_allocatable,
+    get_node_quantities,
     iter_requests,
-    node_allocatable,
-    node_quantities,
-    quantity_error,
 )
 from kube32_sim.scheduler.translation.unsupported import (
     EFFECTS,
     Problem,
+    build_unsupported_problem,
     check_creation_fields,
     check_pod_spec,
-    pinned_node,
-    unsupported_field,
+    find_pinned_node,
 )
 
 UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
@@ -81,7 +81,7 @@ def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
     name, labels = node["metadata"]["name"], node["metadata"].get("labels") or {}
     zone = labels.get(ZONE_LABEL, f"/{name}")  # cannot collide: label values contain no slash
     taints, problems = _parse_taints(node), list(_validate_node(node))
-    amounts = (0, 0) if problems else node_allocatable(node)
+    amounts = (0, 0) if problems else get_node_allocatable(node)
     hard_taints = tuple(taint for taint in taints if taint.effect in EFFECTS)
     if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in hard_taints:
         hard_taints = (UNSCHEDULABLE, *hard_taints)
@@ -89,8 +89,8 @@ def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
 
 
 def _validate_node(node: JsonObject) -> Iterator[Problem]:
-    for resource, amount in node_quantities(node).items():
-        if resource in (*RESOURCES, "pods") and (reason := quantity_error(amount)):
+    for resource, amount in get_node_quantities(node).items():
+        if resource in (*RESOURCES, "pods") and (reason := find_quantity_error(amount)):
             yield Problem(f"status.allocatable[{resource}]", reason, unsupported=False)
     for index, taint in enumerate(_parse_taints(node)):
         if taint.effect not in (*EFFECTS, PREFER_NO_SCHEDULE):
@@ -99,7 +99,7 @@ def _validate_node(node: JsonObject) -> Iterator[Problem]:
             )
 
 
-def soft_taints(node: JsonObject) -> list[Taint]:
+def list_soft_taints(node: JsonObject) -> list[Taint]:
     return [taint for taint in _parse_taints(node) if taint.effect == PREFER_NO_SCHEDULE]
 
 
@@ -134,17 +134,17 @@ class Translation:
 def translate_pod(pod: JsonObject) -> Translation:
     """Convert a pod to Kestrel's model. For a pod that does not exist yet, also call `validate_new_pod`."""
     spec = pod["spec"]
-    affinity, anti = required_terms(pod, "podAffinity"), required_terms(pod, "podAntiAffinity")
+    affinity, anti = parse_required_terms(pod, "podAffinity"), parse_required_terms(pod, "podAntiAffinity")
     accounting_problems = list(_find_accounting_problems(pod))
     try:
-        amounts = effective_requests(pod)
+        amounts = compute_effective_requests(pod)
     except QuantityError as error:
         amounts = (0, 0)
         accounting_problems += _find_invalid_quantities(spec) or [Problem("status", str(error), unsupported=False)]
     record = PodSpec(
         _translate_request(spec, amounts),
         spec.get("priority") or 0,
-        labels_with_namespace(pod),
+        build_labels_with_namespace(pod),
         tuple(parsed.term for parsed in affinity if parsed.term is not None),
         tuple(parsed.term for parsed in anti if parsed.term is not None),
         spec.get("preemptionPolicy") != "Never",
@@ -179,7 +179,7 @@ def validate_new_pod(pod: JsonObject, translation: Translation) -> tuple[Problem
     return (*check_creation_fields(pod["spec"]), *translation.accounting_problems, *translation.placement_problems)
 
 
-def binding_sort_key(pod: JsonObject) -> tuple[str, str]:
+def get_binding_sort_key(pod: JsonObject) -> tuple[str, str]:
     """Return a sort key that orders bound pods by start time, then by name.
 
     kube-scheduler compares `status.startTime`. Pods that have not started use their binding or creation time.
@@ -188,13 +188,13 @@ def binding_sort_key(pod: JsonObject) -> tuple[str, str]:
     conditions = status.get("conditions") or ()
     bound = (condition.get("lastTransitionTime") for condition in conditions if condition["type"] == "PodScheduled")
     times = (status.get("startTime"), *bound, pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
-    return next(str(time) for time in times if time), namespaced_name(pod)
+    return next(str(time) for time in times if time), format_namespaced_name(pod)
 
 
 def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
     tolerated = tuple(translate_tolerations(spec.get("tolerations") or ()))
-    return build_request(amounts, selector, tolerated)._replace(node_name=pinned_node(spec))
+    return build_request(amounts, selector, tolerated)._replace(node_name=find_pinned_node(spec))
 
 
 def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
@@ -209,9 +209,9 @@ def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
 def _find_accounting_problems(pod: JsonObject) -> Iterator[Problem]:
     spec = pod["spec"]
     if spec.get("resources"):
-        yield unsupported_field("spec.resources", "counts only container requests")
+        yield build_unsupported_problem("spec.resources", "counts only container requests")
     if (pod.get("status") or {}).get("nodeAllocatableResourceClaimStatuses"):
-        yield unsupported_field("status.nodeAllocatableResourceClaimStatuses", "counts only container requests")
+        yield build_unsupported_problem("status.nodeAllocatableResourceClaimStatuses", "counts only container requests")
     if spec.get("priorityClassName") and spec.get("priority") is None:
         yield Problem(
             "spec.priorityClassName", f"unknown PriorityClass {spec['priorityClassName']!r}", unsupported=False
@@ -222,13 +222,13 @@ def _find_invalid_quantities(spec: JsonObject) -> list[Problem]:
     return [
         Problem(field, reason, unsupported=False)
         for field, name, amount in iter_requests(spec)
-        if name in RESOURCES and (reason := quantity_error(amount))
+        if name in RESOURCES and (reason := find_quantity_error(amount))
     ]
 
 
 def _iter_affinity_caveats(spec: PodSpec) -> Iterator[Problem]:
     if len({term.match for term in spec.affinity_terms}) > 1:
-        yield unsupported_field(
+        yield build_unsupported_problem(
             "spec.affinity.podAffinity",
             "lets different pods satisfy each term, whereas kube-scheduler counts only pods that match all terms",
         )
@@ -243,12 +243,12 @@ def _read_node(obj: JsonObject) -> Node:
 
 def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
     if previous is not None and _can_reuse_requirements(previous, pod):
-        old, labels = previous.requirements, labels_with_namespace(pod)
+        old, labels = previous.requirements, build_labels_with_namespace(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
     result = translate_pod(pod)
     return Requirements(
         result.spec,
-        usage=(0, compute_effective_pod_requests(pod["spec"], container_memory).get("memory", 0)),
+        usage=(0, compute_effective_pod_requests(pod["spec"], get_container_memory).get("memory", 0)),
         unsupported="; ".join(map(str, validate_new_pod(pod, result))),
         uncountable=result.accounting_problems[0].field if result.accounting_problems else "",
         unsupported_terms=result.unsupported_terms,
@@ -289,7 +289,9 @@ def check_supported(cache: SchedulerCache, pod: PodInfo) -> str:
 
 PLUGINS = PluginSet(
     KESTREL.name,
-    ResourceModel(KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=binding_sort_key),
+    ResourceModel(
+        KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=get_binding_sort_key
+    ),
     pre_filters=(check_supported, check_topology),
     filters=(
         filter_unschedulable,

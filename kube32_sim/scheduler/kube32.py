@@ -35,7 +35,7 @@ def parse_amount(text: object) -> int:
         return 0
 
 
-def pod_request(spec: JsonObject, node_name: str = "") -> Request:
+def compute_pod_request(spec: JsonObject, node_name: str = "") -> Request:
     """Compute the resource request of a pod spec. A named bus counts as one unit, whatever its quantity.
 
     Init containers are ignored, and so are the limits of a container that has any request.
@@ -53,7 +53,7 @@ def _decode_request(encoded: bytes, node_name: str) -> Request:
     declared, overhead, node_selector = orjson.loads(encoded)
     totals = Counter[str]()
     for quantities in declared:
-        totals.update(amounts_by_name(_read_tracked_amounts(quantities)))
+        totals.update(index_amounts_by_name(_read_tracked_amounts(quantities)))
         names = [name.replace(_ALIAS_PREFIX, _PREFIX) for name in quantities]
         totals.update(counted for name in names for prefix, counted in NAMED_BUSES.items() if name.startswith(prefix))
     totals["memory"] = (totals["memory"] or KUBE32.defaults["memory"]) + parse_amount((overhead or {}).get("memory", 0))
@@ -77,17 +77,17 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
     if previous:
         return previous.requirements
     spec = pod.get("spec") or {}
-    request = pod_request(spec)
+    request = compute_pod_request(spec)
     if "initContainers" not in spec and "resources" not in spec:
         return _intern_requirements(request)
     # An ordinary kubelet also reserves memory for init containers and pod-level resources.
     effective = request._replace(
-        amounts=(compute_effective_pod_requests(spec, container_memory)["memory"], *request.amounts[1:])
+        amounts=(compute_effective_pod_requests(spec, get_container_memory)["memory"], *request.amounts[1:])
     )
     return replace(_intern_requirements(request), ordinary_spec=PodSpec(effective))
 
 
-def container_memory(container: JsonObject) -> dict[str, int]:
+def get_container_memory(container: JsonObject) -> dict[str, int]:
     """Return a container's memory request or limit, if it has one, for `compute_effective_pod_requests`."""
     memory = get_container_requests_or_limits(container).get("memory")
     return {} if memory is None else {"memory": parse_amount(memory)}
@@ -104,7 +104,7 @@ def _parse_amounts(*quantities: str) -> Amounts:
     return tuple(map(parse_amount, quantities))
 
 
-def _unschedulable_reason(node: JsonObject) -> str:
+def _get_unschedulable_reason(node: JsonObject) -> str:
     if (node.get("spec") or {}).get("unschedulable"):
         return UNSCHEDULABLE
     for condition in (node.get("status") or {}).get("conditions") or ():
@@ -126,11 +126,11 @@ def read_node(node: JsonObject) -> Node:
         capacity=_read_tracked_amounts(allocatable | capacity),
         free=reported,
         allocatable=reported,
-        unschedulable_reason=_unschedulable_reason(node),
+        unschedulable_reason=_get_unschedulable_reason(node),
     )
 
 
-def amounts_by_name(amounts: Amounts) -> dict[str, int]:
+def index_amounts_by_name(amounts: Amounts) -> dict[str, int]:
     """Return the amounts keyed by resource name."""
     return dict(zip(KUBE32.fitted, amounts, strict=True))
 

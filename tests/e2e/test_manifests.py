@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 import yaml
 
-from kube32_sim.kubelet.node_object import format_amounts, node_labels
-from kube32_sim.kubelet.node_types import builtin_node_types
+from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, running_server
 from tests.support.waiting import until
@@ -87,7 +87,9 @@ def test_fleet_nodes_match_their_node_type() -> None:
     assert len(nodes) == 3
     for node in nodes:
         metadata, status = node["metadata"], node["status"]
-        node_type = builtin_node_types()[metadata["labels"]["kube32.io/board"]]
+        node_type = get_builtin_node_types()[metadata["labels"]["kube32.io/board"]]
         assert status["capacity"].items() <= format_amounts(node_type.capacity()).items()
         assert status["allocatable"].items() <= format_amounts(node_type.allocatable()).items()
-        assert metadata["labels"].items() - node_labels(metadata["name"], node_type).items() == {("site", "greenhouse")}
+        assert metadata["labels"].items() - build_node_labels(metadata["name"], node_type).items() == {
+            ("site", "greenhouse")
+        }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import count
 
-from kube32_controllers.util.pod_control import template_hash
+from kube32_controllers.util.pod_control import compute_template_hash
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 
@@ -78,7 +78,9 @@ def make_deployment(replicas=3, *, image="app:1", **spec):
 
 
 def deployment_pod(deployment, image="app:1", **options):
-    return make_pod(deployment, "Deployment", labels={"pod-template-hash": template_hash(template(image))}, **options)
+    return make_pod(
+        deployment, "Deployment", labels={"pod-template-hash": compute_template_hash(template(image))}, **options
+    )
 
 
 def make_node(name, *, labels=None, hostname=True):

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.kubelet.addresses import node_cidr_index, node_ip, pod_cidr
-from kube32_sim.kubelet.node_types import builtin_node_types
+from kube32_sim.kubelet.addresses import compute_node_cidr_index, format_node_ip, format_pod_cidr
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import (
     BOARDS,
     CONTROLLER_NAMES,
@@ -217,9 +217,9 @@ def test_node_ips_and_pod_cidrs_are_unique_at_maximum_size() -> None:
     share = MAX_BOARDS // len(BOARDS)
     mix = [f"{kind}={MAX_LINUX_NODES if kind == LINUX else share}" for kind in BOARDS]
     for options in (ServeOptions(nodes=MAX_BOARDS), ServeOptions(nodes=",".join(mix))):
-        numbers = [node_cidr_index(name) for name, _ in options.boards]
-        assert len({node_ip(number) for number in numbers}) == len(numbers) > 32000
-        assert len({pod_cidr(number) for number in numbers}) == len(numbers)
+        numbers = [compute_node_cidr_index(name) for name, _ in options.boards]
+        assert len({format_node_ip(number) for number in numbers}) == len(numbers) > 32000
+        assert len({format_pod_cidr(number) for number in numbers}) == len(numbers)
 
 
 def test_service_port_and_ip_ranges_are_parsed() -> None:
@@ -229,4 +229,4 @@ def test_service_port_and_ip_ranges_are_parsed() -> None:
 
 
 def test_board_choices_match_builtin_node_types() -> None:
-    assert set(BOARDS) == set(builtin_node_types())
+    assert set(BOARDS) == set(get_builtin_node_types())

@@ -37,8 +37,8 @@ class ScalingHistory:
         self.changes = [(at, change) for at, change in self.changes if at > now - MAX_POLICY_PERIOD]
         lowest, highest = 0, max(2 * current, 4)
         if behavior := spec.get("behavior"):
-            lowest = current - self._max_step(behavior["scaleDown"], current, -1, now)
-            highest = current + self._max_step(behavior["scaleUp"], current, 1, now)
+            lowest = current - self._compute_max_step(behavior["scaleDown"], current, -1, now)
+            highest = current + self._compute_max_step(behavior["scaleUp"], current, 1, now)
         minimum, maximum = spec["minReplicas"], spec["maxReplicas"]
         if desired > min(highest, maximum):
             return (highest, "ScaleUpLimit") if highest < maximum else (maximum, "TooManyReplicas")
@@ -46,7 +46,7 @@ class ScalingHistory:
             return (lowest, "ScaleDownLimit") if lowest > minimum else (minimum, "TooFewReplicas")
         return desired, "DesiredWithinRange"
 
-    def _max_step(self, rules: JsonObject, current: int, sign: int, now: float) -> int:
+    def _compute_max_step(self, rules: JsonObject, current: int, sign: int, now: float) -> int:
         """Return how many replicas the policies allow to be added (`sign` is 1) or removed (-1)."""
         if rules["selectPolicy"] == "Disabled":
             return 0

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from kube32_controllers.autoscaler.behavior import ScalingHistory
 from kube32_controllers.autoscaler.replicas import MetricError, PodUsage, Proposal, ReplicaCalculator
 from kube32_controllers.util.pod_conditions import with_condition
-from kube32_controllers.util.source import resource_of
+from kube32_controllers.util.source import to_resource
 from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.errors import ApiError, qualify_resource
 from kube32_sim.apimachinery.meta import get_name
@@ -158,11 +158,11 @@ class AutoscalerController(Controller):
             detail = f'no matches for kind "{target["kind"]}" in group "{group}"'
         elif resource_type.subresource("scale") is None:
             detail = "the server could not find the requested resource"
-        elif (obj := lister.get(resource_of(resource_type), namespace, target["name"])) is None:
+        elif (obj := lister.get(to_resource(resource_type), namespace, target["name"])) is None:
             detail = f'{qualify_resource(group, resource_type.plural)} "{target["name"]}" not found'
         else:
             try:
-                return resource_of(resource_type), to_scale(resource_type, obj)
+                return to_resource(resource_type), to_scale(resource_type, obj)
             except ApiError as error:
                 detail = error.message
         raise ScalingError("AbleToScale", "FailedGetScale", detail)

@@ -77,27 +77,27 @@ class ReplicaCalculator:
             source["target"]["averageUtilization"] if relative else _parse_milli_value(source["target"]["averageValue"])
         )
 
-        def average() -> int:
+        def compute_average() -> int:
             total = sum(usage.values())
             return total * 100 // sum(requests[name] for name in usage) if relative else total // len(usage)
 
         value = quantity.from_nanos(sum(usage.values()) // len(usage) * _NANOS_PER_MILLI).text
         status: JsonObject = {"averageValue": value}
         if relative:
-            status["averageUtilization"] = min(average(), MAX_INT32)
-        ratio, measured = average() / target, len(usage)
+            status["averageUtilization"] = min(compute_average(), MAX_INT32)
+        ratio, measured = compute_average() / target, len(usage)
         # For pods without a usable sample, assume a usage that dampens the scaling.
         if ratio > 1:
             usage |= dict.fromkeys(missing + unready, 0)
         elif ratio < 1:
             usage |= {name: requests[name] * max(100, target) // 100 if relative else target for name in missing}
-        adjusted = average() / target
+        adjusted = compute_average() / target
         replicas = ceil(adjusted * len(usage))
         reverses = (ratio - 1) * (adjusted - 1) < 0 or (adjusted - 1) * (replicas - self.current) < 0
-        tolerated = 1 - self._tolerance("scaleDown") <= adjusted <= 1 + self._tolerance("scaleUp")
+        tolerated = 1 - self._get_tolerance("scaleDown") <= adjusted <= 1 + self._get_tolerance("scaleUp")
         return self.current if tolerated or (reverses and len(usage) > measured) else replicas, status
 
-    def _tolerance(self, direction: str) -> float:
+    def _get_tolerance(self, direction: str) -> float:
         return quantity.parse(self.behavior.get(direction, {}).get("tolerance", "0.1")).nanos / quantity.NANO
 
     def _group_pods(

@@ -8,8 +8,8 @@ from datetime import datetime
 from math import inf
 
 from kube32_controllers.cronjob.schedule import find_most_recent_time, load_time_zone, parse_schedule
-from kube32_controllers.job.controller import finished_condition
-from kube32_controllers.util.ownership import controller_reference, get_controller_of
+from kube32_controllers.job.controller import find_finished_condition
+from kube32_controllers.util.ownership import build_controller_reference, get_controller_of
 from kube32_controllers.util.pod_control import filter_owned_pods, is_namespace_terminating
 from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import get_name
@@ -74,7 +74,7 @@ class CronJobController(Controller):
             return ReconcileResult(tuple(actions))
         if missed > MAX_MISSED_TIMES:
             actions.append(_build_event(cron_job, "TooManyMissedTimes", _TOO_MANY_MSG, "Warning"))
-        if due is not None and lister.get(JOBS, namespace, _job_name(cron_job, due)) is None:
+        if due is not None and lister.get(JOBS, namespace, _format_job_name(cron_job, due)) is None:
             actions += _plan_job_start(cron_job, active, due)
         if (next_time := schedule(due or last)) <= now:
             next_time = schedule(now)
@@ -87,7 +87,7 @@ def _plan_status_update(cron_job: JsonObject, jobs: Sequence[JsonObject], due: f
     references = {reference.get("uid"): reference for reference in status.get("active", ())}
     scheduled = status.get("lastScheduleTime")
     for uid, job in by_uid.items():
-        if due is not None and get_name(job) == _job_name(cron_job, due):
+        if due is not None and get_name(job) == _format_job_name(cron_job, due):
             references.setdefault(uid, object_reference("batch/v1", "Job", job))
             scheduled = format_rfc3339(due)
     active, events = [], []
@@ -130,10 +130,10 @@ def _plan_job_start(cron_job: JsonObject, active: Sequence[JsonObject], due: flo
     inherited = template.get("metadata", {})
     timestamp = datetime.fromtimestamp(due, load_time_zone(spec.get("timeZone", ""))).isoformat().replace("+00:00", "Z")
     metadata = {
-        "name": _job_name(cron_job, due),
+        "name": _format_job_name(cron_job, due),
         "labels": inherited.get("labels", {}),
         "annotations": {**inherited.get("annotations", {}), SCHEDULED_TIMESTAMP: timestamp},
-        "ownerReferences": [controller_reference("batch/v1", "CronJob", cron_job)],
+        "ownerReferences": [build_controller_reference("batch/v1", "CronJob", cron_job)],
     }
     yield Create(
         JOBS,
@@ -155,12 +155,12 @@ def _build_job_deletion(cron_job: JsonObject, job: JsonObject, reason: str, mess
     )
 
 
-def _job_name(cron_job: JsonObject, due: float) -> str:
+def _format_job_name(cron_job: JsonObject, due: float) -> str:
     return f"{get_name(cron_job)}-{int(due // 60)}"
 
 
 def _get_job_outcome(job: JsonObject) -> str:
-    return str((finished_condition(job) or {}).get("type", ""))
+    return str((find_finished_condition(job) or {}).get("type", ""))
 
 
 def _build_cause(cron_job: JsonObject, reason: str, message: str) -> Cause:

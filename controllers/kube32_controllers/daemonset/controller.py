@@ -6,28 +6,28 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from kube32_controllers.daemonset.pods import build_daemon_pod, match_nodes, revision_labels, target_node
+from kube32_controllers.daemonset.pods import build_daemon_pod, build_revision_labels, get_target_node, match_nodes
 from kube32_controllers.util.daemons import (
     COMPONENT,
     HASH_LABEL,
     NodeTracker,
     build_creation_cause,
     build_deletion_cause,
-    max_unavailable,
+    compute_max_unavailable,
 )
 from kube32_controllers.util.history import CONTROLLER_REVISIONS, RevisionHistory
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
 from kube32_controllers.util.pod_control import (
     BURST,
-    available_at,
     build_pod_creation,
     build_pod_deletion_with_event,
-    creation_time,
-    earliest_after,
+    compute_available_time,
+    compute_template_hash,
+    find_earliest_after,
+    get_creation_time,
     get_workload,
     is_available,
     resolve_int_or_percent,
-    template_hash,
 )
 from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import get_name
@@ -73,7 +73,7 @@ def reconcile_daemonset(
     backoff: NodeBackoff | None = None,
 ) -> ReconcileResult:
     """Compute the actions for a DaemonSet, given the pods that it controls and all nodes."""
-    revision_hash = revision_hash or template_hash(daemonset["spec"]["template"])
+    revision_hash = revision_hash or compute_template_hash(daemonset["spec"]["template"])
     return _DaemonSetSync(daemonset, pods, nodes, now, revision_hash, backoff or NodeBackoff()).run()
 
 
@@ -91,19 +91,19 @@ class _DaemonSetSync:
     ) -> None:
         self._daemonset, self._now, self._hash, self._backoff = daemonset, now, revision_hash, backoff
         self._reference = object_reference("apps/v1", "DaemonSet", daemonset)
-        self._labels = revision_labels(daemonset, revision_hash).items()
+        self._labels = build_revision_labels(daemonset, revision_hash).items()
         self._nodes, self._matching = set(map(get_name, nodes)), match_nodes(daemonset, nodes)
         self._desired = [node for node, should_run in self._matching.items() if should_run]
         self._pods: dict[str, list[JsonObject]] = {node: [] for node in self._desired}
-        for pod in sorted(pods, key=lambda pod: ("nodeName" not in pod["spec"], creation_time(pod), get_name(pod))):
+        for pod in sorted(pods, key=lambda pod: ("nodeName" not in pod["spec"], get_creation_time(pod), get_name(pod))):
             if not (is_terminating(pod) and is_finished(pod)):
-                self._pods.setdefault(target_node(pod), []).append(pod)
+                self._pods.setdefault(get_target_node(pod), []).append(pod)
         strategy = daemonset["spec"].get("updateStrategy", {})
         self._rolling = strategy.get("type") != "OnDelete"
         surge = strategy.get("rollingUpdate", {}).get("maxSurge", 0) if self._rolling else 0
         self._max_surge = resolve_int_or_percent(surge, len(self._desired), up=True)
         self._min_ready = daemonset["spec"].get("minReadySeconds", 0)
-        self._due = [available_at(pod, self._min_ready) for pod in pods]
+        self._due = [compute_available_time(pod, self._min_ready) for pod in pods]
         self._to_create: list[str] = []
         self._to_delete: list[tuple[JsonObject, str]] = []
 
@@ -116,7 +116,7 @@ class _DaemonSetSync:
         actions = self._build_pod_actions()
         if (status := self._build_status_patch()).patch:
             actions.append(status)
-        return ReconcileResult(tuple(actions), earliest_after(self._now, self._due))
+        return ReconcileResult(tuple(actions), find_earliest_after(self._now, self._due))
 
     def _is_updated(self, pod: JsonObject) -> bool:
         return not self._labels.isdisjoint(pod["metadata"].get("labels", {}).items())
@@ -164,9 +164,9 @@ class _DaemonSetSync:
             else:
                 in_progress += len(pods) != 1 or not self._is_available(pods[0])
         if self._max_surge:
-            self._to_create += map(target_node, broken + candidates[: max(0, self._max_surge - in_progress)])
+            self._to_create += map(get_target_node, broken + candidates[: max(0, self._max_surge - in_progress)])
         else:
-            budget = max_unavailable(self._daemonset["spec"], len(self._desired)) - in_progress - len(broken)
+            budget = compute_max_unavailable(self._daemonset["spec"], len(self._desired)) - in_progress - len(broken)
             self._to_delete += ((pod, "OldTemplate") for pod in broken + candidates[: max(0, budget)])
         # A node with an untolerated NoSchedule taint loses its outdated pod without a replacement.
         tainted = (pod for node, eligible in self._matching.items() if not eligible for pod in self._pods.get(node, ()))
@@ -187,7 +187,7 @@ class _DaemonSetSync:
             if reason == "Finished":
                 phase = pod["status"]["phase"]
                 event_type, verb = ("Warning", "kill") if phase == "Failed" else ("Normal", "delete")
-                location = f"{owner.namespace}/{get_name(pod)} on node {target_node(pod)}"
+                location = f"{owner.namespace}/{get_name(pod)} on node {get_target_node(pod)}"
                 message = f"Found {phase.lower()} daemon pod {location}, will try to {verb} it"
                 actions.append(Emit(self._reference, event_type, f"{phase}DaemonPod", message, COMPONENT))
             actions += build_pod_deletion_with_event(
@@ -261,7 +261,7 @@ class SelfBindingDaemonSetController(DaemonSetController):
         result = super().reconcile(key, lister, now)
         for action in result.actions:
             if isinstance(action, Create) and action.resource == PODS:
-                action.obj["spec"]["nodeName"] = target_node(action.obj)
+                action.obj["spec"]["nodeName"] = get_target_node(action.obj)
         return result
 
 

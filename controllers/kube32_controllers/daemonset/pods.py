@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from kube32_controllers.node_lifecycle.taint_eviction import tolerates
 from kube32_controllers.util.daemons import HASH_LABEL
-from kube32_controllers.util.pod_control import pod_from_template
+from kube32_controllers.util.pod_control import build_pod_from_template
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import object_reference
@@ -29,7 +29,7 @@ def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str,
     taint, which only allows an existing pod to keep running.
     """
     spec = daemonset["spec"]["template"]["spec"]
-    selector, terms = spec.get("nodeSelector", {}).items(), parse_node_selector(_required_affinity(spec))
+    selector, terms = spec.get("nodeSelector", {}).items(), parse_node_selector(_get_required_affinity(spec))
     tolerations = _build_tolerations(spec)
     matching = {}
     for node in sorted(nodes, key=get_name):
@@ -46,7 +46,7 @@ def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str,
     return matching
 
 
-def revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str, str]:
+def build_revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str, str]:
     """Return the revision hash label and, if the DaemonSet has one, the template generation label.
 
     A pod that matches either label is up to date.
@@ -57,22 +57,25 @@ def revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str, str]
 
 def build_daemon_pod(daemonset: JsonObject, node: str, revision_hash: str) -> JsonObject:
     """Build a DaemonSet pod that is pinned to `node` by replacing the template's required node affinity."""
-    reference, labels = object_reference("apps/v1", "DaemonSet", daemonset), revision_labels(daemonset, revision_hash)
-    pod = pod_from_template(daemonset["spec"]["template"], reference, f"{get_name(daemonset)}-"[:253], labels)
+    reference, labels = (
+        object_reference("apps/v1", "DaemonSet", daemonset),
+        build_revision_labels(daemonset, revision_hash),
+    )
+    pod = build_pod_from_template(daemonset["spec"]["template"], reference, f"{get_name(daemonset)}-"[:253], labels)
     spec, term = pod["spec"], {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
     spec["tolerations"] = _build_tolerations(spec)
     spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})[REQUIRED] = {"nodeSelectorTerms": [term]}
     return pod
 
 
-def target_node(pod: JsonObject) -> str:
+def get_target_node(pod: JsonObject) -> str:
     """Return the node that the pod is bound or pinned to, or ""."""
-    terms = (_required_affinity(pod["spec"]) or {}).get("nodeSelectorTerms", ())
+    terms = (_get_required_affinity(pod["spec"]) or {}).get("nodeSelectorTerms", ())
     pinned = (item["values"][0] for term in terms for item in term.get("matchFields", ()) if item["operator"] == "In")
     return str(pod["spec"].get("nodeName") or next(pinned, ""))
 
 
-def _required_affinity(spec: JsonObject) -> JsonObject | None:
+def _get_required_affinity(spec: JsonObject) -> JsonObject | None:
     affinity: JsonObject = spec.get("affinity", {}).get("nodeAffinity", {})
     return affinity.get(REQUIRED)
 

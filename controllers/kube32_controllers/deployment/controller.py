@@ -13,20 +13,20 @@ from kube32_controllers.deployment.replica_sets import (
     DESIRED_REPLICAS,
     REVISION,
     build_replica_set,
+    build_revision_annotations,
     build_size_annotations,
-    desired_replicas,
+    get_revision,
     is_scaled_to_zero,
     parse_int_annotation,
-    revision_annotations,
-    revision_of,
+    strip_hash_label,
+    sum_desired_replicas,
     sum_status_field,
-    without_hash_label,
 )
 from kube32_controllers.deployment.status import StatusBuilder
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController
 from kube32_controllers.util.pod_control import (
     create_merge_patch,
-    creation_time,
+    get_creation_time,
     get_workload,
 )
 from kube32_controllers.util.status import build_status_patch
@@ -73,9 +73,9 @@ class _DeploymentSync:
     def __init__(self, deployment: JsonObject, replica_sets: Iterable[JsonObject], now: float) -> None:
         self._deployment, self._now = deployment, now
         self._namespace: str = deployment["metadata"]["namespace"]
-        self._all = sorted(replica_sets, key=lambda item: (creation_time(item), revision_of(item), get_name(item)))
-        template = without_hash_label(deployment["spec"]["template"])
-        self._new = next((item for item in self._all if without_hash_label(item["spec"]["template"]) == template), None)
+        self._all = sorted(replica_sets, key=lambda item: (get_creation_time(item), get_revision(item), get_name(item)))
+        template = strip_hash_label(deployment["spec"]["template"])
+        self._new = next((item for item in self._all if strip_hash_label(item["spec"]["template"]) == template), None)
         self._old = [item for item in self._all if item is not self._new]
         self._status = StatusBuilder(deployment, now)
 
@@ -115,12 +115,15 @@ class _DeploymentSync:
         """
         deployment = self._deployment
         patch = create_merge_patch({"status": deployment.get("status", {})}, {"status": status.build()})
-        if new and revision_of(new) != revision_of(deployment):
-            patch["metadata"] = {"uid": deployment["metadata"]["uid"], "annotations": {REVISION: str(revision_of(new))}}
+        if new and get_revision(new) != get_revision(deployment):
+            patch["metadata"] = {
+                "uid": deployment["metadata"]["uid"],
+                "annotations": {REVISION: str(get_revision(new))},
+            }
         return Patch(DEPLOYMENTS, self._namespace, get_name(deployment), patch, "status")
 
     def _build_new_replica_set_patch(self, new: JsonObject) -> Patch | None:
-        annotations = revision_annotations(self._deployment, new, self._old)
+        annotations = build_revision_annotations(self._deployment, new, self._old)
         min_ready = self._deployment["spec"].get("minReadySeconds", 0)
         if min_ready == new["spec"].get("minReadySeconds", 0):
             return None if annotations == get_annotations(new) else self._build_replica_set_patch(new, annotations, {})
@@ -139,7 +142,7 @@ class _DeploymentSync:
         new = build_replica_set(deployment, size, self._old)
         name = get_name(new)
         if existing := lister.get(REPLICA_SETS, self._namespace, name):
-            if self._now < (retry_at := creation_time(existing) + MIN_AGE):
+            if self._now < (retry_at := get_creation_time(existing) + MIN_AGE):
                 return ReconcileResult(requeue_at=retry_at)
             collisions = sum_status_field("collisionCount", deployment) + 1
             return ReconcileResult((build_status_patch(DEPLOYMENTS, deployment, collisionCount=collisions),))
@@ -149,7 +152,7 @@ class _DeploymentSync:
         status.set_progressing("True", "NewReplicaSetCreated", f'Created new replica set "{name}"', refresh=True)
         status.count_replicas(new, [*self._old, new])
         event = self._build_scaling_event(name, 0, size) if size else None
-        cause = self._build_cause("RolledOut", f"created ReplicaSet {name} for revision {revision_of(new)}")
+        cause = self._build_cause("RolledOut", f"created ReplicaSet {name} for revision {get_revision(new)}")
         create = Create(REPLICA_SETS, self._namespace, new, event, self._build_event("Warning", *error), cause=cause)
         patch = replace(
             self._build_status_patch(status, new), failure_patch=self._build_status_patch(failed, None).patch
@@ -160,7 +163,7 @@ class _DeploymentSync:
         annotations, by_name = build_size_annotations(self._deployment), {get_name(item): item for item in self._all}
         for name, size in sizes.items():
             replica_set = by_name[name]
-            if size != (before := desired_replicas(replica_set)):
+            if size != (before := sum_desired_replicas(replica_set)):
                 up, down = ("RolledOut", "OldTemplate") if rollout else ("ScaledUp", "ScaledDown")
                 message = f"scaled ReplicaSet {name} from {before} to {size}"
                 cause = self._build_cause(up if size > before else down, message)
@@ -170,7 +173,7 @@ class _DeploymentSync:
                 yield self._build_replica_set_patch(replica_set, annotations, {})
 
     def _plan_history_cleanup(self) -> list[Action]:
-        history = sorted((item for item in self._old if not is_terminating(item)), key=revision_of)
+        history = sorted((item for item in self._old if not is_terminating(item)), key=get_revision)
         excess = max(0, len(history) - self._deployment["spec"].get("revisionHistoryLimit", 10))
         cause = self._build_cause("Cleared", "has more old ReplicaSets than its revisionHistoryLimit")
         return [

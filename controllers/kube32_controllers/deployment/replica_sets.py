@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from copy import deepcopy
 
-from kube32_controllers.util.ownership import controller_reference
-from kube32_controllers.util.pod_control import resolve_int_or_percent, template_hash
+from kube32_controllers.util.ownership import build_controller_reference
+from kube32_controllers.util.pod_control import compute_template_hash, resolve_int_or_percent
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -22,7 +22,7 @@ _NOT_COPIED = (
 )
 
 
-def desired_replicas(*objects: JsonObject) -> int:
+def sum_desired_replicas(*objects: JsonObject) -> int:
     """Return the sum of `spec.replicas` over the objects."""
     return sum(obj["spec"]["replicas"] for obj in objects)
 
@@ -38,7 +38,7 @@ def parse_int_annotation(obj: JsonObject, key: str) -> int | None:
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else None
 
 
-def revision_of(replica_set: JsonObject) -> int:
+def get_revision(replica_set: JsonObject) -> int:
     """Return a ReplicaSet's revision, or 0 if it has none."""
     return parse_int_annotation(replica_set, REVISION) or 0
 
@@ -46,7 +46,7 @@ def revision_of(replica_set: JsonObject) -> int:
 def is_scaled_to_zero(replica_set: JsonObject) -> bool:
     """Return whether a ReplicaSet wants no pods, and its up-to-date status reports no active ones."""
     observed = sum_status_field("observedGeneration", replica_set) >= replica_set["metadata"].get("generation", 0)
-    return bool(observed and not desired_replicas(replica_set) and not sum_status_field("replicas", replica_set))
+    return bool(observed and not sum_desired_replicas(replica_set) and not sum_status_field("replicas", replica_set))
 
 
 def uses_recreate_strategy(deployment: JsonObject) -> bool:
@@ -54,48 +54,55 @@ def uses_recreate_strategy(deployment: JsonObject) -> bool:
     return bool(deployment["spec"].get("strategy", {}).get("type") == "Recreate")
 
 
-def max_total_replicas(deployment: JsonObject) -> int:
+def compute_max_total_replicas(deployment: JsonObject) -> int:
     """Return the maximum number of pods during a rollout: `spec.replicas` plus maxSurge."""
-    return desired_replicas(deployment) + _resolve_limit(deployment, "maxSurge", up=True)
+    return sum_desired_replicas(deployment) + _resolve_limit(deployment, "maxSurge", up=True)
 
 
-def min_available(deployment: JsonObject) -> int:
+def compute_min_available(deployment: JsonObject) -> int:
     """Return the number of pods that must stay available: `spec.replicas` minus maxUnavailable.
 
     A percentage for maxUnavailable is rounded down. In a rolling update without surge, maxUnavailable is at least 1.
     """
     unavailable = _resolve_limit(deployment, "maxUnavailable", up=False)
-    if not uses_recreate_strategy(deployment) and max_total_replicas(deployment) == desired_replicas(deployment):
+    if not uses_recreate_strategy(deployment) and compute_max_total_replicas(deployment) == sum_desired_replicas(
+        deployment
+    ):
         unavailable = max(1, unavailable)
-    return max(0, desired_replicas(deployment) - unavailable)
+    return max(0, sum_desired_replicas(deployment) - unavailable)
 
 
 def _resolve_limit(deployment: JsonObject, field: str, *, up: bool) -> int:
     value = deployment["spec"].get("strategy", {}).get("rollingUpdate", {}).get(field, "25%")
     return (
-        0 if uses_recreate_strategy(deployment) else resolve_int_or_percent(value, desired_replicas(deployment), up=up)
+        0
+        if uses_recreate_strategy(deployment)
+        else resolve_int_or_percent(value, sum_desired_replicas(deployment), up=up)
     )
 
 
-def without_hash_label(template: JsonObject) -> JsonObject:
+def strip_hash_label(template: JsonObject) -> JsonObject:
     """Return a pod template without the `pod-template-hash` label."""
     metadata = template.get("metadata") or {}
     labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key != HASH_LABEL}
     return {**template, "metadata": {**metadata, "labels": labels}}
 
 
-def current_hash(deployment: JsonObject) -> str:
+def compute_current_hash(deployment: JsonObject) -> str:
     """Return the hash of the Deployment's template and collision count."""
     template, collisions = deployment["spec"]["template"], sum_status_field("collisionCount", deployment)
-    return template_hash({**template, "collisionCount": collisions} if collisions else template)
+    return compute_template_hash({**template, "collisionCount": collisions} if collisions else template)
 
 
 def build_size_annotations(deployment: JsonObject) -> dict[str, str]:
     """Return the annotations that record the Deployment's size when it scales a ReplicaSet."""
-    return {DESIRED_REPLICAS: str(desired_replicas(deployment)), MAX_REPLICAS: str(max_total_replicas(deployment))}
+    return {
+        DESIRED_REPLICAS: str(sum_desired_replicas(deployment)),
+        MAX_REPLICAS: str(compute_max_total_replicas(deployment)),
+    }
 
 
-def revision_annotations(deployment: JsonObject, new: JsonObject, old: Iterable[JsonObject]) -> dict[str, str]:
+def build_revision_annotations(deployment: JsonObject, new: JsonObject, old: Iterable[JsonObject]) -> dict[str, str]:
     """Return the new ReplicaSet's annotations merged with those that it inherits from the Deployment.
 
     The revision is raised above that of every old ReplicaSet. After a rollback, the previous revision is appended to
@@ -103,7 +110,7 @@ def revision_annotations(deployment: JsonObject, new: JsonObject, old: Iterable[
     """
     copied = {key: value for key, value in get_annotations(deployment).items() if key not in _NOT_COPIED}
     annotations = {**get_annotations(new), **copied}
-    previous, revision = revision_of(new), max(map(revision_of, old), default=0) + 1
+    previous, revision = get_revision(new), max(map(get_revision, old), default=0) + 1
     if previous < revision:
         annotations[REVISION] = str(revision)
         if previous:  # a rollback
@@ -116,7 +123,7 @@ def revision_annotations(deployment: JsonObject, new: JsonObject, old: Iterable[
 
 def build_replica_set(deployment: JsonObject, replicas: int, old: Iterable[JsonObject] = ()) -> JsonObject:
     """Build the ReplicaSet for the Deployment's current template, with a revision that follows those of `old`."""
-    pod_hash = current_hash(deployment)
+    pod_hash = compute_current_hash(deployment)
     copied = ("selector", "template", "minReadySeconds")
     spec = {key: deepcopy(value) for key, value in deployment["spec"].items() if key in copied}
     labels = spec["template"].setdefault("metadata", {}).setdefault("labels", {})
@@ -125,7 +132,8 @@ def build_replica_set(deployment: JsonObject, replicas: int, old: Iterable[JsonO
         "name": f"{get_name(deployment)[: 252 - len(pod_hash)]}-{pod_hash}",
         "namespace": deployment["metadata"]["namespace"],
         "labels": dict(labels),
-        "annotations": build_size_annotations(deployment) | revision_annotations(deployment, {"metadata": {}}, old),
-        "ownerReferences": [controller_reference("apps/v1", "Deployment", deployment)],
+        "annotations": build_size_annotations(deployment)
+        | build_revision_annotations(deployment, {"metadata": {}}, old),
+        "ownerReferences": [build_controller_reference("apps/v1", "Deployment", deployment)],
     }
     return {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": {"replicas": replicas, **spec}}

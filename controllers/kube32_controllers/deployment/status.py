@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_controllers.deployment.replica_sets import desired_replicas, min_available, sum_status_field
+from kube32_controllers.deployment.replica_sets import compute_min_available, sum_desired_replicas, sum_status_field
 from kube32_controllers.replicaset import REPLICA_FAILURE
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -36,7 +36,7 @@ class StatusBuilder:
     def complete(self) -> bool:
         """Whether all replicas are updated and available, and no old ones remain."""
         counters = ("replicas", "updatedReplicas", "availableReplicas")
-        return all(self._status[counter] == desired_replicas(self._deployment) for counter in counters)
+        return all(self._status[counter] == sum_desired_replicas(self._deployment) for counter in counters)
 
     @property
     def times_out_at(self) -> float | None:
@@ -76,9 +76,9 @@ class StatusBuilder:
         self._status |= {
             "observedGeneration": self._deployment["metadata"].get("generation", 0),
             "updatedReplicas": sum_status_field("replicas", new or {}),
-            "unavailableReplicas": min(max(0, desired_replicas(*replica_sets) - available), MAX_INT32),
+            "unavailableReplicas": min(max(0, sum_desired_replicas(*replica_sets) - available), MAX_INT32),
         }
-        if available >= min_available(self._deployment):
+        if available >= compute_min_available(self._deployment):
             self._set_condition("Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
         else:
             message = "Deployment does not have minimum availability."

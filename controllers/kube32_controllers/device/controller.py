@@ -89,7 +89,7 @@ class DeviceController(Controller):
         cause = Cause(COMPONENT, "OwnerGone", f"its owner, Device {name}, was deleted")
         actions: list[Action] = []
         for resource, obj in ((PODS, pod), (SERVICES, service)):
-            if obj is not None and _owner_uid(obj, name) not in ("", uid):
+            if obj is not None and _get_owner_uid(obj, name) not in ("", uid):
                 actions += _plan_deletion(resource, obj, cause)
         if device is None or is_terminating(device) or is_namespace_terminating(lister, namespace):
             self._states.pop(key, None)
@@ -105,7 +105,7 @@ class DeviceController(Controller):
         node = _select_node(device, lister)
         chips = iter_detected_chips(node) if node else ()
         chip = next((chip.name for chip in chips if chip.i2c == device["spec"].get("i2c")), "")
-        if pod is not None and _owner_uid(pod, name) != uid:
+        if pod is not None and _get_owner_uid(pod, name) != uid:
             result, pod = (
                 _DriverResult("Pending", f"pod {name}-driver already exists and is not owned by this Device"),
                 None,
@@ -114,7 +114,7 @@ class DeviceController(Controller):
             result = _reconcile_driver(device, node, chip, pod, state, now)
         if service is None:
             actions.append(Create(SERVICES, namespace, build_service(device)))
-        elif _owner_uid(service, name) != uid:
+        elif _get_owner_uid(service, name) != uid:
             result.message = f"Service {name} already exists and is not owned by this Device"
         observed = {"nodeName": node and get_name(node), "podName": pod and get_name(pod), "chip": chip}
         patch = build_status_patch(DEVICES, device, phase=result.phase, message=result.message, **observed)
@@ -135,7 +135,7 @@ def _list_subscriptions(pod: JsonObject) -> list[str]:
     return [topic.removeprefix("device.") for topic in topics if topic.startswith("device.")]
 
 
-def _owner_uid(obj: JsonObject, name: str) -> str:
+def _get_owner_uid(obj: JsonObject, name: str) -> str:
     """Return the UID of an object's owner if that is a Device with the given name, and "" otherwise."""
     owner = get_controller_ref(obj)
     if owner is None or (owner["apiVersion"], owner["kind"], owner["name"]) != (API_VERSION, "Device", name):

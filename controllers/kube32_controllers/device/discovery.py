@@ -67,7 +67,7 @@ def _build_device(node: str, chip: DetectedChip) -> JsonObject:
     }
 
 
-def _node_of(device: JsonObject) -> str:
+def _get_node_name(device: JsonObject) -> str:
     return str(device["spec"].get("nodeName") or device["status"].get("nodeName", ""))
 
 
@@ -81,13 +81,13 @@ class DeviceDiscoveryController(Controller):
     watches = (NODES, DEVICES)
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (get_name(obj) if resource == NODES else _node_of(obj),)
+        return (get_name(obj) if resource == NODES else _get_node_name(obj),)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
         if node is None or not (chips := list(iter_detected_chips(node))):
             return ReconcileResult()
-        claimed = [device["spec"].get("i2c") for device in lister.list(DEVICES) if _node_of(device) == key]
+        claimed = [device["spec"].get("i2c") for device in lister.list(DEVICES) if _get_node_name(device) == key]
         devices = (_build_device(key, chip) for chip in chips if chip.i2c not in claimed)
         missing = (device for device in devices if lister.get(DEVICES, "default", get_name(device)) is None)
         return ReconcileResult(tuple(Create(DEVICES, "default", device) for device in missing))

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.job.indexes import NO_INDEXES, IndexSet, format_indexes, parse_indexes, to_index_set
-from kube32_controllers.job.pods import JobPods, completion_index, is_indexed
+from kube32_controllers.job.pods import JobPods, get_completion_index, is_indexed
 from kube32_controllers.job.policies import (
     failed_indexes,
     find_fail_job_message,
@@ -67,7 +67,7 @@ def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonO
     failed = status.get("failed", 0) + len(failures)
     if is_indexed(job):
         previous = parse_indexes(status.get("completedIndexes", ""))
-        completed = (previous | to_index_set(map(completion_index, observed.succeeded))).below(
+        completed = (previous | to_index_set(map(get_completion_index, observed.succeeded))).below(
             job["spec"]["completions"]
         )
         # The pods that are deleted because the Job has failed do not fail their indexes.
@@ -110,7 +110,9 @@ def determine_outcome(
     if message:
         return JobOutcome("SuccessCriteriaMet", "SuccessPolicy", message)
     return (
-        JobOutcome("SuccessCriteriaMet", *COMPLETIONS_REACHED) if _completions_reached(job, observed, counts) else None
+        JobOutcome("SuccessCriteriaMet", *COMPLETIONS_REACHED)
+        if _has_reached_completions(job, observed, counts)
+        else None
     )
 
 
@@ -126,7 +128,7 @@ def _find_failure_reason(
         spec, observed.active + observed.terminating
     ):
         return BACKOFF_LIMIT_EXCEEDED
-    due = active_deadline(job, job.get("status", {}))
+    due = compute_active_deadline(job, job.get("status", {}))
     if due is not None and due <= now:
         return DEADLINE_EXCEEDED
     limit = spec.get("maxFailedIndexes")
@@ -151,7 +153,7 @@ def _has_too_many_restarts(spec: JsonObject, pods: Iterable[JsonObject]) -> bool
     return bool(restarts >= max(1, spec.get("backoffLimit", 6)))
 
 
-def active_deadline(job: JsonObject, status: JsonObject) -> float | None:
+def compute_active_deadline(job: JsonObject, status: JsonObject) -> float | None:
     """Return the time when activeDeadlineSeconds expires, or None if no deadline is running."""
     seconds = job["spec"].get("activeDeadlineSeconds")
     if seconds is None or job["spec"].get("suspend") or not status.get("startTime"):
@@ -159,7 +161,7 @@ def active_deadline(job: JsonObject, status: JsonObject) -> float | None:
     return parse_time(status["startTime"]) + float(seconds)
 
 
-def _completions_reached(job: JsonObject, observed: JobPods, counts: JobCounts) -> bool:
+def _has_reached_completions(job: JsonObject, observed: JobPods, counts: JobCounts) -> bool:
     return not observed.active and counts.succeeded >= job["spec"].get(
         "completions", 1
     )  # A work queue needs one success.

@@ -12,7 +12,7 @@ from itertools import islice
 from kube32_controllers.job.completion import (
     JobCounts,
     JobOutcome,
-    active_deadline,
+    compute_active_deadline,
     count_finished_pods,
     determine_outcome,
     find_true_condition,
@@ -24,38 +24,38 @@ from kube32_controllers.job.pods import (
     build_job_pod,
     build_remove_finalizer_patch,
     classify_pods,
-    completion_index,
+    find_surplus_indexed_pods,
+    get_completion_index,
     has_tracking_finalizer,
     is_indexed,
     only_replace_failed_pods,
     plan_orphan_cleanup,
     plan_uncounted_deletions,
     sort_for_deletion,
-    surplus_indexed_pods,
 )
 from kube32_controllers.job.policies import (
     FAILURE_COUNT_ANNOTATION,
     IGNORED_COUNT_ANNOTATION,
     WHOLE_JOB,
-    backoff_deadlines,
+    compute_backoff_deadlines,
     count_index_failures,
     has_backoff_limit_per_index,
 )
 from kube32_controllers.util.pod_control import (
     BURST,
+    build_owned_pods_query,
     build_owner_deleted_cause,
     build_pod_creation,
     build_pod_deletion_with_event,
+    compute_creation_budget,
     create_merge_patch,
-    creation_budget,
-    earliest_after,
     filter_owned_pods,
+    find_earliest_after,
+    find_orphaned_pods,
     get_controller_ref,
+    get_object_key,
+    get_owner_key,
     is_namespace_terminating,
-    object_key,
-    orphaned_pods,
-    owned_pods_query,
-    owner_key,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -91,7 +91,7 @@ def reconcile_job(
     if not is_managed(job):
         return _reconcile_finished(job, (), now)  # The TTL applies to every Job.
     owned = filter_owned_pods(pods, "Job", job["metadata"])
-    if finished_condition(job) is not None:
+    if find_finished_condition(job) is not None:
         return _reconcile_finished(job, owned, now)
     observed = classify_pods(job, owned, failing=bool(find_true_condition(job.get("status", {}), "FailureTarget")))
     if failed_pods is not None:
@@ -110,12 +110,12 @@ def reconcile_job(
     if outcome is not None:
         actions += _delete_active_pods(job, reference, observed, outcome)
     else:
-        requeue_times.append(active_deadline(job, status))
+        requeue_times.append(compute_active_deadline(job, status))
         if "deletionTimestamp" not in job["metadata"]:
             pod_actions, resume_at = _plan_pod_actions(job, reference, observed, counts, owned, now)
             actions += pod_actions
             requeue_times += resume_at
-    return ReconcileResult((*actions, *events), earliest_after(now, requeue_times))
+    return ReconcileResult((*actions, *events), find_earliest_after(now, requeue_times))
 
 
 def _track_status_and_remove_finalizers(
@@ -141,7 +141,7 @@ def _build_status_patches(reference: JsonObject, old: JsonObject, new: JsonObjec
     return [Patch(JOBS, reference["namespace"], reference["name"], {"status": patch}, "status")] if patch else []
 
 
-def finished_condition(job: JsonObject) -> JsonObject | None:
+def find_finished_condition(job: JsonObject) -> JsonObject | None:
     """Return the Job's Complete or Failed condition with status True, or None if the Job is unfinished."""
     status = job.get("status", {})
     return find_true_condition(status, "Complete") or find_true_condition(status, "Failed")
@@ -151,7 +151,7 @@ def _reconcile_finished(job: JsonObject, pods: Sequence[JsonObject], now: float)
     """Remove the tracking finalizers of a finished Job's pods, and delete the Job when its TTL expires."""
     actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in pods if has_tracking_finalizer(pod)]
     seconds = job["spec"].get("ttlSecondsAfterFinished")
-    condition = finished_condition(job)
+    condition = find_finished_condition(job)
     metadata = job["metadata"]
     if seconds is None or condition is None or "deletionTimestamp" in metadata:
         return ReconcileResult(tuple(actions))
@@ -191,19 +191,19 @@ def _plan_pod_actions(
         cause = _build_job_cause(job, "Suspended", f"Job {reference['name']} is suspended")
         return list(plan_uncounted_deletions(observed.active, reference, cause)), []
     done = counts.completed | counts.failed_indexes
-    surplus = surplus_indexed_pods(job, observed.active, done) if is_indexed(job) else []
+    surplus = find_surplus_indexed_pods(job, observed.active, done) if is_indexed(job) else []
     surplus_ids = {id(pod) for pod in surplus}
     running = [pod for pod in observed.active if id(pod) not in surplus_ids]
-    desired = _desired_active_count(job, counts, len(running))
+    desired = _compute_desired_active_count(job, counts, len(running))
     if len(running) > desired:
         surplus += sort_for_deletion(running)[: len(running) - desired]
     existing = running + (observed.terminating if only_replace_failed_pods(job) else [])
     missing = max(0, desired - len(existing))
-    maximum, resume_at = creation_budget(observed.active, now)
-    backoffs = backoff_deadlines(job, pods, now) if missing else {}
+    maximum, resume_at = compute_creation_budget(observed.active, now)
+    backoffs = compute_backoff_deadlines(job, pods, now) if missing else {}
     if WHOLE_JOB in backoffs:
         missing = 0
-    indexes = _first_pending_indexes(job, existing, min(maximum, missing), done | to_index_set(backoffs))
+    indexes = _find_first_pending_indexes(job, existing, min(maximum, missing), done | to_index_set(backoffs))
     summary = f"Job {reference['name']} wants {desired} pod{'s' if desired != 1 else ''} to run and has {len(running)}"
     details = f"{summary} ({counts.succeeded} succeeded, {counts.failed} failed)"
     create_cause = _build_job_cause(job, "Missing", details)
@@ -231,7 +231,7 @@ def _build_pods(
         yield build_job_pod(job, reference, index, annotations)
 
 
-def _desired_active_count(job: JsonObject, counts: JobCounts, active: int) -> int:
+def _compute_desired_active_count(job: JsonObject, counts: JobCounts, active: int) -> int:
     """Return how many pods should be active: the parallelism, capped at the remaining completions.
 
     A Job without `spec.completions` keeps its current number of active pods once any pod has succeeded.
@@ -243,11 +243,13 @@ def _desired_active_count(job: JsonObject, counts: JobCounts, active: int) -> in
     return min(parallelism, max(0, completions - counts.succeeded - len(counts.failed_indexes)))
 
 
-def _first_pending_indexes(job: JsonObject, existing: Sequence[JsonObject], number: int, done: IndexSet) -> list[int]:
+def _find_first_pending_indexes(
+    job: JsonObject, existing: Sequence[JsonObject], number: int, done: IndexSet
+) -> list[int]:
     """Return the completion indexes for new pods, or -1 for each if the Job is not Indexed."""
     if not is_indexed(job):
         return [-1] * number
-    unavailable = done | to_index_set(map(completion_index, existing))
+    unavailable = done | to_index_set(map(get_completion_index, existing))
     return list(islice(unavailable.missing(job["spec"]["completions"]), number))
 
 
@@ -333,15 +335,15 @@ class JobController(Controller):
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == JOBS:
-            return (object_key(obj, JOBS, lister),)
-        key = owner_key(obj, JOBS, "batch", "Job", lister)
+            return (get_object_key(obj, JOBS, lister),)
+        key = get_owner_key(obj, JOBS, "batch", "Job", lister)
         if key is not None:
             return (key,)
         metadata = obj["metadata"]
         return (f"{metadata['namespace']}//{metadata['name']}",) if has_tracking_finalizer(obj) else ()
 
     def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return owned_pods_query(JOBS, key, lister)
+        return build_owned_pods_query(JOBS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name, *rest = key.split("/")
@@ -349,7 +351,9 @@ class JobController(Controller):
             return self._reconcile_orphan(lister.get(PODS, namespace, rest[0]))
         if rest:
             return ReconcileResult(
-                tuple(plan_orphan_cleanup(orphaned_pods(lister, "Job", key), build_owner_deleted_cause("Job", key)))
+                tuple(
+                    plan_orphan_cleanup(find_orphaned_pods(lister, "Job", key), build_owner_deleted_cause("Job", key))
+                )
             )
         job = lister.get(JOBS, namespace, name)
         if job is None:

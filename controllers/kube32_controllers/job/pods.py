@@ -14,7 +14,7 @@ from kube32_controllers.util.pod_control import (
     BURST,
     build_pod_deletion,
     build_pod_deletion_with_event,
-    pod_from_template,
+    build_pod_from_template,
     sort_newest_first,
 )
 from kube32_sim.apimachinery.types import JsonObject
@@ -124,18 +124,18 @@ def is_indexed(job: JsonObject) -> bool:
     return bool(job["spec"].get("completionMode") == "Indexed")
 
 
-def completion_index(pod: JsonObject) -> int | None:
+def get_completion_index(pod: JsonObject) -> int | None:
     """Return the pod's completion index, or None if it is missing or invalid."""
     text = pod["metadata"].get("annotations", {}).get(INDEX_ANNOTATION, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) <= 10 else None
 
 
-def surplus_indexed_pods(job: JsonObject, pods: Sequence[JsonObject], done: IndexSet) -> list[JsonObject]:
+def find_surplus_indexed_pods(job: JsonObject, pods: Sequence[JsonObject], done: IndexSet) -> list[JsonObject]:
     """Return the active pods whose index is invalid, finished or held by an older pod."""
     seen: set[int] = set()
     surplus = []
     for pod in reversed(sort_newest_first(pods)):
-        index = completion_index(pod)
+        index = get_completion_index(pod)
         if index is None or index in seen or index in done or index >= job["spec"]["completions"]:
             surplus.append(pod)
         else:
@@ -147,7 +147,7 @@ def build_job_pod(job: JsonObject, reference: JsonObject, index: int, annotation
     """Build a pod from the Job's template. `index` is -1 if the Job is not Indexed."""
     name = job["metadata"]["name"]
     prefix = f"{name}-" if index < 0 else f"{name[: MAX_NAME_PREFIX - len(str(index)) - 2]}-{index}-"
-    pod = pod_from_template(job["spec"]["template"], reference, prefix)
+    pod = build_pod_from_template(job["spec"]["template"], reference, prefix)
     pod["metadata"].setdefault("finalizers", []).append(TRACKING_FINALIZER)
     if annotations:
         pod["metadata"].setdefault("annotations", {}).update(annotations)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_controllers.job.indexes import NO_INDEXES, IndexSet, parse_indexes, to_index_set
-from kube32_controllers.job.pods import classify_pods, completion_index, is_indexed
-from kube32_controllers.util.pod_control import creation_time
+from kube32_controllers.job.pods import classify_pods, get_completion_index, is_indexed
+from kube32_controllers.util.pod_control import get_creation_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -31,14 +31,14 @@ def _match_on_exit_codes(rule: JsonObject, pod: JsonObject) -> str:
     if required is None:
         return ""
     metadata = pod["metadata"]
-    for name, code in _exit_codes(pod):
+    for name, code in _iter_nonzero_exit_codes(pod):
         listed = code in required.get("values", [])
         if required.get("containerName", name) == name and listed == (required["operator"] == "In"):
             return f"Container {name} for pod {metadata['namespace']}/{metadata['name']} failed with exit code {code}"
     return ""
 
 
-def _exit_codes(pod: JsonObject) -> Iterator[tuple[str, int]]:
+def _iter_nonzero_exit_codes(pod: JsonObject) -> Iterator[tuple[str, int]]:
     """Yield (name, exit code) for each container that exited with a non-zero code."""
     status = pod.get("status", {})
     for container in (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ())):
@@ -74,7 +74,7 @@ def count_index_failures(pods: Iterable[JsonObject], job: JsonObject, *, ignored
     counts: dict[int, int] = {}
     annotation = IGNORED_COUNT_ANNOTATION if ignored else FAILURE_COUNT_ANNOTATION
     for pod in pods:
-        index = completion_index(pod)
+        index = get_completion_index(pod)
         if index is not None and _has_failed(job, pod):
             counted = (match_pod_failure_policy(job, pod)[0] == "Ignore") == ignored
             counts[index] = max(counts.get(index, 0), _parse_count_annotation(pod, annotation) + counted)
@@ -84,7 +84,7 @@ def count_index_failures(pods: Iterable[JsonObject], job: JsonObject, *, ignored
 def _has_failed(job: JsonObject, pod: JsonObject) -> bool:
     if is_terminating(pod):  # Without the finalizer, the pod was either surplus or has already been counted.
         return bool(classify_pods(job, (pod,)).failed)
-    return _phase(pod) == "Failed"
+    return _get_phase(pod) == "Failed"
 
 
 def _parse_count_annotation(pod: JsonObject, annotation: str) -> int:
@@ -99,7 +99,9 @@ def failed_indexes(job: JsonObject, pods: Sequence[JsonObject]) -> IndexSet:
     previous = parse_indexes(job.get("status", {}).get("failedIndexes", ""))
     limit = job["spec"]["backoffLimitPerIndex"]
     exhausted = {index for index, count in count_index_failures(pods, job).items() if count > limit}
-    failed_by_policy = {completion_index(pod) for pod in pods if match_pod_failure_policy(job, pod)[0] == "FailIndex"}
+    failed_by_policy = {
+        get_completion_index(pod) for pod in pods if match_pod_failure_policy(job, pod)[0] == "FailIndex"
+    }
     return (previous | to_index_set(exhausted | failed_by_policy)).below(job["spec"]["completions"])
 
 
@@ -120,7 +122,7 @@ INITIAL_BACKOFF, MAX_BACKOFF = 10.0, 600.0
 WHOLE_JOB = -1
 
 
-def backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: float) -> dict[int, float]:
+def compute_backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: float) -> dict[int, float]:
     """Return the Unix time at which the backoff ends for each index that is backing off.
 
     Without backoffLimitPerIndex, all pods share one backoff under the key `WHOLE_JOB`.
@@ -128,49 +130,49 @@ def backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: float) -
     failed = [pod for pod in pods if _has_failed(job, pod)]
     if not failed:
         return {}
-    succeeded = [pod for pod in pods if _phase(pod) == "Succeeded"]
+    succeeded = [pod for pod in pods if _get_phase(pod) == "Succeeded"]
     per_index = has_backoff_limit_per_index(job)
-    last_success = _last_finish_times(succeeded, per_index)
+    last_success = _find_last_finish_times(succeeded, per_index)
     failures: dict[int, list[float]] = {}
     for pod in failed:
-        index, at = _backoff_key(pod, per_index), finished_at(pod)
+        index, at = _get_backoff_key(pod, per_index), get_finish_time(pod)
         # A pod that is created and fails in the second of the last success would otherwise be replaced in a loop.
-        if at > last_success.get(index, 0.0) or creation_time(pod) == last_success.get(index):
+        if at > last_success.get(index, 0.0) or get_creation_time(pod) == last_success.get(index):
             failures.setdefault(index, []).append(at)
-    until = {index: max(times) + _backoff_delay(len(times)) for index, times in failures.items()}
+    until = {index: max(times) + _compute_backoff_delay(len(times)) for index, times in failures.items()}
     return {index: at for index, at in until.items() if at > now}
 
 
-def _backoff_delay(failures: int) -> float:
+def _compute_backoff_delay(failures: int) -> float:
     return min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(failures - 1, 10))
 
 
-def _last_finish_times(pods: Iterable[JsonObject], per_index: bool) -> dict[int, float]:
+def _find_last_finish_times(pods: Iterable[JsonObject], per_index: bool) -> dict[int, float]:
     latest: dict[int, float] = {}
     for pod in pods:
-        index = _backoff_key(pod, per_index)
-        latest[index] = max(latest.get(index, 0.0), finished_at(pod))
+        index = _get_backoff_key(pod, per_index)
+        latest[index] = max(latest.get(index, 0.0), get_finish_time(pod))
     return latest
 
 
-def _backoff_key(pod: JsonObject, per_index: bool) -> int:
-    index = completion_index(pod) if per_index else None
+def _get_backoff_key(pod: JsonObject, per_index: bool) -> int:
+    index = get_completion_index(pod) if per_index else None
     return WHOLE_JOB if index is None else index
 
 
-def _phase(pod: JsonObject) -> str:
+def _get_phase(pod: JsonObject) -> str:
     return str(pod.get("status", {}).get("phase", ""))
 
 
-def finished_at(pod: JsonObject) -> float:
+def get_finish_time(pod: JsonObject) -> float:
     """Return the time when the pod's last container exited, or else when the pod was deleted or created."""
-    metadata, fallback = pod["metadata"], creation_time(pod)
+    metadata, fallback = pod["metadata"], get_creation_time(pod)
     if is_terminating(pod):
         fallback = parse_time(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
-    return max(_container_finish_times(pod), default=fallback)
+    return max(_iter_container_finish_times(pod), default=fallback)
 
 
-def _container_finish_times(pod: JsonObject) -> Iterator[float]:
+def _iter_container_finish_times(pod: JsonObject) -> Iterator[float]:
     status = pod.get("status", {})
     for container in (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ())):
         timestamp = container.get("state", {}).get("terminated", {}).get("finishedAt")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_controllers.job.controller import JobController, finished_condition, is_managed, reconcile_job
+from kube32_controllers.job.controller import JobController, find_finished_condition, is_managed, reconcile_job
 from kube32_controllers.job.pods import COMPONENT, TRACKING_FINALIZER, has_tracking_finalizer
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
 from kube32_controllers.util.pod_control import (
@@ -35,7 +35,12 @@ class UpstreamJobController(JobController, AdoptingController):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name, *deleted_uid = key.split("/")
         job = None if deleted_uid else lister.get(JOBS, namespace, name)
-        if job is None or finished_condition(job) or not is_managed(job) or is_namespace_terminating(lister, namespace):
+        if (
+            job is None
+            or find_finished_condition(job)
+            or not is_managed(job)
+            or is_namespace_terminating(lister, namespace)
+        ):
             self._failed_pods.pop(job["metadata"]["uid"] if job else "".join(deleted_uid), None)
             return super().reconcile(key, lister, now)
         pods = self.list_controlled(job, lister)

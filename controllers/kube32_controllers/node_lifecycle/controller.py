@@ -22,7 +22,7 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
     NO_SCHEDULE,
     UNREACHABLE,
     build_eviction_actions,
-    eviction_time,
+    compute_eviction_time,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -102,7 +102,7 @@ def ready_condition(node: JsonObject) -> JsonObject:
     return next(filter(_is_ready_condition, _get_conditions(node)), {})
 
 
-def unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
+def find_unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
     for taint in (node.get("spec") or {}).get("taints") or ():
         if taint.get("key") == UNREACHABLE and taint.get("effect") == effect:
             return taint  # type: ignore[no-any-return]
@@ -116,12 +116,12 @@ def is_marked_unknown(node: JsonObject) -> bool:
 
 
 def has_unreachable_taint(node: JsonObject) -> bool:
-    return any(unreachable_taint(node, effect) for effect in (NO_SCHEDULE, NO_EXECUTE))
+    return any(find_unreachable_taint(node, effect) for effect in (NO_SCHEDULE, NO_EXECUTE))
 
 
-def taint_time_added(node: JsonObject) -> float | None:
+def get_taint_time_added(node: JsonObject) -> float | None:
     """Return the timeAdded of the unreachable:NoExecute taint, or None."""
-    return parse_optional_time((unreachable_taint(node, NO_EXECUTE) or {}).get("timeAdded"))
+    return parse_optional_time((find_unreachable_taint(node, NO_EXECUTE) or {}).get("timeAdded"))
 
 
 def _build_conditions_update(node: JsonObject, conditions: Sequence[JsonObject], cause: Cause) -> Update:
@@ -180,22 +180,22 @@ def build_unknown_status_update(
     return _build_conditions_update(node, conditions, build_node_cause(node, "LeaseExpired", message))
 
 
-def _desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, JsonObject]:
+def _build_desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, JsonObject]:
     """Return the taints that an unreachable node should have, by effect.
 
     NoExecute is included if `execute` is true or the node already has that taint with a timeAdded. A timeAdded in the
     future, caused by a clock change, is reset to `now`.
     """
-    taints = {NO_SCHEDULE: unreachable_taint(node, NO_SCHEDULE) or {"key": UNREACHABLE, "effect": NO_SCHEDULE}}
-    added = taint_time_added(node)
+    taints = {NO_SCHEDULE: find_unreachable_taint(node, NO_SCHEDULE) or {"key": UNREACHABLE, "effect": NO_SCHEDULE}}
+    added = get_taint_time_added(node)
     if added is not None and added <= now:
-        taints[NO_EXECUTE] = unreachable_taint(node, NO_EXECUTE) or {}
+        taints[NO_EXECUTE] = find_unreachable_taint(node, NO_EXECUTE) or {}
     elif execute or added is not None:
         taints[NO_EXECUTE] = {"key": UNREACHABLE, "effect": NO_EXECUTE, "timeAdded": format_rfc3339(now)}
     return taints
 
 
-def _toleration_start(taint: JsonObject | None, due: float, now: float) -> float:
+def _get_toleration_start(taint: JsonObject | None, due: float, now: float) -> float:
     """Return the time from which tolerationSeconds count, or infinity if there is no taint.
 
     timeAdded is truncated to seconds, so prefer the exact time `due` if it falls in the same second.
@@ -213,7 +213,7 @@ def _plan_pod_actions(observed: NodeObservation, added: float, now: float) -> tu
     actions: list[Action] = []
     next_eviction = inf
     name = observed.node["metadata"]["name"]
-    due = [(eviction_time(pod, added), pod) for pod in observed.pods]
+    due = [(compute_eviction_time(pod, added), pod) for pod in observed.pods]
     for when, pod in sorted(due, key=lambda entry: entry[0]):
         if when <= now:
             actions += build_eviction_actions(pod, name, "EvictionByNodeLifecycleController", now)
@@ -230,7 +230,7 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     unknown = is_marked_unknown(node)
     since = now if observed.unknown_since is None else min(now, observed.unknown_since)
     due = since + eviction_timeout
-    taints = _desired_taints(node, now >= due, now)
+    taints = _build_desired_taints(node, now >= due, now)
     name, effects = node["metadata"]["name"], " and ".join(taints)
     cause = build_node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
     actions = (
@@ -239,7 +239,7 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     )
     if not unknown or not has_unreachable_taint(node):
         actions += (build_status_event(node, "NodeNotReady", "Warning", " (lease not renewed)"),)
-    added = _toleration_start(taints.get(NO_EXECUTE), due, now)
+    added = _get_toleration_start(taints.get(NO_EXECUTE), due, now)
     pod_actions, next_eviction = _plan_pod_actions(observed, added, now)
     requeue_at = next_eviction if NO_EXECUTE in taints else due
     return ReconcileResult(actions + pod_actions, None if requeue_at == inf else requeue_at)
@@ -302,10 +302,10 @@ class NodeLifecycleController(Controller):
             self._renewals[name] = old._replace(duration=duration)
         else:
             self._renewals[name] = LeaseRenewal(
-                time, duration, self._renewal_time(parse_optional_time(time)), self._has_reconciled
+                time, duration, self._get_renewal_time(parse_optional_time(time)), self._has_reconciled
             )
 
-    def _renewal_time(self, reported: float | None) -> float:
+    def _get_renewal_time(self, reported: float | None) -> float:
         """Return the reported renewal time if it is plausible, and otherwise the current time."""
         now = self._now()
         return reported if reported is not None and now - self._timeouts.interval - 1.0 <= reported <= now else now
@@ -365,13 +365,13 @@ class NodeLifecycleController(Controller):
         if health is None or health.uid != uid:
             health = self._nodes[key] = _NodeHealth(uid, self._started)
         down = self._is_down(node)
-        expires = self._last_heartbeat(health, node, is_marked_unknown(node), now) + self._lease_duration(
+        expires = self._get_last_heartbeat(health, node, is_marked_unknown(node), now) + self._lease_duration(
             self._renewals.get(key)
         )
         if (
             now >= expires
             and not is_marked_unknown(node)
-            and (due := self._next_renewal_time(key)) is not None
+            and (due := self._get_next_renewal_time(key)) is not None
             and due < expires
         ):
             expires = now + self._timeouts.interval  # This process stalled and delayed the renewal.
@@ -390,7 +390,7 @@ class NodeLifecycleController(Controller):
         health.watched, health.deadline = down or lost, inf if result.requeue_at is None else result.requeue_at
         return result
 
-    def _next_renewal_time(self, name: str) -> float | None:
+    def _get_next_renewal_time(self, name: str) -> float | None:
         lookup = self._timeouts.next_renewal_time
         return None if lookup is None else lookup(name)
 
@@ -400,7 +400,7 @@ class NodeLifecycleController(Controller):
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
         return reconcile_node(observed, self._timeouts.eviction, now)
 
-    def _last_heartbeat(self, health: _NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
+    def _get_last_heartbeat(self, health: _NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
         """Return the last time that the node was known to be alive.
 
         After the controller starts or stalls, or the clock is set back, a node gets a full lease duration because
@@ -415,7 +415,7 @@ class NodeLifecycleController(Controller):
             if renewal is not None and renewal.at > now:
                 renewal = self._renewals[name] = renewal._replace(at=now)
             stalled = now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval
-            if health.grace_start > now or (stalled and self._next_renewal_time(name) != inf):
+            if health.grace_start > now or (stalled and self._get_next_renewal_time(name) != inf):
                 health.grace_start = now
             times.append(health.grace_start)
         if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):

@@ -44,7 +44,7 @@ def tolerates(toleration: JsonObject, taint_key: str, value: str, effect: str = 
     return operator == "Exists" or (operator == "Equal" and key != "" and (toleration.get("value") or "") == value)
 
 
-def tolerated_seconds(pod: JsonObject, key: str = UNREACHABLE, value: str = "") -> float:
+def compute_tolerated_seconds(pod: JsonObject, key: str = UNREACHABLE, value: str = "") -> float:
     """Return how long the pod tolerates a NoExecute taint: 0 without a toleration, or infinity without a limit.
 
     As in Kubernetes, the first matching toleration applies.
@@ -73,9 +73,9 @@ def _is_daemonset(owner: JsonObject) -> bool:
     return bool(owner.get("controller")) and owner.get("kind") == "DaemonSet" and group == "apps"
 
 
-def eviction_time(pod: JsonObject, time_added: float) -> float:
+def compute_eviction_time(pod: JsonObject, time_added: float) -> float:
     """Return the Unix time at which to evict the pod, or infinity for never."""
-    return inf if is_eviction_exempt(pod) else time_added + tolerated_seconds(pod)
+    return inf if is_eviction_exempt(pod) else time_added + compute_tolerated_seconds(pod)
 
 
 def build_unbound_pod(pod: JsonObject) -> JsonObject:

@@ -26,7 +26,7 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
     NO_EXECUTE,
     NO_SCHEDULE,
     UNREACHABLE,
-    tolerated_seconds,
+    compute_tolerated_seconds,
 )
 from kube32_controllers.node_lifecycle.zones import ZoneRateLimiter
 from kube32_controllers.util.pod_conditions import build_disruption_condition, with_condition
@@ -228,7 +228,7 @@ class TaintEvictionController(Controller):
                 tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending if node)
             )
         seen = self._first_seen[key] = {
-            taint["key"]: min(now, previous.get(taint["key"]) or _node_failure_taint_time(taint) or now)
+            taint["key"]: min(now, previous.get(taint["key"]) or _get_node_failure_taint_time(taint) or now)
             for taint in taints
         }
         out_of_service = not _is_ready(node) and any(taint["key"] == OUT_OF_SERVICE for taint in _get_taints(node))
@@ -238,10 +238,11 @@ class TaintEvictionController(Controller):
             if pod_state.is_terminating(pod):
                 actions += _plan_force_deletion(pod, node) if out_of_service else ()
                 continue
-            bound_at = min(now, _binding_time(pod))
+            bound_at = min(now, _get_binding_time(pod))
             due, taint_key = min(
                 (
-                    max(seen[taint["key"]], bound_at) + tolerated_seconds(pod, taint["key"], taint.get("value", "")),
+                    max(seen[taint["key"]], bound_at)
+                    + compute_tolerated_seconds(pod, taint["key"], taint.get("value", "")),
                     taint["key"],
                 )
                 for taint in taints
@@ -254,7 +255,7 @@ class TaintEvictionController(Controller):
         return ReconcileResult(tuple(actions), None if requeue_at == inf else requeue_at)
 
 
-def _node_failure_taint_time(taint: JsonObject) -> float | None:
+def _get_node_failure_taint_time(taint: JsonObject) -> float | None:
     """Return the timeAdded of a not-ready or unreachable taint, or None for any other taint.
 
     Using the stored time preserves eviction deadlines across forks and restarts.
@@ -262,7 +263,7 @@ def _node_failure_taint_time(taint: JsonObject) -> float | None:
     return parse_optional_time(taint.get("timeAdded")) if (taint["key"], NO_EXECUTE) in _MANAGED_TAINTS else None
 
 
-def _binding_time(pod: JsonObject) -> float:
+def _get_binding_time(pod: JsonObject) -> float:
     scheduled = next((entry for entry in get_conditions(pod) if entry.get("type") == "PodScheduled"), {})
     return parse_optional_time(scheduled.get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")) or 0.0
 

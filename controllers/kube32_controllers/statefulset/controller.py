@@ -10,23 +10,23 @@ from itertools import islice
 from kube32_controllers.statefulset.identity import (
     build_claim,
     build_claim_owner_references,
+    build_identity_labels,
     build_stateful_pod,
-    claim_templates,
-    desired_ordinals,
-    identity_labels,
-    pod_name,
-    revision_of,
+    format_pod_name,
+    get_claim_templates,
+    get_desired_ordinals,
+    get_revision,
     split_name_and_ordinal,
 )
-from kube32_controllers.util.history import CONTROLLER_REVISIONS, RevisionHistory, revision_template
+from kube32_controllers.util.history import CONTROLLER_REVISIONS, RevisionHistory, get_revision_template
 from kube32_controllers.util.ownership import MIN_AGE, AdoptingController, get_controller_of
 from kube32_controllers.util.pod_control import (
     BURST,
-    available_at,
     build_pod_deletion,
-    creation_budget,
-    creation_time,
-    earliest_after,
+    compute_available_time,
+    compute_creation_budget,
+    find_earliest_after,
+    get_creation_time,
     get_workload,
     is_available,
 )
@@ -97,13 +97,13 @@ class _StatefulSetSync:
         self._owner, self._pods, self._history, self._lister, self._now = owner, pods, history, lister, now
         self._namespace, self._name = owner["metadata"]["namespace"], owner["metadata"]["name"]
         spec, self._status = owner["spec"], owner.get("status", {})
-        self._ordinals = desired_ordinals(owner)
+        self._ordinals = get_desired_ordinals(owner)
         self._condemned = sorted((ordinal for ordinal in pods if ordinal not in self._ordinals), reverse=True)
         self._min_ready = spec.get("minReadySeconds", 0)
         self._rolling = spec["updateStrategy"]["type"] == "RollingUpdate"
         self._partition = spec["updateStrategy"].get("rollingUpdate", {}).get("partition")
         self._templates = {
-            item["metadata"]["name"]: revision_template(item) for item in (*history.revisions, history.latest)
+            item["metadata"]["name"]: get_revision_template(item) for item in (*history.revisions, history.latest)
         }
         self._update, current = history.latest["metadata"]["name"], self._status.get("currentRevision")
         self._current = current if "spec" in self._templates.get(current, ()) else self._update
@@ -111,17 +111,17 @@ class _StatefulSetSync:
     def run(self) -> ReconcileResult:
         status, pods = self._build_status_patch(), list(self._pods.values())
         actions: list[Action] = [status] if status.patch else []
-        budget, resume_at = creation_budget(pods, self._now)
+        budget, resume_at = compute_creation_budget(pods, self._now)
         if not is_terminating(self._owner):
             for ordinal, pod in self._pods.items():
                 actions += self._plan_identity_repair(ordinal, pod)
             parallel = self._owner["spec"].get("podManagementPolicy") == "Parallel"
             actions += self._sync_in_parallel(budget) if parallel else self._sync_in_order()
-            live = {self._current, *map(revision_of, pods)}
+            live = {self._current, *map(get_revision, pods)}
             actions += self._history.truncate(lambda revision: revision["metadata"]["name"] in live)
-        due = [resume_at, *(available_at(pod, self._min_ready) for pod in pods)]
-        due += [creation_time(pod) + MIN_AGE for pod in pods if is_finished(pod)]
-        return ReconcileResult(tuple(actions), earliest_after(self._now, due))
+        due = [resume_at, *(compute_available_time(pod, self._min_ready) for pod in pods)]
+        due += [get_creation_time(pod) + MIN_AGE for pod in pods if is_finished(pod)]
+        return ReconcileResult(tuple(actions), find_earliest_after(self._now, due))
 
     def _sync_in_order(self) -> Iterable[Action]:
         for ordinal in self._ordinals:
@@ -147,7 +147,7 @@ class _StatefulSetSync:
         All pods with higher ordinals must be available first. Pods below the partition are not updated.
         """
         for ordinal in reversed(self._ordinals[self._partition :]) if self._rolling else ():
-            if ordinal in self._pods and revision_of(self._pods[ordinal]) != self._update:
+            if ordinal in self._pods and get_revision(self._pods[ordinal]) != self._update:
                 return self._plan_pod_deletion(ordinal, "OldTemplate", "has a new pod template")
             if not self._is_healthy(ordinal):
                 break
@@ -167,7 +167,7 @@ class _StatefulSetSync:
 
     def _delete_if_finished(self, ordinal: int) -> Iterator[Action]:
         pod = self._pods[ordinal]
-        if is_finished(pod) and creation_time(pod) + MIN_AGE <= self._now:
+        if is_finished(pod) and get_creation_time(pod) + MIN_AGE <= self._now:
             yield from self._plan_pod_deletion(ordinal, "Finished", "recreates pods that have finished")
 
     def _plan_pod_deletion(self, ordinal: int, reason: str, message: str) -> Iterator[Delete]:
@@ -182,7 +182,7 @@ class _StatefulSetSync:
 
         The pod is not created while another pod has its name or one of its claims is awaiting deletion.
         """
-        name = pod_name(self._owner, ordinal)
+        name = format_pod_name(self._owner, ordinal)
         if claims := list(self._plan_claim_creations(name)):
             return claims
         if self._lister.get(PODS, self._namespace, name) or any(map(_awaits_deletion, self._list_claims(name))):
@@ -197,14 +197,14 @@ class _StatefulSetSync:
         return [Create(PODS, self._namespace, pod, *self._build_events("Create", f"Pod {name}"), cause=cause)]
 
     def _plan_claim_creations(self, pod: str) -> Iterator[Action]:
-        for volume, template in claim_templates(self._owner).items():
+        for volume, template in get_claim_templates(self._owner).items():
             if self._lister.get(CLAIMS, self._namespace, name := f"{volume}-{pod}") is None:
                 succeeded, _ = self._build_events("Create", f"Claim {name} Pod {pod}", "success")
                 _, failed = self._build_events("Create", f"Claim {name} for Pod {pod}")
                 yield Create(CLAIMS, self._namespace, build_claim(self._owner, template, name), succeeded, failed)
 
     def _list_claims(self, pod: str) -> list[JsonObject]:
-        names = (f"{volume}-{pod}" for volume in claim_templates(self._owner))
+        names = (f"{volume}-{pod}" for volume in get_claim_templates(self._owner))
         return [claim for name in names if (claim := self._lister.get(CLAIMS, self._namespace, name))]
 
     def _plan_identity_repair(self, ordinal: int, pod: JsonObject) -> Iterator[Action]:
@@ -212,7 +212,7 @@ class _StatefulSetSync:
 
         If the pod is pending and still desired, also recreate its missing claims.
         """
-        name, labels = pod["metadata"]["name"], identity_labels(self._owner, ordinal)
+        name, labels = pod["metadata"]["name"], build_identity_labels(self._owner, ordinal)
         spec_changed = self._owner["metadata"].get("generation") != self._status.get("observedGeneration")
         if not labels.items() <= pod["metadata"].get("labels", {}).items():
             yield Patch(PODS, self._namespace, name, {"metadata": {"labels": labels}})
@@ -230,7 +230,7 @@ class _StatefulSetSync:
     def _build_status_patch(self) -> Patch:
         pods = self._pods.values()
         ready = [pod for pod in pods if is_ready(pod) and not is_finished(pod)]
-        revisions = Counter(revision_of(pod) for pod in pods if not is_terminating(pod))
+        revisions = Counter(get_revision(pod) for pod in pods if not is_terminating(pod))
         complete = self._rolling and revisions[self._update] == len(ready) == len(pods) == len(self._ordinals)
         current = self._update if complete else self._current
         return build_status_patch(

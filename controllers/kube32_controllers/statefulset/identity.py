@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from copy import deepcopy
 
-from kube32_controllers.util.ownership import controller_reference
-from kube32_controllers.util.pod_control import pod_from_template
+from kube32_controllers.util.ownership import build_controller_reference
+from kube32_controllers.util.pod_control import build_pod_from_template
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import object_reference
 
@@ -14,12 +14,12 @@ REVISION_LABEL = "controller-revision-hash"
 _POD_NAME = re.compile("(.+)-(0|[1-9][0-9]*)")
 
 
-def desired_ordinals(owner: JsonObject) -> range:
+def get_desired_ordinals(owner: JsonObject) -> range:
     start = owner["spec"].get("ordinals", {}).get("start", 0)
     return range(start, start + owner["spec"]["replicas"])
 
 
-def pod_name(owner: JsonObject, ordinal: int) -> str:
+def format_pod_name(owner: JsonObject, ordinal: int) -> str:
     return f"{owner['metadata']['name']}-{ordinal}"
 
 
@@ -29,33 +29,33 @@ def split_name_and_ordinal(obj: JsonObject) -> tuple[str, int]:
     return (match[1], int(match[2])) if match else ("", -1)
 
 
-def revision_of(pod: JsonObject) -> str:
+def get_revision(pod: JsonObject) -> str:
     return str(pod["metadata"].get("labels", {}).get(REVISION_LABEL, ""))
 
 
-def identity_labels(owner: JsonObject, ordinal: int) -> dict[str, str]:
+def build_identity_labels(owner: JsonObject, ordinal: int) -> dict[str, str]:
     return {
-        "statefulset.kubernetes.io/pod-name": pod_name(owner, ordinal),
+        "statefulset.kubernetes.io/pod-name": format_pod_name(owner, ordinal),
         "apps.kubernetes.io/pod-index": str(ordinal),
     }
 
 
-def claim_templates(owner: JsonObject) -> dict[str, JsonObject]:
+def get_claim_templates(owner: JsonObject) -> dict[str, JsonObject]:
     """Return the claim templates by volume name."""
     return {item.get("metadata", {}).get("name", ""): item for item in owner["spec"].get("volumeClaimTemplates") or ()}
 
 
 def build_stateful_pod(owner: JsonObject, template: JsonObject, ordinal: int, revision: str) -> JsonObject:
     """Build an unnamed pod with its stable hostname and its own volume claims."""
-    name, reference = pod_name(owner, ordinal), object_reference("apps/v1", "StatefulSet", owner)
-    labels = {REVISION_LABEL: revision, **identity_labels(owner, ordinal)}
-    pod = pod_from_template(template, reference, f"{reference['name']}-", labels)
+    name, reference = format_pod_name(owner, ordinal), object_reference("apps/v1", "StatefulSet", owner)
+    labels = {REVISION_LABEL: revision, **build_identity_labels(owner, ordinal)}
+    pod = build_pod_from_template(template, reference, f"{reference['name']}-", labels)
     spec = pod["spec"]
     spec["hostname"] = name
     spec.pop("subdomain", None)
     if owner["spec"].get("serviceName"):
         spec["subdomain"] = owner["spec"]["serviceName"]
-    if claims := claim_templates(owner):
+    if claims := get_claim_templates(owner):
         from_claims = [{"name": claim, "persistentVolumeClaim": {"claimName": f"{claim}-{name}"}} for claim in claims]
         spec["volumes"] = from_claims + [volume for volume in spec.get("volumes") or () if volume["name"] not in claims]
     return pod
@@ -75,8 +75,8 @@ def build_claim_owner_references(owner: JsonObject, pod: JsonObject, references:
     others = [ref for ref in references if ref["uid"] not in (owner["metadata"]["uid"], pod["metadata"]["uid"])]
     if any(ref.get("controller") for ref in others):
         return others
-    if policy.get("whenScaled") == "Delete" and split_name_and_ordinal(pod)[1] not in desired_ordinals(owner):
-        return [*others, controller_reference("v1", "Pod", pod)]
+    if policy.get("whenScaled") == "Delete" and split_name_and_ordinal(pod)[1] not in get_desired_ordinals(owner):
+        return [*others, build_controller_reference("v1", "Pod", pod)]
     if policy.get("whenDeleted") == "Delete":
-        return [*others, controller_reference("apps/v1", "StatefulSet", owner)]
+        return [*others, build_controller_reference("apps/v1", "StatefulSet", owner)]
     return others

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 import orjson
 
-from kube32_controllers.util.ownership import controller_reference, get_controller_of, is_controlled_by
-from kube32_controllers.util.pod_control import template_hash
+from kube32_controllers.util.ownership import build_controller_reference, get_controller_of, is_controlled_by
+from kube32_controllers.util.pod_control import compute_template_hash
 from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
@@ -18,7 +18,7 @@ CONTROLLER_REVISIONS = Resource("apps", "v1", "controllerrevisions")
 _MAX_PREFIX = 223
 
 
-def revision_template(revision: JsonObject) -> JsonObject:
+def get_revision_template(revision: JsonObject) -> JsonObject:
     """Return the pod template stored in a ControllerRevision, or {} if it is missing or malformed."""
     value = revision
     for key in ("data", "spec", "template"):
@@ -40,13 +40,13 @@ class RevisionHistory:
     def __init__(self, resource: Resource, kind: str, owner: JsonObject, lister: Lister, hash_label: str) -> None:
         self._resource, self._owner, self._lister = resource, owner, lister
         self._namespace = owner["metadata"]["namespace"]
-        self._reference = controller_reference("apps/v1", kind, owner)
+        self._reference = build_controller_reference("apps/v1", kind, owner)
         self._collisions = owner.get("status", {}).get("collisionCount", 0)
         self.revisions = sorted(
             self._list_revisions(), key=lambda item: (item.get("revision", 0), item["metadata"]["name"])
         )
         self._next_number = max((item.get("revision", 0) for item in self.revisions), default=0) + 1
-        equal = [item for item in self.revisions if revision_template(item) == owner["spec"]["template"]]
+        equal = [item for item in self.revisions if get_revision_template(item) == owner["spec"]["template"]]
         self.latest = equal[-1] if equal else self._build_revision(hash_label)
 
     def sync(self) -> list[Action]:
@@ -97,7 +97,9 @@ class RevisionHistory:
 
     def _build_revision(self, hash_label: str) -> JsonObject:
         template = self._owner["spec"]["template"]
-        value = template_hash({**template, "collisionCount": self._collisions} if self._collisions else template)
+        value = compute_template_hash(
+            {**template, "collisionCount": self._collisions} if self._collisions else template
+        )
         metadata = {
             "name": f"{self._reference['name'][:_MAX_PREFIX]}-{value}",
             "labels": {**template.get("metadata", {}).get("labels", {}), hash_label: value},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from kube32_controllers.util.pod_control import BURST, creation_time, owned_pods_query
+from kube32_controllers.util.pod_control import BURST, build_owned_pods_query, get_creation_time
 from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.selectors import LabelSelector, label_selector, selector_from_set
 from kube32_sim.apimachinery.types import JsonObject
@@ -34,7 +34,7 @@ def is_controlled_by(obj: JsonObject, owner: JsonObject) -> bool:
     )
 
 
-def controller_reference(api_version: str, kind: str, owner: JsonObject) -> JsonObject:
+def build_controller_reference(api_version: str, kind: str, owner: JsonObject) -> JsonObject:
     """Build the owner reference that makes `owner` an object's controller."""
     identity = {key: owner["metadata"][key] for key in ("name", "uid")}
     return {"apiVersion": api_version, "kind": kind, **identity, "controller": True, "blockOwnerDeletion": True}
@@ -75,10 +75,12 @@ class AdoptingController(Controller):
             return ()
         orphans[name] = labels
         owners = lister.list(self.resource, namespace)
-        return [f"{namespace}/{item['metadata']['name']}" for item in owners if self._selector(item).matches(labels)]
+        return [
+            f"{namespace}/{item['metadata']['name']}" for item in owners if self._get_selector(item).matches(labels)
+        ]
 
     def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return owned_pods_query(self.resource, key, lister) if self.dependents == PODS else None
+        return build_owned_pods_query(self.resource, key, lister) if self.dependents == PODS else None
 
     def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
         """Return the dependents whose controller is `owner`."""
@@ -90,7 +92,7 @@ class AdoptingController(Controller):
         """Return the orphans that match the owner's selector, and the controlled dependents that do not."""
         if "deletionTimestamp" in owner["metadata"]:
             return [], []
-        matches, namespace = self._selector(owner).matches, owner["metadata"]["namespace"]
+        matches, namespace = self._get_selector(owner).matches, owner["metadata"]["namespace"]
         names = sorted(name for name, labels in self._orphans.get(namespace, {}).items() if matches(labels))
         orphans = [obj for name in names if (obj := lister.get(self.dependents, namespace, name))]
         return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(get_labels(obj))]
@@ -99,7 +101,7 @@ class AdoptingController(Controller):
         self, owner: JsonObject, orphans: list[JsonObject], mismatched: list[JsonObject], now: float
     ) -> tuple[Patch, ...]:
         """Return up to `BURST` patches that adopt orphans and release mismatched pods at least `MIN_AGE` old."""
-        pods = orphans + [pod for pod in mismatched if creation_time(pod) + MIN_AGE <= now]
+        pods = orphans + [pod for pod in mismatched if get_creation_time(pod) + MIN_AGE <= now]
         return tuple(self.build_ownership_patch(owner, pod) for pod in pods[:BURST])
 
     def build_ownership_patch(self, owner: JsonObject, obj: JsonObject) -> Patch:
@@ -107,7 +109,7 @@ class AdoptingController(Controller):
         metadata, title = obj["metadata"], f"{self.kind} {owner['metadata']['name']}"
         references = [ref for ref in metadata.get("ownerReferences") or () if ref["uid"] != owner["metadata"]["uid"]]
         if get_controller_of(obj) is None:
-            references.append(controller_reference(self.api_version, self.kind, owner))
+            references.append(build_controller_reference(self.api_version, self.kind, owner))
             reason, message = "Adopted", f"adopted by {title}, whose selector matches its labels"
         else:
             reason, message = "Released", f"released by {title}, whose selector no longer matches its labels"
@@ -116,7 +118,7 @@ class AdoptingController(Controller):
         cause = Cause(self.component, reason, message, build_object_ref(self.kind, owner))
         return Patch(self.dependents, metadata["namespace"], metadata["name"], patch, cause=cause)
 
-    def _selector(self, owner: JsonObject) -> LabelSelector:
+    def _get_selector(self, owner: JsonObject) -> LabelSelector:
         selector = owner["spec"].get("selector")
         return selector_from_set(selector) if self.resource == REPLICATION_CONTROLLERS else label_selector(selector)
 

@@ -27,19 +27,19 @@ PENDING_THRESHOLD, THROTTLE_SECONDS = 10 * BURST, 50.0
 
 
 @lru_cache(maxsize=1024)
-def _encoded_fnv(data: bytes) -> str:
+def _compute_fnv_hash(data: bytes) -> str:
     value = 2166136261
     for byte in data:
         value = ((value ^ byte) * 16777619) & 0xFFFFFFFF
     return "".join(ALPHABET[ord(digit) % len(ALPHABET)] for digit in str(value))
 
 
-def template_hash(template: JsonObject) -> str:
+def compute_template_hash(template: JsonObject) -> str:
     """Return the FNV-1a hash of a template's canonical JSON, in the alphabet of generated names."""
-    return _encoded_fnv(orjson.dumps(template, option=orjson.OPT_SORT_KEYS))
+    return _compute_fnv_hash(orjson.dumps(template, option=orjson.OPT_SORT_KEYS))
 
 
-def pod_from_template(
+def build_pod_from_template(
     template: JsonObject, reference: JsonObject, generate_name: str, labels: dict[str, str] | None = None
 ) -> JsonObject:
     """Build a pod that is controlled by `reference` from a deep copy of the template."""
@@ -77,7 +77,7 @@ def _is_owned_by(pod: JsonObject, kind: str, namespace: str, name: str, uid: str
     return bool(owner["kind"] == kind and owner["name"] == name)
 
 
-def owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, lister: Lister) -> str | None:
+def get_owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, lister: Lister) -> str | None:
     """Return the reconcile key of a pod's owner, or None if it has no owner of the given kind.
 
     The key is `namespace/name` if the owner exists, and `namespace/name/uid` if it was deleted.
@@ -89,8 +89,8 @@ def owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, lister
     return _build_reconcile_key(lister, resource, namespace, owner["name"], owner["uid"])
 
 
-def object_key(obj: JsonObject, resource: Resource, lister: Lister) -> str:
-    """Return an object's own reconcile key, in the format of `owner_key`."""
+def get_object_key(obj: JsonObject, resource: Resource, lister: Lister) -> str:
+    """Return an object's own reconcile key, in the format of `get_owner_key`."""
     metadata = obj["metadata"]
     return _build_reconcile_key(lister, resource, metadata["namespace"], metadata["name"], metadata["uid"])
 
@@ -102,7 +102,7 @@ def _build_reconcile_key(lister: Lister, resource: Resource, namespace: str, nam
     return f"{namespace}/{name}/{uid}"
 
 
-def owned_pods_query(resource: Resource, key: str, lister: Lister) -> tuple[Resource, str] | None:
+def build_owned_pods_query(resource: Resource, key: str, lister: Lister) -> tuple[Resource, str] | None:
     """Return (PODS, owner UID), which selects the pods of the owner that a reconcile key identifies.
 
     Return None if the key contains no UID and the owner does not exist. Used to implement `Controller.prefetch_target`.
@@ -119,7 +119,7 @@ def build_pod_deletion(pod: JsonObject, cause: Cause | None = None) -> Delete:
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
 
 
-def orphaned_pods(lister: Lister, kind: str, key: str) -> Iterator[JsonObject]:
+def find_orphaned_pods(lister: Lister, kind: str, key: str) -> Iterator[JsonObject]:
     """Return the pods of the deleted owner whose key is `namespace/name/uid`."""
     namespace, name, uid = key.split("/")
     return (pod for pod in lister.owned(PODS, uid) if _is_owned_by(pod, kind, namespace, name, uid))
@@ -127,7 +127,7 @@ def orphaned_pods(lister: Lister, kind: str, key: str) -> Iterator[JsonObject]:
 
 def plan_orphan_deletions(lister: Lister, kind: str, key: str) -> ReconcileResult:
     """Return a result that deletes up to `BURST` pods of a deleted owner."""
-    remaining = (pod for pod in orphaned_pods(lister, kind, key) if not is_terminating(pod))
+    remaining = (pod for pod in find_orphaned_pods(lister, kind, key) if not is_terminating(pod))
     cause = build_owner_deleted_cause(kind, key)
     return ReconcileResult(tuple(build_pod_deletion(pod, cause) for pod in islice(remaining, BURST)))
 
@@ -150,12 +150,12 @@ def get_workload(resource: Resource, key: str, lister: Lister) -> JsonObject | N
     return None if is_namespace_terminating(lister, namespace) else lister.get(resource, namespace, name)
 
 
-def earliest_after(now: float, times: Iterable[float | None]) -> float | None:
+def find_earliest_after(now: float, times: Iterable[float | None]) -> float | None:
     """Return the earliest of the times that is later than `now`, or None if there is none."""
     return min((at for at in times if at is not None and at > now), default=None)
 
 
-def available_at(pod: JsonObject, min_ready_seconds: int) -> float | None:
+def compute_available_time(pod: JsonObject, min_ready_seconds: int) -> float | None:
     """Return the Unix time from which a pod is available, or None if it is not ready."""
     condition = ready_condition(pod)
     if condition is None:
@@ -167,16 +167,16 @@ def available_at(pod: JsonObject, min_ready_seconds: int) -> float | None:
 
 
 def is_available(pod: JsonObject, min_ready_seconds: int, now: float) -> bool:
-    at = available_at(pod, min_ready_seconds)
+    at = compute_available_time(pod, min_ready_seconds)
     return at is not None and at <= now
 
 
-def creation_time(pod: JsonObject) -> float:
+def get_creation_time(pod: JsonObject) -> float:
     return parse_time(pod["metadata"]["creationTimestamp"])
 
 
 def sort_newest_first(pods: Iterable[JsonObject]) -> list[JsonObject]:
-    return sorted(pods, key=lambda pod: (-creation_time(pod), pod["metadata"]["name"]))
+    return sorted(pods, key=lambda pod: (-get_creation_time(pod), pod["metadata"]["name"]))
 
 
 def resolve_int_or_percent(value: int | str, total: int, *, up: bool) -> int:
@@ -189,7 +189,7 @@ def resolve_int_or_percent(value: int | str, total: int, *, up: bool) -> int:
     return value
 
 
-def creation_budget(active: Sequence[JsonObject], now: float) -> tuple[int, float | None]:
+def compute_creation_budget(active: Sequence[JsonObject], now: float) -> tuple[int, float | None]:
     """Return how many pods may be created now and, if none, the time to retry.
 
     Creation slows down as unscheduled pods accumulate, to limit memory and CPU use.

@@ -48,5 +48,5 @@ class AllResourcesSource(StoreLister):
                 yield None
 
 
-def resource_of(resource_type: ResourceType) -> Resource:
+def to_resource(resource_type: ResourceType) -> Resource:
     return Resource(resource_type.group, resource_type.version, resource_type.plural)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from kube32_controllers.util.status import build_status_patch
 from kube32_controllers.volume.provisioner import PROVISIONED_BY, plan_provisioning
-from kube32_controllers.volume_protection import CLAIMS, VOLUMES, PodsByClaim, pod_claim_names
+from kube32_controllers.volume_protection import CLAIMS, VOLUMES, PodsByClaim, iter_pod_claim_names
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -34,9 +34,9 @@ from kube32_sim.client.runtime.controller import (
 from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
 from kube32_sim.scheduler.kubernetes.volume_matching import (
-    access_modes,
     find_matching_volumes,
     find_mismatch,
+    get_access_modes,
     refers_to,
 )
 
@@ -59,15 +59,15 @@ class PersistentVolumeBinder(Controller):
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == STORAGE_CLASSES:
             return tuple(self._pending)
-        key, spec = _reference_key(obj["metadata"]), obj["spec"]
+        key, spec = _get_reference_key(obj["metadata"]), obj["spec"]
         if resource == VOLUMES:
-            return (key, _reference_key(spec["claimRef"])) if spec.get("claimRef") else (key, *self._pending)
+            return (key, _get_reference_key(spec["claimRef"])) if spec.get("claimRef") else (key, *self._pending)
         if spec.get("volumeName"):
             return key, f"/{spec['volumeName']}"
         if lister.get(CLAIMS, *key.split("/")):
             return (key,)
         reserved = (item for item in lister.list(VOLUMES) if refers_to(item["spec"].get("claimRef", {}), obj))
-        return key, *(_reference_key(volume["metadata"]) for volume in reserved)
+        return key, *(_get_reference_key(volume["metadata"]) for volume in reserved)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
@@ -83,7 +83,7 @@ class PersistentVolumeBinder(Controller):
             actions = _sync_prebound_claim(obj, lister)
         else:
             actions = _sync_unbound_claim(obj, lister, self._find_consumer_node(obj, lister))
-        if namespace and _phase(obj) != "Bound":
+        if namespace and _get_phase(obj) != "Bound":
             self._pending[key] = None
         else:
             self._pending.pop(key, None)
@@ -106,7 +106,7 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == PODS:
             self._pods.observe(obj, lister)
-            return [f"{obj['metadata']['namespace']}/{name}" for name in pod_claim_names(obj)]
+            return [f"{obj['metadata']['namespace']}/{name}" for name in iter_pod_claim_names(obj)]
         return super().keys(resource, obj, lister)
 
     def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
@@ -126,12 +126,12 @@ def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | No
     volumes = [
         volume
         for volume in find_matching_volumes(lister.list(VOLUMES), claim)
-        if access_modes(claim) <= access_modes(volume)
+        if get_access_modes(claim) <= get_access_modes(volume)
         and (not delayed or volume["spec"].get("claimRef") or (node and _is_accessible(volume, node)))
     ]
     classless = "storageClassName" not in claim["spec"] and BETA_STORAGE_CLASS_ANNOTATION not in annotations
     if volumes:
-        yield from _plan_binding(min(volumes, key=lambda volume: len(access_modes(volume))), claim)
+        yield from _plan_binding(min(volumes, key=lambda volume: len(get_access_modes(volume))), claim)
     elif classless and (default := find_default_class(lister.list(STORAGE_CLASSES), DEFAULT_STORAGE_CLASS_KEYS)):
         yield _build_patch(CLAIMS, claim, {}, storageClassName=default)
     elif delayed and SELECTED_NODE not in annotations and node:
@@ -183,7 +183,7 @@ def _sync_bound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
     volume = lister.get(VOLUMES, "", claim["spec"].get("volumeName", ""))
     if volume is not None and not _is_reserved_for_other_claim(volume, claim):
         yield from _plan_binding(volume, claim)
-    elif _phase(claim) != "Lost":
+    elif _get_phase(claim) != "Lost":
         yield build_status_patch(CLAIMS, claim, phase="Lost", accessModes=None, capacity=None)
         if volume is None:
             reason, message = "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!"
@@ -205,7 +205,7 @@ def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
     if BIND_COMPLETED not in get_annotations(claim):
         annotations = {BIND_COMPLETED: "yes", **({} if claim["spec"].get("volumeName") else chosen)}
         yield _build_patch(CLAIMS, claim, annotations, volumeName=volume["metadata"]["name"])
-    if _phase(claim) != "Bound":
+    if _get_phase(claim) != "Bound":
         yield build_status_patch(
             CLAIMS,
             claim,
@@ -237,7 +237,7 @@ def _sync_volume(volume: JsonObject, lister: Lister) -> Iterator[Action]:
 def _reclaim_volume(volume: JsonObject) -> Iterator[Action]:
     spec, metadata = volume["spec"], volume["metadata"]
     policy, provisioner = spec.get("persistentVolumeReclaimPolicy"), get_annotations(volume).get(PROVISIONED_BY)
-    if _phase(volume) not in ("Released", "Failed"):
+    if _get_phase(volume) not in ("Released", "Failed"):
         yield build_status_patch(VOLUMES, volume, phase="Released")
     elif policy == "Recycle":
         yield _build_unbind_patch(volume)
@@ -247,7 +247,7 @@ def _reclaim_volume(volume: JsonObject) -> Iterator[Action]:
             static and spec.get("hostPath", {}).get("path", "").startswith("/tmp/")
         ):
             yield Delete(VOLUMES, "", metadata["name"], metadata["uid"])
-        elif static and _phase(volume) != "Failed":
+        elif static and _get_phase(volume) != "Failed":
             message = (
                 f"host_path deleter only supports /tmp/.+ but received provided {spec['hostPath']['path']}"
                 if "hostPath" in spec
@@ -284,9 +284,9 @@ def _build_event(claim: JsonObject, event_type: str, reason: str, message: str) 
     return Emit(object_reference("v1", "PersistentVolumeClaim", claim), event_type, reason, message, COMPONENT)
 
 
-def _reference_key(reference: JsonObject) -> str:
+def _get_reference_key(reference: JsonObject) -> str:
     return f"{reference.get('namespace', '')}/{reference.get('name', '')}"
 
 
-def _phase(obj: JsonObject) -> str:
+def _get_phase(obj: JsonObject) -> str:
     return str(obj.get("status", {}).get("phase", ""))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from copy import deepcopy
 
-from kube32_controllers.util.ownership import controller_reference, is_controlled_by
+from kube32_controllers.util.ownership import build_controller_reference, is_controlled_by
 from kube32_controllers.volume_protection import CLAIMS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -48,7 +48,7 @@ class EphemeralVolumeController(Controller):
             existing = lister.get(CLAIMS, namespace, claim_name := f"{name}-{volume['name']}")
             if existing is None:
                 claim = deepcopy(volume["ephemeral"]["volumeClaimTemplate"])
-                owners = [controller_reference("v1", "Pod", pod)]
+                owners = [build_controller_reference("v1", "Pod", pod)]
                 claim.setdefault("metadata", {}).update(name=claim_name, ownerReferences=owners)
                 failed = _build_failure_event(pod, volume, f"create PVC {claim_name}: {{error}}")
                 actions.append(Create(CLAIMS, namespace, claim, failed=failed))

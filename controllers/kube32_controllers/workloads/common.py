@@ -25,7 +25,7 @@ def has_hash(pod: JsonObject, label: str, value: str) -> bool:
     return resize_hash(pod["metadata"].get("labels", {}).get(label, ""), len(value)) == value
 
 
-def sorted_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
+def list_sorted_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
     return sorted(filter_owned_pods(pods, kind, owner["metadata"]), key=lambda pod: pod["metadata"]["name"])
 
 

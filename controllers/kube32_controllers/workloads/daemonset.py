@@ -13,27 +13,27 @@ from kube32_controllers.util.daemons import (
     NodeTracker,
     build_creation_cause,
     build_deletion_cause,
-    max_unavailable,
+    compute_max_unavailable,
 )
 from kube32_controllers.util.pod_control import (
     BURST,
+    build_owned_pods_query,
     build_pod_creation,
     build_pod_deletion_with_event,
+    build_pod_from_template,
+    compute_template_hash,
+    get_object_key,
+    get_owner_key,
     is_namespace_terminating,
-    object_key,
-    owned_pods_query,
-    owner_key,
     plan_orphan_deletions,
-    pod_from_template,
-    template_hash,
 )
 from kube32_controllers.workloads.common import (
     build_status_patches,
     drop_zero_counts,
     has_hash,
     is_running_and_ready,
+    list_sorted_owned_pods,
     resize_hash,
-    sorted_owned_pods,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import build_object_ref
@@ -45,11 +45,11 @@ HOSTNAME_LABEL = "kubernetes.io/hostname"
 TOLERATED_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")  # tolerated indefinitely
 
 
-def revision_hash(daemonset: JsonObject) -> str:
-    return resize_hash(template_hash(daemonset["spec"]["template"]), 10)
+def compute_revision_hash(daemonset: JsonObject) -> str:
+    return resize_hash(compute_template_hash(daemonset["spec"]["template"]), 10)
 
 
-def matching_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> list[str]:
+def find_matching_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> list[str]:
     """Return the sorted names of the nodes that match the template's nodeSelector."""
     selector = daemonset["spec"]["template"]["spec"].get("nodeSelector", {}).items()
     return sorted(
@@ -59,8 +59,8 @@ def matching_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> list[s
 
 def build_pod(daemonset: JsonObject, reference: JsonObject, node: str) -> JsonObject:
     """Build the pod for a node. A nodeName in the template is ignored."""
-    labels = {HASH_LABEL: revision_hash(daemonset)}
-    pod = pod_from_template(daemonset["spec"]["template"], reference, f"{daemonset['metadata']['name']}-", labels)
+    labels = {HASH_LABEL: compute_revision_hash(daemonset)}
+    pod = build_pod_from_template(daemonset["spec"]["template"], reference, f"{daemonset['metadata']['name']}-", labels)
     spec = pod["spec"]
     spec["nodeSelector"] = {**spec.get("nodeSelector", {}), HOSTNAME_LABEL: node}
     spec["tolerations"] = _build_tolerations(spec.get("tolerations", []))
@@ -78,7 +78,7 @@ def _is_node_failure_toleration(toleration: JsonObject) -> bool:
     return toleration.get("key") in TOLERATED_TAINTS and toleration.get("effect") == "NoExecute"
 
 
-def _target_node(pod: JsonObject) -> str:
+def _get_target_node(pod: JsonObject) -> str:
     return str(pod["spec"].get("nodeSelector", {}).get(HOSTNAME_LABEL) or pod["spec"].get("nodeName", ""))
 
 
@@ -88,22 +88,22 @@ def reconcile_daemonset(
     """Compute the actions for a DaemonSet, given the pods that it owns and all nodes."""
     if is_terminating(daemonset):
         return ReconcileResult()
-    eligible, owned = set(matching_nodes(daemonset, nodes)), sorted_owned_pods(pods, "DaemonSet", daemonset)
+    eligible, owned = set(find_matching_nodes(daemonset, nodes)), list_sorted_owned_pods(pods, "DaemonSet", daemonset)
     by_node: dict[str, JsonObject] = {}
     to_delete = []
     for pod in (pod for pod in owned if not is_terminating(pod)):
-        if (node := _target_node(pod)) not in eligible:
+        if (node := _get_target_node(pod)) not in eligible:
             to_delete.append((pod, "NotWanted"))
         elif by_node.setdefault(node, pod) is not pod:
             to_delete.append((pod, "TooMany"))
-    revision, ready = revision_hash(daemonset), sum(map(is_running_and_ready, by_node.values()))
+    revision, ready = compute_revision_hash(daemonset), sum(map(is_running_and_ready, by_node.values()))
     stale = [pod for _, pod in sorted(by_node.items()) if not has_hash(pod, HASH_LABEL, revision)]
     to_delete += (
         (pod, "OldTemplate") for pod in _select_pods_to_replace(daemonset["spec"], stale, len(eligible), ready)
     )
     reference, owner = object_reference("apps/v1", "DaemonSet", daemonset), build_object_ref("DaemonSet", daemonset)
     actions: list[Action] = []
-    for node in sorted(eligible.difference(map(_target_node, owned)))[:BURST]:
+    for node in sorted(eligible.difference(map(_get_target_node, owned)))[:BURST]:
         pod = build_pod(daemonset, reference, node)
         actions.append(
             build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=build_creation_cause(owner, node))
@@ -133,7 +133,7 @@ def _select_pods_to_replace(
     """
     if spec.get("updateStrategy", {}).get("type") == "OnDelete":
         return []
-    budget = max(0, max_unavailable(spec, desired) - (desired - ready))
+    budget = max(0, compute_max_unavailable(spec, desired) - (desired - ready))
     return [pod for pod in stale if not is_running_and_ready(pod)] + list(filter(is_running_and_ready, stale))[:budget]
 
 
@@ -148,14 +148,14 @@ class Kube32DaemonSetController(Controller):
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == DAEMONSETS:
-            return (object_key(obj, DAEMONSETS, lister),)
+            return (get_object_key(obj, DAEMONSETS, lister),)
         if resource == NODES:
             return self._nodes.affected_keys(obj, lister)
-        key = owner_key(obj, DAEMONSETS, "apps", "DaemonSet", lister)
+        key = get_owner_key(obj, DAEMONSETS, "apps", "DaemonSet", lister)
         return (key,) if key is not None else ()
 
     def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return owned_pods_query(DAEMONSETS, key, lister)
+        return build_owned_pods_query(DAEMONSETS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name, *deleted_uid = key.split("/")

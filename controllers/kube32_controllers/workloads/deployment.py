@@ -9,26 +9,26 @@ from collections.abc import Iterable, Sequence
 
 from kube32_controllers.util.pod_control import (
     BURST,
+    build_owned_pods_query,
     build_pod_creation,
     build_pod_deletion,
     build_pod_deletion_with_event,
-    creation_budget,
+    build_pod_from_template,
+    compute_creation_budget,
+    compute_template_hash,
+    get_object_key,
+    get_owner_key,
     is_namespace_terminating,
-    object_key,
-    owned_pods_query,
-    owner_key,
     plan_orphan_deletions,
-    pod_from_template,
     resolve_int_or_percent,
-    template_hash,
 )
 from kube32_controllers.workloads.common import (
     build_status_patches,
     drop_zero_counts,
     has_hash,
     is_running_and_ready,
+    list_sorted_owned_pods,
     resize_hash,
-    sorted_owned_pods,
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
@@ -43,25 +43,25 @@ HASH_LABEL = "pod-template-hash"
 MAX_EVENTS = 64  # per pass; kube32 retains no more than this in the whole cluster
 
 
-def pod_template_hash(deployment: JsonObject) -> str:
-    return resize_hash(template_hash(deployment["spec"]["template"]), 8)
+def compute_pod_template_hash(deployment: JsonObject) -> str:
+    return resize_hash(compute_template_hash(deployment["spec"]["template"]), 8)
 
 
 def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
     """Compute the actions for a Deployment, given the pods that it owns."""
-    current_hash = pod_template_hash(deployment)
-    active = [pod for pod in sorted_owned_pods(pods, "Deployment", deployment) if not is_terminating(pod)]
+    current_hash = compute_pod_template_hash(deployment)
+    active = [pod for pod in list_sorted_owned_pods(pods, "Deployment", deployment) if not is_terminating(pod)]
     stale = [pod for pod in active if not has_hash(pod, HASH_LABEL, current_hash)]
     status = _calculate_status(deployment, active, len(active) - len(stale), now)
     if is_terminating(deployment):
         return ReconcileResult(tuple(build_status_patches(DEPLOYMENTS, deployment, status)))
     missing = deployment["spec"].get("replicas", 1) - len(active)
-    budget, resume_at = creation_budget(active, now) if missing > 0 else (0, None)
+    budget, resume_at = compute_creation_budget(active, now) if missing > 0 else (0, None)
     reference = object_reference("apps/v1", "Deployment", deployment)
     name, cause = reference["name"], _build_scaling_cause(deployment, len(active), len(stale))
     actions: list[Action] = []
     for number in range(min(missing, budget)):
-        pod = pod_from_template(
+        pod = build_pod_from_template(
             deployment["spec"]["template"], reference, f"{name}-{current_hash}-", {HASH_LABEL: current_hash}
         )
         actions.append(build_pod_creation(pod, reference, COMPONENT, emit_success=number < MAX_EVENTS, cause=cause))
@@ -100,7 +100,7 @@ def _build_scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cau
     return Cause(COMPONENT, "ScaledUp" if status.get("replicas", 0) < desired else "Missing", message, owner)
 
 
-def _minimum_available(spec: JsonObject) -> int:
+def _compute_minimum_available(spec: JsonObject) -> int:
     desired: int = spec.get("replicas", 1)
     strategy = spec.get("strategy", {})
     if strategy.get("type") == "Recreate":
@@ -118,12 +118,12 @@ def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], upda
         for old in deployment.get("status", {}).get("conditions", ())
     }
 
-    def condition(kind: str, value: str, reason: str, message: str) -> JsonObject:
+    def build_condition(kind: str, value: str, reason: str, message: str) -> JsonObject:
         since = transitions.get((kind, value, reason)) or format_rfc3339(now)
         times = {"lastUpdateTime": since, "lastTransitionTime": since}
         return {"type": kind, "status": value, "reason": reason, "message": message, **times}
 
-    if ready >= _minimum_available(deployment["spec"]):
+    if ready >= _compute_minimum_available(deployment["spec"]):
         available = "True", "MinimumReplicasAvailable", "Deployment has minimum availability."
     else:
         available = "False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability."
@@ -139,7 +139,7 @@ def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], upda
         readyReplicas=ready,
         availableReplicas=ready,
         unavailableReplicas=max(0, desired - ready),
-    ) | {"conditions": [condition("Available", *available), condition("Progressing", "True", *progress)]}
+    ) | {"conditions": [build_condition("Available", *available), build_condition("Progressing", "True", *progress)]}
 
 
 class Kube32DeploymentController(Controller):
@@ -150,12 +150,12 @@ class Kube32DeploymentController(Controller):
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == DEPLOYMENTS:
-            return (object_key(obj, DEPLOYMENTS, lister),)
-        key = owner_key(obj, DEPLOYMENTS, "apps", "Deployment", lister)
+            return (get_object_key(obj, DEPLOYMENTS, lister),)
+        key = get_owner_key(obj, DEPLOYMENTS, "apps", "Deployment", lister)
         return (key,) if key is not None else ()
 
     def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return owned_pods_query(DEPLOYMENTS, key, lister)
+        return build_owned_pods_query(DEPLOYMENTS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name, *deleted_uid = key.split("/")

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kube32_controllers.job.completion import BACKOFF_LIMIT_EXCEEDED, COMPLETIONS_REACHED
-from kube32_controllers.job.controller import JobController, ensure_condition, finished_condition
+from kube32_controllers.job.controller import JobController, ensure_condition, find_finished_condition
 from kube32_controllers.job.pods import COMPONENT, build_remove_finalizer_patch, has_tracking_finalizer
 from kube32_controllers.util.pod_control import (
     BURST,
     build_pod_creation,
     build_pod_deletion,
-    creation_budget,
+    build_pod_from_template,
+    compute_creation_budget,
     filter_owned_pods,
-    pod_from_template,
 )
 from kube32_controllers.workloads.common import build_status_patches, drop_zero_counts, is_running_and_ready
 from kube32_sim.apimachinery.types import JsonObject
@@ -25,20 +25,20 @@ from kube32_sim.client import JOBS
 from kube32_sim.client.runtime.controller import Action, Emit, ReconcileResult, object_reference
 
 
-def _completions(job: JsonObject) -> int:
+def _get_completions(job: JsonObject) -> int:
     return int(job["spec"].get("completions") or 1)
 
 
-def desired_active_count(job: JsonObject, succeeded: int = 0) -> int:
+def compute_desired_active_count(job: JsonObject, succeeded: int = 0) -> int:
     """Return the parallelism, capped at the number of remaining completions."""
-    return int(min(job["spec"].get("parallelism", 1), _completions(job) - succeeded))
+    return int(min(job["spec"].get("parallelism", 1), _get_completions(job) - succeeded))
 
 
 def build_pod(job: JsonObject, reference: JsonObject) -> JsonObject:
     """Build a pod from the Job's template. A nodeName in the template is ignored."""
     name = reference["name"]
     labels = {"job-name": name, "batch.kubernetes.io/job-name": name, "controller-uid": reference["uid"]}
-    pod = pod_from_template(job["spec"]["template"], reference, f"{name}-", labels)
+    pod = build_pod_from_template(job["spec"]["template"], reference, f"{name}-", labels)
     pod["spec"].pop("nodeName", None)
     return pod
 
@@ -55,10 +55,13 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     }
     # Imported pods and those of older stores have upstream's finalizer.
     actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
-    events = [] if finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
-    outcome, created, resume_at = finished_condition({"status": status}), 0, None
+    events = [] if find_finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
+    outcome, created, resume_at = find_finished_condition({"status": status}), 0, None
     if outcome is None and not is_terminating(job):
-        desired, (budget, resume_at) = desired_active_count(job, succeeded), creation_budget(active, now)
+        desired, (budget, resume_at) = (
+            compute_desired_active_count(job, succeeded),
+            compute_creation_budget(active, now),
+        )
         created = max(0, min(desired - len(active), budget))
         summary = f"Job {owner.name} wants {pluralize(desired, 'pod')} to run and has {len(active)}"
         cause = Cause(COMPONENT, "Missing", f"{summary} ({succeeded} succeeded, {failed} failed)", owner)
@@ -83,7 +86,7 @@ def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed:
     """
     reference, conditions = object_reference("batch/v1", "Job", job), status.get("conditions", [])
     status.setdefault("startTime", format_rfc3339(now))
-    if succeeded >= _completions(job):
+    if succeeded >= _get_completions(job):
         status["conditions"] = ensure_condition(conditions, "Complete", "True", *COMPLETIONS_REACHED, now)
         status["completionTime"] = format_rfc3339(now)
         return [Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)]

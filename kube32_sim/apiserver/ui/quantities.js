@@ -51,7 +51,7 @@ export function amounts(map, fallback) {
   return RESOURCES.map(({ name }) => (name in resolved ? parseQuantity(resolved[name], name) : null));
 }
 
-/** Return a pod's requests as kube32 counts them. Keep in sync with `pod_request` in `scheduler/kube32.py`. */
+/** Return a pod's requests as kube32 counts them. Keep in sync with `compute_pod_request` in `scheduler/kube32.py`. */
 export function boardRequests(spec) {
   const containers = (spec?.containers ?? []).map(({ resources = {} }) =>
     amounts(Object.keys(resources.requests ?? {}).length ? resources.requests : resources.limits));

@@ -25,8 +25,8 @@ from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES, resolve_priorities
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
-from kube32_sim.scheduler.kestrel import binding_sort_key
-from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.kestrel import get_binding_sort_key
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 from kube32_sim.storage.objects import StoredObject
 
 if TYPE_CHECKING:
@@ -93,10 +93,11 @@ def _order_by_age(state: ClusterState) -> list[StoreItem]:
     timestamps are removed, because Kestrel treats terminating pods like running pods.
     """
     from kube32_sim.scheduler.cache import needs_scheduling
-    from kube32_sim.scheduler.kestrel import binding_sort_key
+    from kube32_sim.scheduler.kestrel import get_binding_sort_key
 
     pods = sorted(
-        (_copy_without_deletion_metadata(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_sort_key
+        (_copy_without_deletion_metadata(pod) for pod in state.pods if not needs_scheduling(pod)),
+        key=get_binding_sort_key,
     )
     others = [
         (GROUP_RESOURCES[name], obj)
@@ -146,8 +147,8 @@ async def _delete_pods(cluster: Cluster, pods: Iterable[JsonObject]) -> None:
     """Delete existing pods, and update their boards' reports as a kubelet would."""
     store, nodes = cluster.store, GROUP_RESOURCES["nodes"]
     for pod in pods:
-        if store.get(POD_RESOURCE, namespaced_name(pod)) is not None:
-            await store.delete(POD_RESOURCE, namespaced_name(pod), lambda _: None)
+        if store.get(POD_RESOURCE, format_namespaced_name(pod)) is not None:
+            await store.delete(POD_RESOURCE, format_namespaced_name(pod), lambda _: None)
         if (node := store.get(nodes, pod["spec"].get("nodeName", ""))) is not None:
             await store.update(nodes, node.key, partial(_copy_node_without_pod, pod))
 
@@ -201,7 +202,7 @@ class PreemptionVerifier:
         self._cluster, self._upstream = cluster, plugins.event_driven
         bound = (pod for pod in state.pods if pod["spec"].get("nodeName") and not is_finished(pod))
         self._bind_order = {
-            namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=binding_sort_key))
+            format_namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=get_binding_sort_key))
         }
         self._previewed = {name: name for name in self._bind_order}  # maps names in the cluster to names in the preview
 
@@ -231,7 +232,7 @@ class PreemptionVerifier:
             created = await create_pod(self._cluster, pod)
         except ApiError as error:
             return "", f"{pod.namespace}/{pod.name}: rejected: {error.message}"
-        name = namespaced_name(created)
+        name = format_namespaced_name(created)
         if self._upstream:
             await self._cluster.advance(0)
             created = self._get_pod(name) or created
@@ -255,7 +256,8 @@ class PreemptionVerifier:
             stored.object() for stored in self._cluster.store.list(POD_RESOURCE) if is_terminating(stored.object())
         ]
         order = sorted(
-            victims, key=lambda pod: (-(pod["spec"].get("priority") or 0), self._bind_order[namespaced_name(pod)])
+            victims,
+            key=lambda pod: (-(pod["spec"].get("priority") or 0), self._bind_order[format_namespaced_name(pod)]),
         )
         for victim in order:
             await self._update_pod(victim, _gate_victim)
@@ -265,8 +267,8 @@ class PreemptionVerifier:
             if not self._upstream or get_controller_ref(victim):
                 await self._update_pod(victim, _ungate_victim)
             await self._cluster.advance(SCHEDULING_INTERVAL)
-            current = self._get_pod(namespaced_name(victim))
-            nodes[self._previewed[namespaced_name(victim)]] = node = (
+            current = self._get_pod(format_namespaced_name(victim))
+            nodes[self._previewed[format_namespaced_name(victim)]] = node = (
                 current["spec"].get("nodeName", "") if current else ""
             )
             if not node:
@@ -274,7 +276,9 @@ class PreemptionVerifier:
         return nodes
 
     async def _update_pod(self, pod: JsonObject, transform: Any) -> None:
-        await self._cluster.store.update(POD_RESOURCE, namespaced_name(pod), lambda stored: transform(stored.copy()))
+        await self._cluster.store.update(
+            POD_RESOURCE, format_namespaced_name(pod), lambda stored: transform(stored.copy())
+        )
 
     def _get_pod(self, name: str) -> JsonObject | None:
         stored = self._cluster.store.get(POD_RESOURCE, name)

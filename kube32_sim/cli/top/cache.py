@@ -13,9 +13,9 @@ from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import WatchEvent
 from kube32_sim.scheduler import kube32
-from kube32_sim.scheduler.cache import SchedulerCache, pod_key
-from kube32_sim.scheduler.kube32 import amounts_by_name
-from kube32_sim.scheduler.kubernetes.requests import parse_amounts, pod_requests
+from kube32_sim.scheduler.cache import SchedulerCache, get_pod_key
+from kube32_sim.scheduler.kube32 import index_amounts_by_name
+from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests, parse_amounts
 
 CPU, MEMORY, PSRAM, PINS = "cpu", "memory", "esp32.io/psram", "esp32.io/gpio"
 _RESOURCE_BY_SORT_KEY = {"cpu": CPU, "memory": MEMORY, "heap": MEMORY, "psram": PSRAM, "pins": PINS}
@@ -116,7 +116,7 @@ class ClusterCache:
         self.changes += 1
 
     def replace_pods(self, items: Iterable[JsonObject]) -> None:
-        by_key = {pod_key(item): item for item in items}
+        by_key = {get_pod_key(item): item for item in items}
         for key in self._pods.keys() - by_key.keys():
             self._drop_pod(key)
         for item in by_key.values():
@@ -134,7 +134,7 @@ class ClusterCache:
 
     def on_pod_event(self, event: WatchEvent) -> None:
         if event.type == "DELETED":
-            self._drop_pod(pod_key(event.object))
+            self._drop_pod(get_pod_key(event.object))
         else:
             self._put_pod(event.object)
         self.changes += 1
@@ -163,7 +163,7 @@ class ClusterCache:
         self._cache.drop_node(name)
 
     def _put_pod(self, pod: JsonObject) -> None:
-        self._pods[pod_key(pod)] = _summarize_pod(pod)
+        self._pods[get_pod_key(pod)] = _summarize_pod(pod)
         self._cache.put_pod(pod, int(pod["metadata"].get("resourceVersion") or 0))
 
     def _drop_pod(self, key: str) -> None:
@@ -181,7 +181,7 @@ class ClusterCache:
     def _compute_free_by_node(self, layout: Layout) -> Mapping[str, Mapping[str, int]]:
         """Return each node's free resources, by kube32's rules for the board layout and kube-scheduler's otherwise."""
         if layout is BOARD_LAYOUT:
-            return {name: amounts_by_name(node.free) for name, node in self._cache.table.nodes.items()}
+            return {name: index_amounts_by_name(node.free) for name, node in self._cache.table.nodes.items()}
         free = {name: Counter(node.allocatable) for name, node in self._nodes.items()}
         for pod in self._pods.values():
             if pod.node in free and not pod.finished:
@@ -197,7 +197,7 @@ class ClusterCache:
         rows = []
         for name in sorted(self._nodes, key=_build_natural_sort_key):
             node, amounts = self._nodes[name], self._cache.table.nodes[name]
-            capacity = amounts_by_name(amounts.capacity) if layout is BOARD_LAYOUT else node.capacity
+            capacity = index_amounts_by_name(amounts.capacity) if layout is BOARD_LAYOUT else node.capacity
             capacity = {resource: capacity[resource] for resource in layout.titles if capacity.get(resource)}
             free = {resource: free_by_node[name][resource] for resource in capacity}
             rows.append(NodeRow(name, node.kind, node.status, free, capacity, count[name], running[name]))
@@ -239,9 +239,9 @@ def _summarize_pod(pod: JsonObject) -> _PodSummary:
     return _PodSummary(
         node,
         ready and status.get("phase") == "Running",
-        PendingPod(pod_key(pod), message) if pending else None,
+        PendingPod(get_pod_key(pod), message) if pending else None,
         done,
-        pod_requests(spec),
+        compute_pod_requests(spec),
     )
 
 

@@ -13,7 +13,7 @@ from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.kube32 import read_node
-from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.admission import Grant, ResourceLedger
@@ -63,9 +63,9 @@ def group_reported_pods_by_node(pods: Iterable[JsonObject]) -> dict[str, list[Js
 
 def copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int) -> JsonObject:
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
-    from kube32_sim.kubelet.admission import board_usage
+    from kube32_sim.kubelet.admission import compute_board_usage
 
-    freed = board_usage(pods, _find_node_type(node))
+    freed = compute_board_usage(pods, _find_node_type(node))
     before = zip(KUBE32.fitted, read_node(node).free, strict=True)
     increased = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
     status = node["status"]
@@ -106,7 +106,7 @@ class KubeletAdmission:
         if name not in self._ledgers:
             self._ledgers[name] = None
             if (node := self._get_node(name)) is not None and (node_type := _find_node_type(node)) is not None:
-                from kube32_sim.kubelet.admission import create_ledger, grant_restore_sort_key
+                from kube32_sim.kubelet.admission import create_ledger, get_grant_restore_sort_key
 
                 ledger = self._ledgers[name] = create_ledger(node_type)
                 deferred = []  # pods whose grant depends on the other pods
@@ -118,7 +118,7 @@ class KubeletAdmission:
                     else:
                         deferred.append(pod)
                 for pod in sorted(
-                    deferred, key=lambda pod: (0, grant_restore_sort_key(pod)) if _is_running(pod) else (1,)
+                    deferred, key=lambda pod: (0, get_grant_restore_sort_key(pod)) if _is_running(pod) else (1,)
                 ):
                     self.add(pod, name)
         return self._ledgers[name]
@@ -134,11 +134,11 @@ class KubeletAdmission:
 
     def _record_grant(self, ledger: ResourceLedger, pod: JsonObject, node: str, grant: Grant) -> None:
         ledger.add(grant)
-        self._grants.setdefault((node, namespaced_name(pod)), []).append(grant)
+        self._grants.setdefault((node, format_namespaced_name(pod)), []).append(grant)
 
     def remove(self, pod: JsonObject, node: str) -> None:
         """Release a pod's resources on a node."""
-        if (ledger := self._get_ledger(node)) and (grants := self._grants.get((node, namespaced_name(pod)))):
+        if (ledger := self._get_ledger(node)) and (grants := self._grants.get((node, format_namespaced_name(pod)))):
             ledger.remove(grants.pop())
 
     def rejection_reason(self, pod: JsonObject, node: str) -> str:

@@ -22,7 +22,7 @@ from kube32_sim.features.preview.simulation import (
     compute_resource_totals,
     count_shortages,
 )
-from kube32_sim.scheduler.translation.resources import pod_limit
+from kube32_sim.scheduler.translation.resources import get_pod_limit
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
 _MAX_EMPTY_ROUNDS = 2  # pods that consume nothing fit without limit, so stop early
@@ -296,7 +296,7 @@ def _compute_free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[i
 
 def _get_pod_limit(node: JsonObject) -> int | None:
     try:
-        return pod_limit(node)
+        return get_pod_limit(node)
     except QuantityError:
         return None
 

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_tab
 from kube32_sim.features.preview.explain import Explanation
 from kube32_sim.features.preview.pod_changes import Change
 from kube32_sim.features.preview.printer import NONE, Row, abbreviate_names, dump_yaml
-from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 
 _MAX_WIDTH = 40  # longer values are truncated in tables
 
@@ -26,7 +26,7 @@ def render(explanation: Explanation, output: str) -> str:
 
 
 def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
-    name = escape_unprintable(namespaced_name(explanation.placement.pod.obj))
+    name = escape_unprintable(format_namespaced_name(explanation.placement.pod.obj))
     if explanation.fits:
         evicts = f", evicting {abbreviate_names([victim.pod for victim in explanation.placement.victims])}" * bool(
             explanation.placement.victims

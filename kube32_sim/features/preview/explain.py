@@ -30,7 +30,7 @@ from kube32_sim.features.preview.pod_changes import (
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.scheduler.kestrel import CachingTranslator, Translator
-from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 
 MAX_SUGGESTIONS = 3  # for each of: uncordon a node, make a node Ready, delete a pod
 _MAX_ATTEMPTS = 12  # candidates verified per kind; most of them pass
@@ -114,12 +114,15 @@ def compute_state_after_placing(
     """
     if not earlier and not candidate.after_deleting:
         return state
-    deleted = {namespaced_name(old): old for pod in (*earlier, candidate) for old in pod.after_deleting}
+    deleted = {format_namespaced_name(old): old for pod in (*earlier, candidate) for old in pod.after_deleting}
     placer = create_placer(profile, state, [*earlier, candidate])
     initial = [placer.place(pod, details=False) for pod in earlier]
     moved = {victim.pod: victim.node for placement in initial for victim in placement.victims}
-    pods = [_with_node_name(pod, moved[name]) if (name := namespaced_name(pod)) in moved else pod for pod in state.pods]
-    pods = [pod for pod in pods if namespaced_name(pod) not in deleted]
+    pods = [
+        _with_node_name(pod, moved[name]) if (name := format_namespaced_name(pod)) in moved else pod
+        for pod in state.pods
+    ]
+    pods = [pod for pod in pods if format_namespaced_name(pod) not in deleted]
     state = replace(state, replaced=[*state.replaced, *deleted.values()])
     final = placer.finalize(initial)
     pods += [

@@ -24,7 +24,7 @@ from kube32_sim.features.preview.placements import ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import collect_kube32_warnings
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.models import Node
-from kube32_sim.scheduler.cache import pod_key
+from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.framework import Framework
 from kube32_sim.scheduler.kestrel import Translation, Translator, translate_node, translate_pod
 from kube32_sim.scheduler.translation.unsupported import Problem
@@ -138,7 +138,7 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
     The simulation includes the nodes that `state` adds, and excludes the pods that it replaces.
     """
     added = {} if isinstance(state.nodes, StoredObjects) else _find_added_nodes(state.nodes, store)
-    replaced = {pod_key(pod) for pod in state.replaced}
+    replaced = {get_pod_key(pod) for pod in state.replaced}
 
     def get_node(name: str) -> JsonObject | None:
         stored = store.get(NODES, name)

@@ -17,10 +17,10 @@ from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.pod_changes import Change, Edit, propose_pod_changes
 from kube32_sim.features.preview.profiles import PROFILES
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
-from kube32_sim.kestrel.filters import evaluate_node, static_rejection_reason
+from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel import UNSCHEDULABLE
-from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 
 MAX_REMOVALS = 500  # pod deletions to simulate
 _NOT_READY_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
@@ -111,7 +111,7 @@ def _find_blocking_pods(
     request = simulation.request(pod)
     for name, bound_pods in simulation.existing_pods.items():
         node = simulation.table.nodes[name]
-        if static_rejection_reason(simulation.policy, request, node):
+        if find_static_rejection_reason(simulation.policy, request, node):
             continue
         shortages = [
             (check.resource_index, check.minimum - node.free[check.resource_index]) for check in request.checks
@@ -121,16 +121,19 @@ def _find_blocking_pods(
             if all(amounts[index] >= shortage for index, shortage in shortages if shortage > 0):
                 taken = zip(amounts, node.capacity, strict=True)
                 size = sum(amount / capacity for amount, capacity in taken if capacity > 0)
-                yield (bound_pod.obj["spec"].get("priority") or 0, size, namespaced_name(bound_pod.obj)), bound_pod
+                yield (
+                    (bound_pod.obj["spec"].get("priority") or 0, size, format_namespaced_name(bound_pod.obj)),
+                    bound_pod,
+                )
 
 
 def _build_deletion(victim: JsonObject) -> Change:
-    name, owner = namespaced_name(victim), get_controller_ref(victim)
+    name, owner = format_namespaced_name(victim), get_controller_ref(victim)
     node = victim["spec"]["nodeName"]
     hint = f" (scale down {owner.get('kind')} {owner.get('name')})" if owner is not None else ""
 
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
-        remaining = [other for other in state.pods if namespaced_name(other) != name]
+        remaining = [other for other in state.pods if format_namespaced_name(other) != name]
         return replace(state, pods=remaining, replaced=[*state.replaced, victim]), pod
 
     text = f"delete pod {name} on {node}{hint}"

@@ -21,8 +21,8 @@ from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import passes_static_filters
 from kube32_sim.scheduler.cache import ZONE_LABEL
-from kube32_sim.scheduler.translation.affinity import namespaced_name
-from kube32_sim.scheduler.translation.unsupported import pinned_node
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.translation.unsupported import find_pinned_node
 
 NODE = "node"
 _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
@@ -137,7 +137,7 @@ def analyze_failures(
         simulation.delete_existing(pod.after_deleting)
         bound_pod = pod.denied or simulation.schedule(pod.obj)
         if isinstance(bound_pod, str):
-            unplaced.append(namespaced_name(pod.obj))
+            unplaced.append(format_namespaced_name(pod.obj))
         else:
             bound_pods.append(bound_pod)
     simulation.delete_existing(pod for outcome in state.outcomes for pod in outcome.deleted)
@@ -212,7 +212,7 @@ class NodeFailureAnalyzer:
                 simulation.cache.restrict_node(node, "node(s) were lost", simulation.table.nodes[node].taints)
             for bound_pod in displaced:
                 if isinstance(simulation.schedule(bound_pod.obj), str):
-                    stranded.append(namespaced_name(bound_pod.obj))
+                    stranded.append(format_namespaced_name(bound_pod.obj))
                     if len(stranded) == max_stranded:
                         break
         return DomainFailure(domain, nodes, len(displaced), tuple(stranded))
@@ -229,7 +229,7 @@ class NodeFailureAnalyzer:
         by_problem: dict[str, list[str]] = {}
         for bound_pod in self._list_movable_pods([node for nodes in self._domains.values() for node in nodes]):
             for problem in map(str, bound_pod.ignored):
-                by_problem.setdefault(problem, []).append(namespaced_name(bound_pod.obj))
+                by_problem.setdefault(problem, []).append(format_namespaced_name(bound_pod.obj))
         for problem, names in by_problem.items():
             yield f"rescheduling pod {format_names(names)} ignores {problem}"
 
@@ -283,5 +283,5 @@ def _is_movable(bound_pod: BoundPod) -> bool:
         is_daemon
         or terminating
         or _MIRROR_ANNOTATION in (metadata.get("annotations") or {})
-        or pinned_node(bound_pod.obj["spec"])
+        or find_pinned_node(bound_pod.obj["spec"])
     )

@@ -20,14 +20,19 @@ from kube32_sim.features.preview.placements import (
 )
 from kube32_sim.features.preview.profiles import PROFILES, create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
-from kube32_sim.kestrel.bindings import Pod, reschedule_sort_key
-from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, REASON_TAINT, find_untolerated_taint, free_percentages
+from kube32_sim.kestrel.bindings import Pod, get_reschedule_sort_key
+from kube32_sim.kestrel.filters import (
+    REASON_NODE_SELECTOR,
+    REASON_TAINT,
+    compute_free_percentages,
+    find_untolerated_taint,
+)
 from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.framework import Framework
 from kube32_sim.scheduler.kestrel import Translator
 from kube32_sim.scheduler.kube32 import PSRAM
-from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.translation.resources import NANOS_PER_UNIT
 
 MAX_NODE_RESULTS = 250_000  # per response; each takes a few hundred bytes of JSON and ten times that in memory
@@ -56,7 +61,7 @@ class Placer:
     def place(self, pod: CandidatePod, *, details: bool) -> Placement:
         """Place one pod. With `details`, include every node's result from before the placement."""
         self.simulation.delete_existing(pod.after_deleting)
-        self._used_names.difference_update(map(namespaced_name, pod.after_deleting))
+        self._used_names.difference_update(map(format_namespaced_name, pod.after_deleting))
         spec = self.simulation.spec(pod.obj)
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
@@ -80,7 +85,7 @@ class Placer:
             self.simulation.admission.remove(self._objects[victim], node)
         self.simulation.reserve_volumes(pod.namespace, decision)
         note = self._bind(pod, entry, node)
-        for victim in sorted(evicted, key=reschedule_sort_key):
+        for victim in sorted(evicted, key=get_reschedule_sort_key):
             if self._is_recreated(victim) and (selected := self._framework.select_node(victim.spec)):
                 self._cache.assume(victim, selected[1].name)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
@@ -111,12 +116,12 @@ class Placer:
         )
         message = f"Preempted by {preemptor} on node {placement.node}"
         if node:
-            message = f"Successfully assigned {namespaced_name(placement.pod.obj)} to {node}"
+            message = f"Successfully assigned {format_namespaced_name(placement.pod.obj)} to {node}"
         return replace(placement, node=node, score=None, message=message, tied=(), note=note)
 
     def _register(self, entry: Pod, obj: JsonObject) -> str:
         self._objects[entry] = obj
-        name = self._names[entry] = namespaced_name(obj)
+        name = self._names[entry] = format_namespaced_name(obj)
         if name in self._used_names and self.simulation.policy.preemption:  # Victims are reported by name.
             self._warn(f"multiple pods are named {name}; all of them are counted")
         return name
@@ -169,7 +174,7 @@ class Placer:
         for other in self._existing.values() if victim.entry.node is not None else ():
             for term in other.unsupported_terms:
                 if other is not victim and other.entry.node is not None and term.may_select(victim.obj):
-                    yield f"{term.problems[0].field} of pod {namespaced_name(other.obj)}"
+                    yield f"{term.problems[0].field} of pod {format_namespaced_name(other.obj)}"
 
     def _warn_about_pod_limits(self, nodes: Iterable[str]) -> None:
         for name in sorted(nodes):
@@ -218,7 +223,7 @@ class NodeEvaluator:
             free = (
                 ()
                 if reason
-                else tuple(zip(self._scored, free_percentages(self._model.policy, request, node), strict=True))
+                else tuple(zip(self._scored, compute_free_percentages(self._model.policy, request, node), strict=True))
             )
             for node in group:
                 self._results[node.name] = NodeResult(node.name, reason, score, free, detail)
@@ -254,7 +259,9 @@ class PluginEvaluator(NodeEvaluator):
                 results.append(NodeResult(name, reason, detail=self._describe_rejection(reason, spec.request, node)))
                 continue
             plugins = {plugin: by_node[name] for plugin, by_node in scores.items()}
-            free = tuple(zip(self._scored, free_percentages(self._model.policy, spec.request, node), strict=True))
+            free = tuple(
+                zip(self._scored, compute_free_percentages(self._model.policy, spec.request, node), strict=True)
+            )
             results.append(NodeResult(name, "", sum(plugins.values()), free, plugins=tuple(plugins.items())))
         return tuple(results)
 

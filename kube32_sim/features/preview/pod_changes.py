@@ -14,9 +14,9 @@ from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, get_container_requ
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.filters import find_untolerated_taint
-from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.translation.resources import NANOS_PER_UNIT
-from kube32_sim.scheduler.translation.unsupported import REQUIRED, pinned_node
+from kube32_sim.scheduler.translation.unsupported import REQUIRED, find_pinned_node
 
 Edit = Callable[[ClusterState, JsonObject], tuple[ClusterState, JsonObject]]
 BYTE_RESOURCES = frozenset(("memory", "ephemeral-storage", "esp32.io/psram", "esp.io/psram"))
@@ -200,7 +200,7 @@ def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) ->
     text = f"remove {request.resource}{suffix}" if removed else f"request {delta} less {request.resource}{suffix}"
     return Change(
         "request",
-        f"pod/{namespaced_name(pod)}",
+        f"pod/{format_namespaced_name(pod)}",
         request.field,
         request.text,
         None if removed else request.format_amount(amount),
@@ -231,7 +231,7 @@ def compute_request_headroom(simulation: SchedulingSimulation, pod: JsonObject) 
 
 def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Yield every change that drops a constraint or adds a toleration, whether or not it helps."""
-    target, spec = f"pod/{namespaced_name(pod)}", pod["spec"]
+    target, spec = f"pod/{format_namespaced_name(pod)}", pod["spec"]
     for key, value in sorted((spec.get("nodeSelector") or {}).items()):
         edit = wrap_pod_edit(partial(_copy_without_selector, key=key))
         yield Change(
@@ -284,7 +284,7 @@ def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[Change]
             text = f"remove the {label} term for {_format_selector(term)} on {term.get('topologyKey', '')}"
             yield Change("affinity", target, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit)
     if (affinity.get("nodeAffinity") or {}).get(REQUIRED):
-        node = pinned_node(pod["spec"])
+        node = find_pinned_node(pod["spec"])
         text = f"remove the affinity to node {node}" if node else "remove the node affinity"
         rest = {kind: value for kind, value in affinity.items() if kind != "nodeAffinity"}
         edit = wrap_pod_edit(partial(_with_spec, affinity=rest or None))
@@ -351,5 +351,5 @@ def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iter
         )
     value = priorities[high]
     edit = wrap_pod_edit(partial(_with_spec, priority=value))
-    target, before = f"pod/{namespaced_name(pod)}", spec.priority
+    target, before = f"pod/{format_namespaced_name(pod)}", spec.priority
     yield Change("priority", target, "spec.priority", before, value, f"raise the priority to {value}", edit)

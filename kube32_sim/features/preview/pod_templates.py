@@ -13,7 +13,7 @@ from kube32_controllers.daemonset.pods import build_daemon_pod, match_nodes
 from kube32_controllers.job.pods import build_job_pod, is_indexed
 from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, has_backoff_limit_per_index
 from kube32_controllers.statefulset.identity import build_stateful_pod
-from kube32_controllers.util.pod_control import pod_from_template, template_hash
+from kube32_controllers.util.pod_control import build_pod_from_template, compute_template_hash
 from kube32_controllers.workloads import daemonset, deployment, job
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -69,12 +69,14 @@ def _build_single_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> P
 
 
 def _build_deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    return _build_replicated_factory(obj, {TEMPLATE_LABEL: deployment.pod_template_hash(obj)})
+    return _build_replicated_factory(obj, {TEMPLATE_LABEL: deployment.compute_pod_template_hash(obj)})
 
 
 def _build_upstream_deployment_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     spec, prefix = obj["spec"], _get_name_prefix(obj)
-    revision = spec["template"]["metadata"].get("labels", {}).get(TEMPLATE_LABEL) or template_hash(spec["template"])
+    revision = spec["template"]["metadata"].get("labels", {}).get(TEMPLATE_LABEL) or compute_template_hash(
+        spec["template"]
+    )
     labels = {**spec["selector"].get("matchLabels", {}), TEMPLATE_LABEL: revision}
     replica_set = {
         **obj,
@@ -94,7 +96,7 @@ def _build_replicated_factory(obj: JsonObject, labels: dict[str, str]) -> PodFac
     spec, owner, prefix = obj["spec"], _build_reference(obj), _get_name_prefix(obj)
 
     def build_pod(index: int) -> JsonObject:
-        return pod_from_template(spec["template"], owner, prefix, labels)
+        return build_pod_from_template(spec["template"], owner, prefix, labels)
 
     return PodFactory(spec["replicas"], build_pod, "spec.replicas is 0", prefix, controller=obj)
 
@@ -102,7 +104,7 @@ def _build_replicated_factory(obj: JsonObject, labels: dict[str, str]) -> PodFac
 def _build_stateful_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     spec, prefix = obj["spec"], _get_name_prefix(obj)
     start = spec.get("ordinals", {}).get("start", 0)
-    revision = f"{prefix}{template_hash(spec['template'])}"
+    revision = f"{prefix}{compute_template_hash(spec['template'])}"
 
     def build_pod(index: int) -> JsonObject:
         return build_stateful_pod(obj, spec["template"], start + index, revision)
@@ -131,7 +133,7 @@ def _list_volume_paths(spec: JsonObject) -> list[str]:
 
 
 def _build_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    owner, targets = _build_reference(obj), daemonset.matching_nodes(obj, nodes)
+    owner, targets = _build_reference(obj), daemonset.find_matching_nodes(obj, nodes)
 
     def build_pod(index: int) -> JsonObject:
         return daemonset.build_pod(obj, owner, targets[index])
@@ -143,7 +145,7 @@ def _build_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> P
 
 def _build_upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     """Return a factory that builds one DaemonSet pod per eligible node, as kube-controller-manager does."""
-    revision = template_hash(obj["spec"]["template"])
+    revision = compute_template_hash(obj["spec"]["template"])
     targets = [name for name, eligible in match_nodes(obj, nodes).items() if eligible]
 
     def build_pod(index: int) -> JsonObject:
@@ -159,7 +161,7 @@ def _build_upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObje
 
 
 def _build_job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
-    owner, count = _build_reference(obj), job.desired_active_count(obj)
+    owner, count = _build_reference(obj), job.compute_desired_active_count(obj)
     return PodFactory(count, lambda _: job.build_pod(obj, owner), "spec.parallelism is 0", _get_name_prefix(obj))
 
 

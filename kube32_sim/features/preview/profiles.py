@@ -21,15 +21,21 @@ from kube32_sim.scheduler.cache import (
     ZONE_LABEL,
     NodeInfo,
     SchedulerCache,
-    effective_spec,
+    get_effective_spec,
+    get_pod_key,
     needs_scheduling,
-    pod_key,
 )
 from kube32_sim.scheduler.framework import Framework, PluginSet
-from kube32_sim.scheduler.kestrel import Translation, Translator, binding_sort_key, soft_taints, validate_new_pod
+from kube32_sim.scheduler.kestrel import (
+    Translation,
+    Translator,
+    get_binding_sort_key,
+    list_soft_taints,
+    validate_new_pod,
+)
 from kube32_sim.scheduler.kubernetes.model import check_resource_claims
-from kube32_sim.scheduler.translation.affinity import namespaced_name
-from kube32_sim.scheduler.translation.resources import RESOURCES, pod_limit
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.translation.resources import RESOURCES, get_pod_limit
 from kube32_sim.scheduler.translation.unsupported import Problem
 
 _VOLUME_PATTERN = re.compile(r"spec\.volumes\[(\d+)\]")
@@ -107,8 +113,8 @@ def _load_cache(
         cache.put_pod(pod, get_revision(pod))
 
     def list_existing() -> Iterator[BoundPod]:
-        for pod in sorted({pod_key(pod): pod for pod in state.pods}.values(), key=binding_sort_key):
-            if _is_bound(pod) and (entry := cache.assigned_pod(pod_key(pod))):
+        for pod in sorted({get_pod_key(pod): pod for pod in state.pods}.values(), key=get_binding_sort_key):
+            if _is_bound(pod) and (entry := cache.assigned_pod(get_pod_key(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
     warnings = warn(sorted(cache.waiting))
@@ -123,7 +129,9 @@ def _load_kestrel(
         state = release_pods(state, [*state.pods, *state.replaced])
     translated_nodes = [translator.node(node) for node in state.nodes]
     new = [_translate_candidate(pod, translator) for pod in candidates]
-    bound_objects = (_with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=binding_sort_key))
+    bound_objects = (
+        _with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=get_binding_sort_key)
+    )
     bound = [TranslatedPod(_describe_bound_pod(pod), pod, translator.pod(pod)) for pod in bound_objects]
     users = _find_pod_per_topology(new, bound)
     lines = [f"node {node.name}: {problem}" for node, problems in translated_nodes for problem in problems]
@@ -141,19 +149,19 @@ def _load_kestrel(
     warnings = [
         *_collect_node_warnings(state.nodes, nodes.values(), NODE in users),
         *_collect_pod_warnings(new, bound, nodes),
-        *collect_pending_pod_warnings([namespaced_name(pod) for pod in state.pods if needs_scheduling(pod)]),
+        *collect_pending_pod_warnings([format_namespaced_name(pod) for pod in state.pods if needs_scheduling(pod)]),
     ]
     for pod in bound:
         for problem in pod.translation.accounting_problems:
             if host := nodes.get(pod.obj["spec"]["nodeName"]):
                 warnings.append(f"{_format_problem(pod, problem)}; the node is excluded")
-                reason = UNCOUNTABLE_REASON.format(f"{namespaced_name(pod.obj)}: {problem.field}")
+                reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
                 nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
     framework = Framework(kestrel.PLUGINS)
     for node in nodes.values():
         framework.cache.set_node(NodeInfo(node))
     existing = list(_assume_bound_pods(framework.cache, bound, state.nodes))
-    limits = {node["metadata"]["name"]: pod_limit(node) for node in state.nodes}
+    limits = {node["metadata"]["name"]: get_pod_limit(node) for node in state.nodes}
     admit_all = KubeletAdmission.from_state(ClusterState((), ()))
     return SchedulingSimulation(framework, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
 
@@ -176,7 +184,11 @@ def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
 def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:
     template = "spec.template" if pod.owner else ""
     return TranslatedPod(
-        pod.source or f"pod {namespaced_name(pod.obj)}", pod.obj, translator.pod(pod.obj), template, pod.volume_paths
+        pod.source or f"pod {format_namespaced_name(pod.obj)}",
+        pod.obj,
+        translator.pod(pod.obj),
+        template,
+        pod.volume_paths,
     )
 
 
@@ -195,7 +207,7 @@ def _is_bound(pod: JsonObject) -> bool:
 
 
 def _describe_bound_pod(pod: JsonObject) -> str:
-    return f"pod {namespaced_name(pod)} on node {pod['spec']['nodeName']}"
+    return f"pod {format_namespaced_name(pod)} on node {pod['spec']['nodeName']}"
 
 
 def _format_problem(pod: TranslatedPod, problem: Problem, advice: str = "") -> str:
@@ -268,7 +280,7 @@ def _assume_bound_pods(
             ignored_constraints.append(
                 Problem("spec.affinity", f"has zone terms, but node {format_names(zoneless)} has no zone")
             )
-        entry = cache.new_pod(effective_spec(pod.translation.spec, node))
+        entry = cache.new_pod(get_effective_spec(pod.translation.spec, node))
         cache.assume(entry, node.name)
         yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints), pod.translation.unsupported_terms)
 
@@ -319,7 +331,7 @@ def _is_ready_or_tainted(node: JsonObject) -> bool:
 def _group_by_soft_taint(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
     groups: dict[str, list[str]] = {}
     for node in nodes:
-        for key, value, effect in soft_taints(node):
+        for key, value, effect in list_soft_taints(node):
             text = f"{key}={value}:{effect}" if value else f"{key}:{effect}"
             groups.setdefault(text, []).append(node["metadata"]["name"])
     return groups

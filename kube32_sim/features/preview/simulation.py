@@ -15,7 +15,7 @@ from kube32_sim.features.preview.boards import KubeletAdmission, copy_nodes_with
 from kube32_sim.features.preview.placements import get_object_key
 from kube32_sim.features.preview.volumes import CLAIM, VOLUME
 from kube32_sim.kestrel.bindings import Pod
-from kube32_sim.kestrel.filters import static_rejection_reason
+from kube32_sim.kestrel.filters import find_static_rejection_reason
 from kube32_sim.kestrel.models import Amounts, PodSpec, Request
 from kube32_sim.scheduler.framework import SELECTED_NODE, Decision, Framework
 from kube32_sim.scheduler.kubernetes import KubernetesFramework
@@ -176,7 +176,7 @@ def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[s
             shortages.update(re.findall(r"(?:Insufficient|Too many) ([^,]+)", reasons))
         return dict(shortages.most_common())
     for node in simulation.table.nodes.values():
-        if not static_rejection_reason(simulation.policy, request, node):
+        if not find_static_rejection_reason(simulation.policy, request, node):
             insufficient = {index for index, minimum, _ in request.checks if minimum > node.free[index]}
             shortages.update(simulation.resources[index] for index in insufficient)
     return dict(shortages.most_common())

@@ -7,9 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_controllers.deployment.replica_sets import max_total_replicas, min_available, uses_recreate_strategy
+from kube32_controllers.deployment.replica_sets import (
+    compute_max_total_replicas,
+    compute_min_available,
+    uses_recreate_strategy,
+)
 from kube32_controllers.replicaset import rank_for_deletion
-from kube32_controllers.util.daemons import max_unavailable
+from kube32_controllers.util.daemons import compute_max_unavailable
 from kube32_controllers.util.pod_control import resolve_int_or_percent
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -17,7 +21,7 @@ from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.features.preview.placements import CandidatePod, WorkloadUpdate, get_object_key
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL
-from kube32_sim.scheduler.translation.unsupported import pinned_node
+from kube32_sim.scheduler.translation.unsupported import find_pinned_node
 
 
 class Rollout:
@@ -85,14 +89,14 @@ class ReplicaRollout(Rollout):
         return (
             ()
             if uses_recreate_strategy(self.obj)
-            else self.missing[: max(0, max_total_replicas(self.obj) - self._pod_count)]
+            else self.missing[: max(0, compute_max_total_replicas(self.obj) - self._pod_count)]
         )
 
     def next_deletions(self) -> Sequence[JsonObject]:
         if not self.outdated or uses_recreate_strategy(self.obj):
             return self.outdated
         return self._sort_for_deletion(self.outdated)[
-            : max(0, self._pod_count - len(self.unready) - min_available(self.obj))
+            : max(0, self._pod_count - len(self.unready) - compute_min_available(self.obj))
         ]
 
 
@@ -141,7 +145,7 @@ class DaemonRollout(Rollout):
 
     def _get_slot(self, pod: JsonObject) -> str:
         spec = pod["spec"]
-        return str(spec.get("nodeName") or pinned_node(spec) or spec.get("nodeSelector", {}).get(HOSTNAME_LABEL))
+        return str(spec.get("nodeName") or find_pinned_node(spec) or spec.get("nodeSelector", {}).get(HOSTNAME_LABEL))
 
     def _account_for_existing_pods(self, update: WorkloadUpdate) -> None:
         strategy = self.obj["spec"].get("updateStrategy", {})
@@ -172,7 +176,7 @@ class DaemonRollout(Rollout):
         return self._list_missing_except(self.outdated)
 
     def next_deletions(self) -> Sequence[JsonObject]:
-        budget = max(0, max_unavailable(self.obj["spec"], len(self._slots)) - self._unavailable_count)
+        budget = max(0, compute_max_unavailable(self.obj["spec"], len(self._slots)) - self._unavailable_count)
         return [pod for pod in self.outdated if not _is_available(pod)] or self.outdated[:budget]
 
 

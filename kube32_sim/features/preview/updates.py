@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from copy import deepcopy
 from typing import Any
 
-from kube32_controllers.deployment.replica_sets import HASH_LABEL, without_hash_label
-from kube32_controllers.util.pod_control import get_controller_ref, template_hash
+from kube32_controllers.deployment.replica_sets import HASH_LABEL, strip_hash_label
+from kube32_controllers.util.pod_control import compute_template_hash, get_controller_ref
 from kube32_controllers.workloads.common import has_hash, resize_hash
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -84,7 +84,7 @@ def _is_current(pod: JsonObject, obj: JsonObject, replica_set: JsonObject, live:
     template = _build_comparable_template(obj)
     if original := _build_comparable_template(replica_set):
         return original == template
-    revision = resize_hash(template_hash(obj["spec"]["template"]), 8)
+    revision = resize_hash(compute_template_hash(obj["spec"]["template"]), 8)
     if has_hash(pod, HASH_LABEL, revision) or has_hash(pod, REVISION_LABEL, revision):
         return True
     if previous := _build_comparable_template(live):
@@ -103,7 +103,7 @@ def _build_comparable_template(workload: JsonObject) -> JsonObject:
     template = (workload.get("spec") or {}).get("template") or {}
     if not (template.get("spec") or {}).get("containers"):
         return {}
-    metadata = without_hash_label(template)["metadata"]
+    metadata = strip_hash_label(template)["metadata"]
     return {
         "metadata": {key: metadata[key] for key in ("labels", "annotations") if metadata.get(key)},
         "spec": template["spec"],

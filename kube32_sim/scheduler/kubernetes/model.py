@@ -28,9 +28,9 @@ from kube32_sim.scheduler.kubernetes.constraints import (
 from kube32_sim.scheduler.kubernetes.requests import (
     MAX_AMOUNT,
     SCORING_DEFAULTS,
+    compute_pod_requests,
+    get_resized_resources,
     parse_amounts,
-    pod_requests,
-    resized_resources,
 )
 
 RESOURCES = ("cpu", "memory")
@@ -159,7 +159,9 @@ def _extract_container_fields(
         "image": container.get("image") or "",
         "restartPolicy": container.get("restartPolicy"),
         "ports": container.get("ports") if keeps_running else None,
-        "resources": resized_resources(container, reported, status) if keeps_running else container.get("resources"),
+        "resources": get_resized_resources(container, reported, status)
+        if keeps_running
+        else container.get("resources"),
     }
 
 
@@ -184,7 +186,7 @@ def _parse_pod(encoded: bytes) -> Requirements:
     nodes, attracting, repelling = (
         (fields.get("affinity") or {}).get(kind) or {} for kind in ("nodeAffinity", "podAffinity", "podAntiAffinity")
     )
-    requests, defaults = pod_requests(fields), SCORING_DEFAULTS
+    requests, defaults = compute_pod_requests(fields), SCORING_DEFAULTS
     if fields.get("resources"):
         defaults = {name: amount for name, amount in defaults.items() if name not in requests}
     amounts = tuple(requests.get(resource, 0) for resource in RESOURCES)
@@ -197,10 +199,10 @@ def _parse_pod(encoded: bytes) -> Requirements:
         owner=tuple(fields.get("owner", ())),
         terminating=fields.get("terminating", False),
         preempted=fields.get("preempted", False),
-        blocked=_blocked_reason(fields),
+        blocked=_find_blocked_reason(fields),
         requests={"pods": 1} | {name: amount for name, amount in requests.items() if amount},
-        scored_requests=pod_requests(fields | {"resources": None}, SCORING_DEFAULTS),
-        scored_usage=pod_requests(fields, defaults),
+        scored_requests=compute_pod_requests(fields | {"resources": None}, SCORING_DEFAULTS),
+        scored_usage=compute_pod_requests(fields, defaults),
         host_ports=tuple(_parse_host_ports(containers, bool(fields.get("hostNetwork")))),
         images=tuple(_normalize_image_name(container["image"]) for container in containers),
         claims=fields["claims"],
@@ -221,7 +223,7 @@ def _parse_pod(encoded: bytes) -> Requirements:
     return Requirements(pod, usage=(0, requests.get("memory", 0)))
 
 
-def _blocked_reason(spec: JsonObject) -> str:
+def _find_blocked_reason(spec: JsonObject) -> str:
     if gates := spec.get("schedulingGates"):
         return f"waiting for scheduling gates: [{' '.join(gate.get('name', '') for gate in gates)}]"
     return check_resource_claims(spec)

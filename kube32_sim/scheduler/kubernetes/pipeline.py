@@ -93,7 +93,7 @@ def run_filters(cycle: Cycle) -> Diagnosis:
     if reason := cycle.pod.blocked or next(filter(None, (plugin(cycle) for plugin in PRE_FILTERS)), ""):
         return Diagnosis(~snapshot.all_nodes(), [Rejection(snapshot.all_nodes(), reason)], reason)
     diagnosis = Diagnosis(snapshot.all_nodes())
-    with_nominated = Cycle(snapshot, cycle.pod, _nominated_pods(cycle, snapshot.nominated))
+    with_nominated = Cycle(snapshot, cycle.pod, _build_nominated_pod_changes(cycle, snapshot.nominated))
     for plugin in NODE_FILTERS + CAPACITY_FILTERS:
         diagnosis.reject(plugin(with_nominated))
     for row in map(snapshot.rows.__getitem__, snapshot.nominated):
@@ -110,10 +110,10 @@ def refilter_node(cycle: Cycle, row: int) -> list[Rejection]:
 
     The node must already have passed `NODE_FILTERS`.
     """
-    return _filter_with_nominated_pods(cycle, row) or _first_rejections(cycle, row)
+    return _filter_with_nominated_pods(cycle, row) or _find_first_rejections(cycle, row)
 
 
-def _nominated_pods(cycle: Cycle, nodes: Iterable[str]) -> tuple[PodChange, ...]:
+def _build_nominated_pod_changes(cycle: Cycle, nodes: Iterable[str]) -> tuple[PodChange, ...]:
     """Return changes that add the pods nominated to `nodes` whose priority is at least the incoming pod's."""
     return tuple(
         PodChange(cycle.snapshot.rows[node], pod, 1)
@@ -124,11 +124,11 @@ def _nominated_pods(cycle: Cycle, nodes: Iterable[str]) -> tuple[PodChange, ...]
 
 
 def _filter_with_nominated_pods(cycle: Cycle, row: int) -> list[Rejection]:
-    added = _nominated_pods(cycle, [cycle.snapshot.names[row]])
-    return _first_rejections(Cycle(cycle.snapshot, cycle.pod, cycle.changes + added), row) if added else []
+    added = _build_nominated_pod_changes(cycle, [cycle.snapshot.names[row]])
+    return _find_first_rejections(Cycle(cycle.snapshot, cycle.pod, cycle.changes + added), row) if added else []
 
 
-def _first_rejections(cycle: Cycle, row: int) -> list[Rejection]:
+def _find_first_rejections(cycle: Cycle, row: int) -> list[Rejection]:
     for plugin in CAPACITY_FILTERS + TOPOLOGY_FILTERS:
         if rejections := [rejection for rejection in plugin(cycle) if rejection.nodes[row]]:
             return rejections

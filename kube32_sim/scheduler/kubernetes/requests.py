@@ -18,18 +18,18 @@ def parse_amounts(quantities: Mapping[str, object]) -> dict[str, int]:
     return _round_up(_parse_nanos(quantities))
 
 
-def pod_requests(spec: JsonObject, defaults: Mapping[str, str] | None = None) -> dict[str, int]:
+def compute_pod_requests(spec: JsonObject, defaults: Mapping[str, str] | None = None) -> dict[str, int]:
     """Return a pod's effective requests. `defaults` apply to each container that omits the resource."""
 
-    def container_nanos(container: JsonObject) -> dict[str, int]:
+    def compute_container_nanos(container: JsonObject) -> dict[str, int]:
         requests = get_container_requests_or_limits(container)
         # `compute_effective_pod_requests` also passes the overhead and the pod-level resources, which have no image.
         return _parse_nanos({**defaults, **requests} if defaults and "image" in container else requests)
 
-    return _round_up(compute_effective_pod_requests(spec, container_nanos, {}))
+    return _round_up(compute_effective_pod_requests(spec, compute_container_nanos, {}))
 
 
-def resized_resources(container: JsonObject, container_status: JsonObject, status: JsonObject) -> JsonObject | None:
+def get_resized_resources(container: JsonObject, container_status: JsonObject, status: JsonObject) -> JsonObject | None:
     """Return a container's effective `resources`, taking an in-place resize into account.
 
     During a resize, each request is the maximum of the actual, allocated and desired amounts. The desired amount is

@@ -23,7 +23,7 @@ def find_matching_volumes(volumes: Iterable[JsonObject], claim: JsonObject) -> l
             and not find_mismatch(volume, claim)
         ):
             matching.append(volume)
-    return sorted(matching, key=lambda volume: (_capacity_bytes(volume), volume["metadata"]["name"]))
+    return sorted(matching, key=lambda volume: (_get_capacity_bytes(volume), volume["metadata"]["name"]))
 
 
 def find_mismatch(volume: JsonObject, claim: JsonObject, *, reserved: bool = False) -> str:
@@ -32,11 +32,11 @@ def find_mismatch(volume: JsonObject, claim: JsonObject, *, reserved: bool = Fal
     attributes = "volumeAttributesClassName"
     checks = {
         f'the volume is marked for deletion "{metadata["name"]}"': not metadata.get("deletionTimestamp"),
-        "requested PV is too small": _capacity_bytes(volume) >= requested_bytes(claim),
+        "requested PV is too small": _get_capacity_bytes(volume) >= get_requested_bytes(claim),
         "storageClassName does not match": reserved or get_storage_class(volume) == get_storage_class(claim),
         f"{attributes} does not match": spec.get(attributes, "") == wanted.get(attributes, ""),
         "incompatible volumeMode": spec.get("volumeMode", "Filesystem") == wanted.get("volumeMode", "Filesystem"),
-        "incompatible accessMode": reserved or access_modes(claim) <= access_modes(volume),
+        "incompatible accessMode": reserved or get_access_modes(claim) <= get_access_modes(volume),
     }
     return next((message for message, passed in checks.items() if not passed), "")
 
@@ -47,14 +47,14 @@ def refers_to(reference: JsonObject, claim: JsonObject) -> bool:
     return all(reference.get(field) == claim["metadata"].get(field) for field in fields)
 
 
-def access_modes(obj: JsonObject) -> set[str]:
+def get_access_modes(obj: JsonObject) -> set[str]:
     return set((obj.get("spec") or {}).get("accessModes") or ())
 
 
-def requested_bytes(claim: JsonObject) -> int:
+def get_requested_bytes(claim: JsonObject) -> int:
     resources = (claim.get("spec") or {}).get("resources") or {}
     return parse_amounts(resources.get("requests") or {}).get("storage", 0)
 
 
-def _capacity_bytes(volume: JsonObject) -> int:
+def _get_capacity_bytes(volume: JsonObject) -> int:
     return parse_amounts((volume.get("spec") or {}).get("capacity") or {}).get("storage", 0)

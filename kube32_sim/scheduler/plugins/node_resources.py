@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from kube32_sim.kestrel.filters import free_percentages
+from kube32_sim.kestrel.filters import compute_free_percentages
 from kube32_sim.kestrel.models import Node
-from kube32_sim.kestrel.score import mean
+from kube32_sim.kestrel.score import compute_mean
 from kube32_sim.scheduler.framework import CycleState
 
 
@@ -29,4 +29,4 @@ class NodeResourcesFit:
 def score_least_allocated(state: CycleState, nodes: Collection[Node]) -> dict[str, int]:
     """Score by the mean percentage of the two scored resources that would remain free."""
     policy, request = state.cache.model.policy, state.spec.request
-    return {node.name: mean(*free_percentages(policy, request, node)) for node in nodes}
+    return {node.name: compute_mean(*compute_free_percentages(policy, request, node)) for node in nodes}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.kestrel.bindings import eviction_sort_key
+from kube32_sim.kestrel.bindings import get_eviction_sort_key
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
 from kube32_sim.scheduler.framework import Framework, Nomination
@@ -24,7 +24,7 @@ class PriorityPreemption:
         if found is None:
             return None
         node, victims = found
-        return node.name, tuple(victim.name for victim in sorted(victims, key=eviction_sort_key))
+        return node.name, tuple(victim.name for victim in sorted(victims, key=get_eviction_sort_key))
 
     def _fits_after_termination(self, spec: PodSpec, node: Node) -> bool:
         cache = self._cache

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Term
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
-from kube32_sim.scheduler.translation.unsupported import PREFERRED, REQUIRED, Problem, unsupported_field
+from kube32_sim.scheduler.translation.unsupported import PREFERRED, REQUIRED, Problem, build_unsupported_problem
 
 TOPOLOGY_KEYS = {HOSTNAME_LABEL: NODE, ZONE_LABEL: ZONE}
 NAMESPACE = ""  # key of the namespace pseudo-label; real label keys are never empty
@@ -32,28 +32,28 @@ class ParsedTerm(NamedTuple):
         """Return whether the term can select the pod, assuming that any namespace selector matches."""
         obj = self.obj
         namespaces = obj.get("namespaces") or (self.namespace,)
-        if obj.get("namespaceSelector") is None and namespace_of(pod) not in namespaces:
+        if obj.get("namespaceSelector") is None and get_namespace(pod) not in namespaces:
             return False
         return label_selector(obj.get("labelSelector")).matches(pod["metadata"].get("labels") or {})
 
 
-def namespace_of(pod: JsonObject) -> str:
+def get_namespace(pod: JsonObject) -> str:
     return pod["metadata"].get("namespace") or "default"
 
 
-def namespaced_name(pod: JsonObject) -> str:
-    return f"{namespace_of(pod)}/{pod['metadata']['name']}"
+def format_namespaced_name(pod: JsonObject) -> str:
+    return f"{get_namespace(pod)}/{pod['metadata']['name']}"
 
 
-def labels_with_namespace(pod: JsonObject) -> Labels:
+def build_labels_with_namespace(pod: JsonObject) -> Labels:
     """Return the pod's sorted labels, including the namespace pseudo-label."""
-    return tuple(sorted({**(pod["metadata"].get("labels") or {}), NAMESPACE: namespace_of(pod)}.items()))
+    return tuple(sorted({**(pod["metadata"].get("labels") or {}), NAMESPACE: get_namespace(pod)}.items()))
 
 
-def required_terms(pod: JsonObject, kind: str) -> tuple[ParsedTerm, ...]:
+def parse_required_terms(pod: JsonObject, kind: str) -> tuple[ParsedTerm, ...]:
     """Parse the pod's required terms of one kind, "podAffinity" or "podAntiAffinity"."""
     affinity = ((pod["spec"].get("affinity") or {}).get(kind) or {}).get(REQUIRED) or ()
-    namespace = namespace_of(pod)
+    namespace = get_namespace(pod)
     return tuple(_parse_term(obj, namespace, f"spec.affinity.{kind}.{REQUIRED}[{i}]") for i, obj in enumerate(affinity))
 
 
@@ -61,30 +61,30 @@ def check_preferred_terms(pod: JsonObject) -> Iterator[Problem]:
     affinity = pod["spec"].get("affinity") or {}
     for kind in ("podAffinity", "podAntiAffinity"):
         if (affinity.get(kind) or {}).get(PREFERRED):
-            yield unsupported_field(f"spec.affinity.{kind}.{PREFERRED}", "supports only required terms")
+            yield build_unsupported_problem(f"spec.affinity.{kind}.{PREFERRED}", "supports only required terms")
 
 
 def _parse_term(obj: JsonObject, namespace: str, field: str) -> ParsedTerm:
     problems = tuple(_check_term(obj, field))
-    term = None if problems else Term(_required_labels(obj, namespace), TOPOLOGY_KEYS[obj["topologyKey"]])
+    term = None if problems else Term(_get_required_labels(obj, namespace), TOPOLOGY_KEYS[obj["topologyKey"]])
     return ParsedTerm(term, problems, obj, namespace)
 
 
 def _check_term(obj: JsonObject, field: str) -> Iterator[Problem]:
     if obj.get("topologyKey") not in TOPOLOGY_KEYS:
-        yield unsupported_field(f"{field}.topologyKey", f"supports only {HOSTNAME_LABEL} and {ZONE_LABEL}")
+        yield build_unsupported_problem(f"{field}.topologyKey", f"supports only {HOSTNAME_LABEL} and {ZONE_LABEL}")
     if (obj.get("labelSelector") or {}).get("matchExpressions"):
-        yield unsupported_field(f"{field}.labelSelector.matchExpressions", "supports only matchLabels")
+        yield build_unsupported_problem(f"{field}.labelSelector.matchExpressions", "supports only matchLabels")
     for key in ("matchLabelKeys", "mismatchLabelKeys"):
         if obj.get(key):
-            yield unsupported_field(f"{field}.{key}", "supports only matchLabels")
+            yield build_unsupported_problem(f"{field}.{key}", "supports only matchLabels")
     if obj.get("namespaceSelector"):
-        yield unsupported_field(f"{field}.namespaceSelector", "cannot select namespaces by label")
+        yield build_unsupported_problem(f"{field}.namespaceSelector", "cannot select namespaces by label")
     elif obj.get("namespaceSelector") is None and len(set(obj.get("namespaces") or ())) > 1:
-        yield unsupported_field(f"{field}.namespaces", "supports only one namespace or all namespaces per term")
+        yield build_unsupported_problem(f"{field}.namespaces", "supports only one namespace or all namespaces per term")
 
 
-def _required_labels(obj: JsonObject, namespace: str) -> Labels:
+def _get_required_labels(obj: JsonObject, namespace: str) -> Labels:
     """Return the labels that a term requires, including the namespace unless it selects all namespaces."""
     selector = obj.get("labelSelector")
     if selector is None:

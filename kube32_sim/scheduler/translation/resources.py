@@ -16,25 +16,25 @@ RESOURCES = ("cpu", "memory")
 NANOS_PER_UNIT = {"cpu": quantity.NANO // 1000, "memory": quantity.NANO}
 
 
-def node_allocatable(node: JsonObject) -> tuple[int, ...]:
+def get_node_allocatable(node: JsonObject) -> tuple[int, ...]:
     """Return the allocatable (millicores, bytes), falling back to capacity. May raise `QuantityError`."""
-    quantities = node_quantities(node)
+    quantities = get_node_quantities(node)
     return _round_up({name: _to_nanos(quantities[name]) for name in RESOURCES if name in quantities})
 
 
-def pod_limit(node: JsonObject) -> int | None:
+def get_pod_limit(node: JsonObject) -> int | None:
     """Return the node's maximum number of pods, or None if unset. May raise `QuantityError`."""
-    amount = node_quantities(node).get("pods")
+    amount = get_node_quantities(node).get("pods")
     return None if amount is None else quantity.value(str(amount))
 
 
-def node_quantities(node: JsonObject) -> dict[str, Any]:
+def get_node_quantities(node: JsonObject) -> dict[str, Any]:
     """Return the node's allocatable quantities by resource name, falling back to capacity."""
     status = node.get("status") or {}
     return {**(status.get("capacity") or {}), **(status.get("allocatable") or {})}
 
 
-def effective_requests(pod: JsonObject) -> tuple[int, ...]:
+def compute_effective_requests(pod: JsonObject) -> tuple[int, ...]:
     """Return the (millicores, bytes) that a pod reserves, including overhead.
 
     During a resize, this is the maximum of the desired, allocated and actuated requests. The desired requests are
@@ -48,10 +48,10 @@ def effective_requests(pod: JsonObject) -> tuple[int, ...]:
         if entry.get("resources") or entry.get("allocatedResources")
     }
     if statuses:
-        infeasible = _resize_is_infeasible(status)
+        infeasible = _is_resize_infeasible(status)
         totals = [] if infeasible else totals
-        totals += [_sum_requests(spec, lambda container: _allocated_requests(container, statuses, infeasible))]
-        totals += [_sum_requests(spec, lambda container: _actuated_requests(container, statuses, infeasible))]
+        totals += [_sum_requests(spec, lambda container: _get_allocated_requests(container, statuses, infeasible))]
+        totals += [_sum_requests(spec, lambda container: _get_actuated_requests(container, statuses, infeasible))]
     peak = {name: max(total.get(name, 0) for total in totals) for name in RESOURCES}
     overhead = spec.get("overhead") or {}
     return _round_up({name: peak[name] + _to_nanos(overhead.get(name, "0")) for name in RESOURCES})
@@ -69,7 +69,7 @@ def iter_requests(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
                 yield f"spec.{field}[{index}].resources.{kind}[{name}]", name, amount
 
 
-def quantity_error(amount: Any) -> str:
+def find_quantity_error(amount: Any) -> str:
     """Return the parse error of a quantity, or "" if it is valid."""
     try:
         quantity.parse(str(amount))
@@ -104,7 +104,7 @@ def _add_quantities(total: Nanos, amounts: Mapping[str, Any]) -> None:
             total[name] = total.get(name, 0) + _to_nanos(amounts[name])
 
 
-def _allocated_requests(
+def _get_allocated_requests(
     container: JsonObject, statuses: Mapping[str, JsonObject], infeasible: bool
 ) -> Mapping[str, Any]:
     status = statuses.get(container.get("name", ""), {})
@@ -113,15 +113,15 @@ def _allocated_requests(
     return {} if infeasible else get_container_requests_or_limits(container)
 
 
-def _actuated_requests(
+def _get_actuated_requests(
     container: JsonObject, statuses: Mapping[str, JsonObject], infeasible: bool
 ) -> Mapping[str, Any]:
     status = statuses.get(container.get("name", ""), {})
     requests = (status.get("resources") or {}).get("requests")
-    return requests if requests is not None else _allocated_requests(container, statuses, infeasible)
+    return requests if requests is not None else _get_allocated_requests(container, statuses, infeasible)
 
 
-def _resize_is_infeasible(status: JsonObject) -> bool:
+def _is_resize_infeasible(status: JsonObject) -> bool:
     conditions = status.get("conditions") or ()
     return any(entry.get("type") == "PodResizePending" and entry.get("reason") == "Infeasible" for entry in conditions)
 

@@ -28,7 +28,7 @@ class Problem(NamedTuple):
         return f"{self.field}: {self.reason}"
 
 
-def unsupported_field(field: str, limitation: str) -> Problem:
+def build_unsupported_problem(field: str, limitation: str) -> Problem:
     return Problem(field, f"Kestrel {limitation}")
 
 
@@ -67,27 +67,27 @@ NODE_BOUND_VOLUMES = frozenset(
 def check_creation_fields(spec: JsonObject) -> Iterator[Problem]:
     for field, limitation in CREATION_FIELDS.items():
         if spec.get(field):
-            yield unsupported_field(f"spec.{field}", limitation)
+            yield build_unsupported_problem(f"spec.{field}", limitation)
 
 
 def check_pod_spec(spec: JsonObject) -> Iterator[Problem]:
     for field, limitation in SCHEDULING_FIELDS.items():
         if spec.get(field):
-            yield unsupported_field(f"spec.{field}", limitation)
+            yield build_unsupported_problem(f"spec.{field}", limitation)
     if (spec.get("schedulerName") or "") not in SCHEDULER_NAMES:
-        yield unsupported_field("spec.schedulerName", f"cannot act as scheduler {spec['schedulerName']!r}")
-    if (spec.get("affinity") or {}).get("nodeAffinity") and not pinned_node(spec):
-        yield unsupported_field("spec.affinity.nodeAffinity", "supports only nodeSelector")
+        yield build_unsupported_problem("spec.schedulerName", f"cannot act as scheduler {spec['schedulerName']!r}")
+    if (spec.get("affinity") or {}).get("nodeAffinity") and not find_pinned_node(spec):
+        yield build_unsupported_problem("spec.affinity.nodeAffinity", "supports only nodeSelector")
     yield from _check_tolerations(spec)
     yield from _check_containers(spec)
     for index, volume in enumerate(spec.get("volumes") or ()):
         for kind in sorted(NODE_BOUND_VOLUMES & volume.keys()):
-            yield unsupported_field(
+            yield build_unsupported_problem(
                 f"spec.volumes[{index}].{kind}", "ignores volumes, but this one may restrict the choice of node"
             )
 
 
-def pinned_node(spec: JsonObject) -> str:
+def find_pinned_node(spec: JsonObject) -> str:
     """Return the node name if the node affinity only pins the pod to that node (as for DaemonSets), else ""."""
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     terms = (affinity.get(REQUIRED) or {}).get("nodeSelectorTerms") or []
@@ -105,7 +105,7 @@ def _check_tolerations(spec: JsonObject) -> Iterator[Problem]:
         field = f"spec.tolerations[{index}]"
         operator = toleration.get("operator") or "Equal"
         if operator not in ("Equal", "Exists"):
-            yield unsupported_field(f"{field}.operator", "supports only the operators Equal and Exists")
+            yield build_unsupported_problem(f"{field}.operator", "supports only the operators Equal and Exists")
         elif operator == "Equal" and not toleration.get("key"):
             yield Problem(f"{field}.key", "must not be empty unless the operator is Exists", unsupported=False)
 
@@ -113,12 +113,14 @@ def _check_tolerations(spec: JsonObject) -> Iterator[Problem]:
 def _check_containers(spec: JsonObject) -> Iterator[Problem]:
     for field, name, amount in iter_requests(spec):
         if name not in RESOURCES and str(amount) != "0":
-            yield unsupported_field(field, "supports only cpu and memory")
+            yield build_unsupported_problem(field, "supports only cpu and memory")
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(spec.get(kind) or ()):
             for port_index, port in enumerate(container.get("ports") or ()):
                 field = f"spec.{kind}[{index}].ports[{port_index}]"
                 if port.get("hostPort"):
-                    yield unsupported_field(f"{field}.hostPort", "does not track host ports")
+                    yield build_unsupported_problem(f"{field}.hostPort", "does not track host ports")
                 elif spec.get("hostNetwork"):
-                    yield unsupported_field(f"{field}.containerPort", "does not track host ports (spec.hostNetwork)")
+                    yield build_unsupported_problem(
+                        f"{field}.containerPort", "does not track host ports (spec.hostNetwork)"
+                    )

@@ -20,8 +20,8 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 import orjson
-from kube32_controllers.daemonset.pods import target_node
-from kube32_controllers.util.source import resource_of
+from kube32_controllers.daemonset.pods import get_target_node
+from kube32_controllers.util.source import to_resource
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import get_name
@@ -70,7 +70,7 @@ class WatchCache:
         await asyncio.gather(*map(self._watch, TYPES))
 
     async def _watch(self, kind: str) -> None:
-        resource, header = resource_of(TYPES[kind]), {"apiVersion": TYPES[kind].api_version, "kind": kind}
+        resource, header = to_resource(TYPES[kind]), {"apiVersion": TYPES[kind].api_version, "kind": kind}
         while True:  # The server ends a watch that falls behind, or that starts before its cache is ready.
             listed = await self.client.list(resource)
             for obj in [obj for scope in self.objects.values() for obj in scope.values() if obj["kind"] == kind]:
@@ -213,7 +213,7 @@ class Lockstep:
         return [line for line in lines if not any(part in line for part in self.ignored)]
 
     def _locate(self, kind: str) -> tuple[Resource, str]:
-        return resource_of(TYPES[kind]), self.namespace if TYPES[kind].namespaced else ""
+        return to_resource(TYPES[kind]), self.namespace if TYPES[kind].namespaced else ""
 
     def _find_name(self, side: Side, kind: str, pattern: str) -> str:
         return get_name(side.find(kind, pattern.replace("$NS", self.namespace))[0])
@@ -238,7 +238,7 @@ class Lockstep:
         if "nodeName" not in pod["spec"]:
             # Distinct costs keep a ReplicaSet's choice of pods to delete independent of timing and UIDs.
             metadata = {"name": name, "annotations": {"controller.kubernetes.io/pod-deletion-cost": str(number)}}
-            target = {"name": target_node(pod) or f"{self.namespace}-a"}
+            target = {"name": get_target_node(pod) or f"{self.namespace}-a"}
             binding = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
             await side.client.create(PODS, self.namespace, binding, subresource="binding", name=name)
         ip, started = f"10.0.0.{number}", format_rfc3339(side.now() - 7200)
@@ -280,7 +280,7 @@ async def lockstep(cache: WatchCache, namespace: str, timeout: float) -> AsyncIt
     """
     options = {"nodes": 0, "controllers": "*,-scheduler,-service-lb", "not_ready_timeout": NEVER}
     async with Cluster(profile="kubernetes", clock="virtual", **options) as cluster:
-        await cluster.client.delete(resource_of(TYPES["StorageClass"]), "", "standard")
+        await cluster.client.delete(to_resource(TYPES["StorageClass"]), "", "standard")
         both = Lockstep(cluster, cache, namespace, timeout)
         await both.create("Namespace", {"metadata": {"name": namespace}})
         await both.add_node("a")
@@ -290,4 +290,4 @@ async def lockstep(cache: WatchCache, namespace: str, timeout: float) -> AsyncIt
             assert not [entry for entry in writes if entry.manager == CONTROLLER_MANAGER and entry.cause is None]
         finally:  # Nodes would affect a later attempt at the same scenario.
             for obj in both.real.find("Node", "*"):
-                await cache.client.delete(resource_of(TYPES["Node"]), "", get_name(obj))
+                await cache.client.delete(to_resource(TYPES["Node"]), "", get_name(obj))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.scheduler.cache import pod_key
+from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.framework import Framework
 from kube32_sim.scheduler.kubernetes import snapshot
 from kube32_sim.scheduler.kubernetes.constraints import REQUIRED
@@ -25,11 +25,11 @@ def change_cluster(generator: ObjectGenerator, framework: Framework, objects: Ob
         objects.pop(("Node", f"/{name}"), None)
         framework.cache.drop_node(name)
     elif action < 0.25 and pods:
-        framework.cache.drop_pod(pod_key(objects.pop(("Pod", generator.choice(pods)))))
+        framework.cache.drop_pod(get_pod_key(objects.pop(("Pod", generator.choice(pods)))))
     else:
         generate = generator.one_of(generator.node, generator.nominated_pod, *[generator.bound_pod] * 3)
         changed = list(generator.related_objects()) if action > 0.9 else [generate(name)]
-        objects.update({(obj["kind"], pod_key(obj)): obj for obj in changed})
+        objects.update({(obj["kind"], get_pod_key(obj)): obj for obj in changed})
         put_objects(framework, changed)
 
 
@@ -39,7 +39,7 @@ def test_updated_cache_agrees_with_new_cache(seed: int, monkeypatch: pytest.Monk
         monkeypatch.setattr(snapshot, "MAX_CACHED_ARRAYS", 8)
         monkeypatch.setattr(snapshot, "MAX_LOG_LENGTH", 8)
     generator = ObjectGenerator(seed)
-    objects = {(obj["kind"], pod_key(obj)): obj for obj in (*namespaces(), *map(generator.node, NODE_NAMES))}
+    objects = {(obj["kind"], get_pod_key(obj)): obj for obj in (*namespaces(), *map(generator.node, NODE_NAMES))}
     framework, probes = build_framework(objects.values()), [generator.pod() for _ in range(8)]
     for _ in range(40):
         probe, hypothetical = generator.choice(probes), dict(objects)

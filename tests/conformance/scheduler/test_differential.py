@@ -16,7 +16,7 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.scheduler.cache import pod_key
+from kube32_sim.scheduler.cache import get_pod_key
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, build, namespaces
 from tests.conformance.scheduler.results import build_framework, put_objects, simulate
 from tests.support.objects import pod_spec, with_kind
@@ -129,7 +129,7 @@ def run_cluster(
         existing = list_pods(plane)
         put_objects(framework, existing)
         pod = plane.create(generator.pod())
-        expected = read_result(scheduler, pod_key(pod))
+        expected = read_result(scheduler, get_pod_key(pod))
         yield {"objects": objects + existing, "pod": pod, "expected": expected, "actual": simulate(framework, pod)}
         if expected["outcome"] == "scheduled" and len(expected["top"]) == 1:
             plane.request("PATCH", f"{object_path(pod)}/status", {"status": {"startTime": generator.start_time()}})

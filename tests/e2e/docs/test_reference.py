@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.apis.sim.annotations import FAULT_KINDS, KNOWN_ANNOTATIONS
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from kube32_sim.kubelet.node_object import format_amounts, node_labels
+from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import KIB, SD, load_board_types, load_machine_types
 from tests.conformance.compatibility import render_compatibility
 from tests.e2e.docs.generators import render_api_types, render_commands
@@ -73,7 +73,9 @@ def test_label_table_is_up_to_date() -> None:
     rows = []
     for name, node_type in {**load_board_types(), **load_machine_types()}.items():
         labels = [
-            f"`{key}={value}`" for key, value in node_labels(name, node_type).items() if not key.startswith(common)
+            f"`{key}={value}`"
+            for key, value in build_node_labels(name, node_type).items()
+            if not key.startswith(common)
         ]
         rows.append([f"`{name}`", ", ".join(labels)])
     NODES_PAGE.check_table(["Node type", "Labels"], rows)

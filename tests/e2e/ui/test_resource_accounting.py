@@ -19,8 +19,8 @@ from kube32_sim.apiserver import ui
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.kube32 import parse_amount, pod_request
-from kube32_sim.scheduler.kubernetes.requests import pod_requests
+from kube32_sim.scheduler.kube32 import compute_pod_request, parse_amount
+from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests
 from tests.support import programs
 
 pytestmark = pytest.mark.slow
@@ -91,13 +91,13 @@ specs = st.fixed_dictionaries(
 @HYPOTHESIS_SETTINGS
 @given(spec=specs)
 def test_pod_requests_match_scheduler(modules: Modules, spec: dict[str, Any]) -> None:
-    amounts = pod_request(spec).amounts
+    amounts = compute_pod_request(spec).amounts
     assert modules("quantities.js", "boardRequests", spec)[:-1] == [amounts[index] for index in RESOURCE_INDEXES]
     totals = compute_effective_pod_requests(
         spec, lambda item: {name: parse_amount(text) for name, text in get_container_requests_or_limits(item).items()}
     )
     assert modules("quantities.js", "podRequests", spec)[0] == totals["memory"]
-    assert modules("quantities.js", "podRequests", spec)[-1] == pod_requests(spec).get("cpu", 0)
+    assert modules("quantities.js", "podRequests", spec)[-1] == compute_pod_requests(spec).get("cpu", 0)
 
 
 pods = st.fixed_dictionaries(

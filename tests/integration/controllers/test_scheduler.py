@@ -5,7 +5,7 @@ from kube32_controllers.scheduler import (
     build_bind_actions,
     build_unschedulable_actions,
     build_unschedulable_condition,
-    retry_period,
+    get_retry_period,
 )
 from kube32_controllers.util.pod_conditions import with_condition
 
@@ -114,10 +114,10 @@ def test_binding_of_an_evicted_pod_clears_reason_and_message_first():
 
 
 def test_retry_period_grows_with_attempts_and_backlog():
-    assert retry_period(1, 1, 1.0) == 1.0
-    assert retry_period(100, 1, 1.0) == 10.0
-    assert retry_period(1, 5000, 1.0) == 50.0
-    assert retry_period(100, 1, 30.0) == 30.0
+    assert get_retry_period(1, 1, 1.0) == 1.0
+    assert get_retry_period(100, 1, 1.0) == 10.0
+    assert get_retry_period(1, 5000, 1.0) == 50.0
+    assert get_retry_period(100, 1, 30.0) == 30.0
 
 
 def sweep_keys(scheduler):

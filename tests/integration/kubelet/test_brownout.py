@@ -11,7 +11,7 @@ from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import BOOT_SECONDS, Kubelet
-from kube32_sim.kubelet.node_types import builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig
 from tests.support import objects
 from tests.support.waiting import eventually
@@ -172,7 +172,7 @@ async def test_stopping_node_during_boot_cancels_the_reboot() -> None:
 
 async def test_kubelet_restart_keeps_boot_id() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        kubelet = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["linux"])
+        kubelet = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "linux-0", get_builtin_node_types()["linux"])
         kubelet.start()
         await cluster.settle()
         await annotate(cluster, "brownout")
@@ -180,7 +180,7 @@ async def test_kubelet_restart_keeps_boot_id() -> None:
         await annotate(cluster, None)
         boot = await boot_id(cluster)
         await kubelet.stop()
-        restarted = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "linux-0", builtin_node_types()["linux"])
+        restarted = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "linux-0", get_builtin_node_types()["linux"])
         restarted.start()
         await cluster.advance(30)
         assert await boot_id(cluster) == boot
@@ -194,7 +194,7 @@ async def test_brownout_works_with_http_kubelet() -> None:
             cluster.clock,
             IdGenerator(1),
             "linux-0",
-            builtin_node_types()["linux"],
+            get_builtin_node_types()["linux"],
             HeartbeatConfig(report_interval=1.0),
         )
         kubelet.start()

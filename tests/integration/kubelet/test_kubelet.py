@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock, parse_time
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import USAGE_REPORT_DELAY, Kubelet
-from kube32_sim.kubelet.node_types import builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import ServeOptions
 
 NODE = "bench-0"
@@ -21,7 +21,7 @@ class KubeletHarness:
     """One kubelet on a cluster without controllers, with shortcuts for tests."""
 
     def __init__(self, cluster: Cluster, node_type: str) -> None:
-        self.node_type = builtin_node_types()[node_type]
+        self.node_type = get_builtin_node_types()[node_type]
         assert isinstance(cluster.clock, VirtualClock)
         self.clock = cluster.clock
         self.client = cluster.client

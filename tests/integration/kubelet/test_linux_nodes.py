@@ -108,9 +108,9 @@ async def test_hand_written_board_with_empty_runs_as_offers_its_capacity() -> No
 
 
 def test_linux_pod_cidrs_use_separate_range() -> None:
-    number = addresses.node_cidr_index("linux-16383")
-    assert ipaddress.ip_address(addresses.node_ip(number)) in ipaddress.ip_network("172.16.0.0/16")
-    pods = ipaddress.ip_network(addresses.pod_cidr(number))
+    number = addresses.compute_node_cidr_index("linux-16383")
+    assert ipaddress.ip_address(addresses.format_node_ip(number)) in ipaddress.ip_network("172.16.0.0/16")
+    pods = ipaddress.ip_network(addresses.format_pod_cidr(number))
     assert pods.subnet_of(ipaddress.ip_network("100.64.0.0/10"))
     assert ipaddress.ip_address(addresses.allocate_pod_ip(number, set())) in pods
 

@@ -11,7 +11,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation
 from kube32_sim.kubelet.node_object import build_full_status_patch, build_node
-from kube32_sim.kubelet.node_types import builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from tests.support.objects import pod
 from tests.support.restart import RestartableCluster
 
@@ -66,7 +66,7 @@ async def test_changed_label_affects_only_new_pods(tmp_path: Path) -> None:
 
 
 def test_status_patch_removes_board_resources() -> None:
-    board, linux = builtin_node_types()["esp32-s3-psram8"], builtin_node_types()["linux"]
+    board, linux = get_builtin_node_types()["esp32-s3-psram8"], get_builtin_node_types()["linux"]
     node = build_node("n", board, board.allocatable(), 0)
     patch = build_full_status_patch(node, linux, linux.allocatable(), 0)["capacity"]
     assert {name for name in patch if patch[name] is None} == node["status"]["capacity"].keys() - {"cpu", "memory"}

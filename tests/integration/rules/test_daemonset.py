@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from kube32_controllers.workloads.daemonset import revision_hash
+from kube32_controllers.workloads.daemonset import compute_revision_hash
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
@@ -180,7 +180,7 @@ async def test_pod_has_hostname_selector_owner_and_tolerations(env: ClusterEnv):
     pod = pods[env.nodes[0]]
     metadata = pod["metadata"]
     assert pod["spec"]["nodeSelector"] == {"role": "sensor", HOSTNAME: env.nodes[0]}
-    assert metadata["labels"] == {"app": "it", HASH: revision_hash(owner)}
+    assert metadata["labels"] == {"app": "it", HASH: compute_revision_hash(owner)}
     assert metadata["generateName"] == "agent-"
     assert metadata["name"].startswith("agent-")
     assert len(metadata["name"]) == len("agent-") + 5

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 import pytest
-from kube32_controllers.util.pod_control import template_hash
+from kube32_controllers.util.pod_control import compute_template_hash
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DAEMONSETS, JOBS, NODES, PODS
@@ -116,7 +116,7 @@ async def test_failed_deployment_and_daemonset_pods_are_not_replaced(make_env: M
 async def test_pod_with_full_length_hash_is_up_to_date(env: ClusterEnv) -> None:
     created = await create(env, deployment(1))
     await rolled_out(env)
-    (name,), full = await names(env), template_hash(created["spec"]["template"])
+    (name,), full = await names(env), compute_template_hash(created["spec"]["template"])
     assert len(full) > 8
     await env.client.patch(PODS, "default", name, {"metadata": {"labels": {HASH: full}}})
     await env.wait(3)

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.kestrel.filters import evaluate_node
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32 import pod_request, read_node
+from kube32_sim.scheduler.kube32 import compute_pod_request, read_node
 from tests.integration.rules.environment import ClusterEnv, MakeEnv, condition, events_of, is_ready
 from tests.integration.rules.scheduling import (
     NODE_RESOURCES,
@@ -74,10 +74,10 @@ async def test_unknown_suffix_counts_as_zero() -> None:
     amounts = {"memory": "100Foo", "esp32.io/gpio": "10", "esp32.io/i2c": "2xyz"}
     resources = read_node(node("n", allocatable=amounts, capacity=amounts))
     assert dict(zip(KUBE32.fitted, resources.free, strict=True))["memory"] == 0
-    request = pod_request({"containers": [container({"memory": "12Foo", "esp32.io/gpio": "3Qi"})]})
-    assert request == pod_request({})
+    request = compute_pod_request({"containers": [container({"memory": "12Foo", "esp32.io/gpio": "3Qi"})]})
+    assert request == compute_pod_request({})
     resources = read_node(node("n", allocatable=amounts | {"memory": "16Ki"}))
-    i2c_request = pod_request({"containers": [container({"memory": "0", "esp32.io/i2c": "1"})]})
+    i2c_request = compute_pod_request({"containers": [container({"memory": "0", "esp32.io/i2c": "1"})]})
     assert evaluate_node(KUBE32, i2c_request, resources) == "Insufficient esp32.io/i2c"
 
 
@@ -232,7 +232,7 @@ async def test_score_divides_by_allocatable_and_counts_no_gpio_as_100(
         await add_node(empty_env, "a", first),
         await add_node(empty_env, "b", second, capacity=second | {"memory": "400Ki"}),
     ]
-    assert [evaluate_node(KUBE32, pod_request({}), read_node(item)) for item in nodes] == scores
+    assert [evaluate_node(KUBE32, compute_pod_request({}), read_node(item)) for item in nodes] == scores
     assert await place(empty_env, pod_requesting("p", {"memory": "16Ki"})) == "b"
 
 
@@ -278,10 +278,10 @@ async def test_board_reports_usage_after_delay_or_node_write(make_env: MakeEnv, 
 )
 async def test_score_uses_integer_percentages_and_ignores_capacity(status: JsonObject, score: int | None) -> None:
     node_obj = {"metadata": {"name": "n"}, "status": {"conditions": [{"type": "Ready", "status": "True"}], **status}}
-    request = pod_request({"containers": [container({"memory": "50Ki", "esp32.io/gpio": "5"})]})
+    request = compute_pod_request({"containers": [container({"memory": "50Ki", "esp32.io/gpio": "5"})]})
     expected = "Insufficient esp32.io/gpio" if score is None else score
     assert evaluate_node(KUBE32, request, read_node(node_obj)) == expected
-    without_pins = pod_request({"containers": [container({"memory": "50Ki"})]})
+    without_pins = compute_pod_request({"containers": [container({"memory": "50Ki"})]})
     if score is None:
         assert evaluate_node(KUBE32, without_pins, read_node(node_obj)) == (50 + 100) // 2
 

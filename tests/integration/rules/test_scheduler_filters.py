@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES
 from kube32_sim.kestrel.filters import evaluate_node
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32 import pod_request, read_node
+from kube32_sim.scheduler.kube32 import compute_pod_request, read_node
 from tests.integration.rules.environment import ClusterEnv, MakeEnv
 from tests.integration.rules.scheduling import (
     add_node,
@@ -73,10 +73,10 @@ async def test_cordoned_node_gets_no_pods(env: ClusterEnv) -> None:
 async def test_node_name_filter_rejects_other_nodes() -> None:
     resources = read_node(node("n"))
     reason = "node(s) didn't match the requested node name"
-    assert evaluate_node(KUBE32, pod_request({}, node_name="other"), resources) == reason
-    assert isinstance(evaluate_node(KUBE32, pod_request({}, node_name="n"), resources), int)
+    assert evaluate_node(KUBE32, compute_pod_request({}, node_name="other"), resources) == reason
+    assert isinstance(evaluate_node(KUBE32, compute_pod_request({}, node_name="n"), resources), int)
     resources.unschedulable_reason = CORDONED
-    assert evaluate_node(KUBE32, pod_request({}, node_name="other"), resources) == CORDONED
+    assert evaluate_node(KUBE32, compute_pod_request({}, node_name="other"), resources) == CORDONED
 
 
 @pytest.mark.rule("S5")

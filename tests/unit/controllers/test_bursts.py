@@ -9,7 +9,7 @@ from kube32_controllers.util.pod_control import (
     BURST,
     PENDING_THRESHOLD,
     THROTTLE_SECONDS,
-    creation_budget,
+    compute_creation_budget,
     plan_orphan_deletions,
 )
 
@@ -57,17 +57,17 @@ def test_orphaned_pods_are_deleted_in_bursts():
 def test_many_pending_pods_throttle_creation():
     deployment = make_deployment(MAX_INT32)
     pending = pods_of(deployment, PENDING_THRESHOLD - 1, age=3.0)
-    assert creation_budget(pending, NOW) == (BURST, None)
+    assert compute_creation_budget(pending, NOW) == (BURST, None)
     pending += pods_of(deployment, 1, age=3.0)
     due = NOW - 3.0 + THROTTLE_SECONDS
     result = reconcile_replica_set(deployment, pending, NOW)
     assert not actions_of(result, Create)
     assert result.requeue_at == due
     assert len(actions_of(reconcile_replica_set(deployment, pending, due), Create)) == BURST
-    assert creation_budget(pending * 2, due + 2.9 * THROTTLE_SECONDS) == (0, NOW - 3.0 + 4 * THROTTLE_SECONDS)
+    assert compute_creation_budget(pending * 2, due + 2.9 * THROTTLE_SECONDS) == (0, NOW - 3.0 + 4 * THROTTLE_SECONDS)
     for pod in pending:
         pod["spec"]["nodeName"] = "esp32-0"
-    assert creation_budget(pending, NOW) == (BURST, None)
+    assert compute_creation_budget(pending, NOW) == (BURST, None)
 
 
 def test_job_creates_and_deletes_pods_one_burst_at_a_time():

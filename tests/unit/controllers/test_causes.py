@@ -47,11 +47,11 @@ def test_daemon_pod_creation_cause_references_node():
 
 
 def daemon_pod(owner, image, **options):
-    from kube32_controllers.util.pod_control import template_hash
+    from kube32_controllers.util.pod_control import compute_template_hash
 
     from tests.support.workload_objects import template
 
-    labels = {"controller-revision-hash": template_hash(template(image))}
+    labels = {"controller-revision-hash": compute_template_hash(template(image))}
     return make_pod(owner, "DaemonSet", labels=labels, **options)
 
 

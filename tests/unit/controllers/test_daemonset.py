@@ -2,8 +2,8 @@
 
 import pytest
 from kube32_controllers.daemonset.controller import DaemonSetController, NodeBackoff, reconcile_daemonset
-from kube32_controllers.daemonset.pods import build_daemon_pod, target_node
-from kube32_controllers.util.pod_control import template_hash
+from kube32_controllers.daemonset.pods import build_daemon_pod, get_target_node
+from kube32_controllers.util.pod_control import compute_template_hash
 
 from kube32_sim.client import DAEMONSETS, NODES
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
@@ -11,7 +11,7 @@ from tests.support.workload_objects import NOW, FakeLister, make_daemonset, make
 
 
 def daemon_pod(node, image="app:1", *, bound=True, **options):
-    labels = {"controller-revision-hash": template_hash(template(image))}
+    labels = {"controller-revision-hash": compute_template_hash(template(image))}
     spec = {"affinity": build_daemon_pod(make_daemonset(), node, "")["spec"]["affinity"]} | (
         {"nodeName": node} if bound else {}
     )
@@ -27,7 +27,7 @@ def actions_of(result, kind):
 
 
 def created_on(result):
-    return [target_node(create.obj) for create in actions_of(result, Create)]
+    return [get_target_node(create.obj) for create in actions_of(result, Create)]
 
 
 def deleted(result):
@@ -42,7 +42,7 @@ def test_each_node_gets_one_pod_with_node_affinity():
     assert pod["metadata"]["generateName"] == "web-"
     assert pod["metadata"]["labels"] == {
         "app": "web",
-        "controller-revision-hash": template_hash(daemonset["spec"]["template"]),
+        "controller-revision-hash": compute_template_hash(daemonset["spec"]["template"]),
     }
     assert pod["metadata"]["ownerReferences"][0]["kind"] == "DaemonSet"
     assert pod["spec"]["tolerations"] == [

@@ -1,7 +1,7 @@
 """Tests for the backoff before a Job replaces failed pods."""
 
 import pytest
-from kube32_controllers.job.policies import WHOLE_JOB, backoff_deadlines
+from kube32_controllers.job.policies import WHOLE_JOB, compute_backoff_deadlines
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client.runtime.controller import Create
@@ -20,14 +20,14 @@ def finished_pod(job, phase, ago, **options):
 def test_backoff_doubles_from_first_failure(failures, wait):
     job = make_job()
     pods = [finished_pod(job, "Failed", 0) for _ in range(failures)]
-    assert backoff_deadlines(job, pods, NOW) == ({WHOLE_JOB: NOW + wait} if wait else {})
+    assert compute_backoff_deadlines(job, pods, NOW) == ({WHOLE_JOB: NOW + wait} if wait else {})
 
 
 def test_backoff_counts_from_last_failure_and_expires():
     job = make_job()
     pods = [finished_pod(job, "Failed", ago) for ago in (30, 14)]
-    assert backoff_deadlines(job, pods, NOW) == {WHOLE_JOB: NOW + 6}
-    assert backoff_deadlines(job, pods, NOW + 6) == {}
+    assert compute_backoff_deadlines(job, pods, NOW) == {WHOLE_JOB: NOW + 6}
+    assert compute_backoff_deadlines(job, pods, NOW + 6) == {}
 
 
 def test_success_resets_backoff():
@@ -37,18 +37,18 @@ def test_success_resets_backoff():
         finished_pod(job, "Succeeded", 10),
         finished_pod(job, "Failed", 0),
     ]
-    assert backoff_deadlines(job, pods, NOW) == {WHOLE_JOB: NOW + 10}
+    assert compute_backoff_deadlines(job, pods, NOW) == {WHOLE_JOB: NOW + 10}
 
 
 def test_pod_that_never_ran_uses_creation_time():
     job = make_job()
-    assert backoff_deadlines(job, [job_pod(job, "Failed", age=3)], NOW) == {WHOLE_JOB: NOW + 7}
+    assert compute_backoff_deadlines(job, [job_pod(job, "Failed", age=3)], NOW) == {WHOLE_JOB: NOW + 7}
 
 
 def test_per_index_limit_gives_per_index_backoff():
     job = make_job(completionMode="Indexed", completions=3, parallelism=3, backoffLimit=99, backoffLimitPerIndex=9)
     pods = [finished_pod(job, "Failed", 0, index=1), finished_pod(job, "Failed", 10, index=2)]
-    assert backoff_deadlines(job, pods, NOW) == {1: NOW + 10}
+    assert compute_backoff_deadlines(job, pods, NOW) == {1: NOW + 10}
     result = step(job, pods)
     assert sorted(create.obj["metadata"]["generateName"] for create in actions_of(result, Create)) == [
         "sum-0-",

@@ -13,8 +13,8 @@ from kube32_controllers.node_lifecycle.controller import (
 from kube32_controllers.node_lifecycle.taint_eviction import (
     UNREACHABLE,
     build_evicted_pod,
-    eviction_time,
-    tolerated_seconds,
+    compute_eviction_time,
+    compute_tolerated_seconds,
 )
 from kube32_controllers.node_lifecycle.upstream import NodeMonitor
 
@@ -208,7 +208,7 @@ def test_recovery_keeps_condition_reported_by_kubelet():
     ],
 )
 def test_first_matching_toleration_sets_tolerated_seconds(tolerations, seconds):
-    assert tolerated_seconds(pod("p", tolerations=tolerations)) == seconds
+    assert compute_tolerated_seconds(pod("p", tolerations=tolerations)) == seconds
 
 
 def owned_by(kind, group="apps"):
@@ -219,11 +219,11 @@ def owned_by(kind, group="apps"):
 
 
 def test_finished_and_daemonset_pods_are_never_evicted():
-    assert eviction_time(pod("p", phase="Succeeded"), NOW) == inf
-    assert eviction_time(pod("p", phase="Failed"), NOW) == inf
-    assert eviction_time(owned_by("DaemonSet"), NOW) == inf
-    assert eviction_time(owned_by("Job", "batch"), NOW) == NOW
-    assert eviction_time(owned_by("DaemonSet", "example.com"), NOW) == NOW
+    assert compute_eviction_time(pod("p", phase="Succeeded"), NOW) == inf
+    assert compute_eviction_time(pod("p", phase="Failed"), NOW) == inf
+    assert compute_eviction_time(owned_by("DaemonSet"), NOW) == inf
+    assert compute_eviction_time(owned_by("Job", "batch"), NOW) == NOW
+    assert compute_eviction_time(owned_by("DaemonSet", "example.com"), NOW) == NOW
 
 
 def test_evicted_pod_is_unbound_and_reset_to_pending():

@@ -10,7 +10,7 @@ from kube32_sim.kestrel.filters import evaluate_node
 from kube32_sim.kestrel.models import Node, Request, ResourceCheck, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.policies import KESTREL, KUBE32
-from kube32_sim.kestrel.score import rank_key
+from kube32_sim.kestrel.score import build_rank_key
 from kube32_sim.kestrel.selection import NodePicker
 from tests.support.seeds import seeds
 
@@ -32,7 +32,7 @@ def use_strategy(monkeypatch):
 
 def naive_results(table, request):
     results = {name: evaluate_node(table.policy, request, node) for name, node in table.nodes.items()}
-    ranked = sorted(rank_key(name, value) for name, value in results.items() if not isinstance(value, str))
+    ranked = sorted(build_rank_key(name, value) for name, value in results.items() if not isinstance(value, str))
     best, second = [(key[1], -key[0]) if key else None for key in (*ranked, None, None)[:2]]
     tied = sorted(name for name, value in results.items() if best and value == best[1])
     return best, second, tied, Counter(value for value in results.values() if isinstance(value, str))

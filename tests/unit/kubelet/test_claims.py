@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.admission import Grant, Rejection, ResourceLedger, create_ledger, grant_restore_sort_key
+from kube32_sim.kubelet.admission import Grant, Rejection, ResourceLedger, create_ledger, get_grant_restore_sort_key
 from kube32_sim.kubelet.imported_nodes import ImportedNodeType
-from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, builtin_node_types
+from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, get_builtin_node_types
 from tests.support import objects
 
 
@@ -29,7 +29,7 @@ def volumes(*names: str) -> list[JsonObject]:
 
 
 def board(name: str) -> ResourceLedger:
-    return create_ledger(replace(builtin_node_types()[name], control_plane=name == "generic"))
+    return create_ledger(replace(get_builtin_node_types()[name], control_plane=name == "generic"))
 
 
 def admit(ledger: ResourceLedger, obj: JsonObject) -> Grant:
@@ -159,7 +159,7 @@ def test_allocatable_counts_bus_pins_but_not_infrared_led() -> None:
 
 def test_restored_counted_claims_do_not_take_named_pins() -> None:
     ledger, restored = board("generic"), []
-    for obj in sorted([pod("gpio"), pod("gpio-1")], key=grant_restore_sort_key):
+    for obj in sorted([pod("gpio"), pod("gpio-1")], key=get_grant_restore_sort_key):
         ledger.add(grant := ledger.restore(obj))
         restored.append((obj, units(grant)))
     assert restored == [(pod("gpio-1"), {"gpio1"}), (pod("gpio"), {"gpio2"})]

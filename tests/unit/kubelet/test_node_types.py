@@ -57,23 +57,23 @@ def test_amounts_are_formatted_as_quantities() -> None:
 
 @given(st.integers(0, 40_000))
 def test_consecutive_nodes_get_distinct_addresses(start: int) -> None:
-    numbers = [addresses.node_cidr_index(f"board-{start + step}") for step in range(50)]
-    assert len({addresses.node_ip(number) for number in numbers}) == 50
-    assert len({addresses.pod_cidr(number) for number in numbers}) == 50
+    numbers = [addresses.compute_node_cidr_index(f"board-{start + step}") for step in range(50)]
+    assert len({addresses.format_node_ip(number) for number in numbers}) == 50
+    assert len({addresses.format_pod_cidr(number) for number in numbers}) == 50
 
 
 @given(st.text(alphabet="abc-.0123456789", max_size=40))
 def test_addresses_are_in_their_ranges(name: str) -> None:
-    number = addresses.node_cidr_index(name)
-    assert ipaddress.ip_address(addresses.node_ip(number)) in ipaddress.ip_network("172.16.0.0/16")
-    pods = ipaddress.ip_network(addresses.pod_cidr(number))
+    number = addresses.compute_node_cidr_index(name)
+    assert ipaddress.ip_address(addresses.format_node_ip(number)) in ipaddress.ip_network("172.16.0.0/16")
+    pods = ipaddress.ip_network(addresses.format_pod_cidr(number))
     assert pods.subnet_of(ipaddress.ip_network("10.128.0.0/9"))
     assert ipaddress.ip_address(addresses.allocate_pod_ip(number, set())) in pods
 
 
 def test_board_types_have_stable_address_ranges() -> None:
     names = ("esp32-node-01", "esp32-node-100", "generic-0", "esp32-0", "esp32-c6-1")
-    assert [addresses.node_cidr_index(name) for name in names] == [0, 99, 3276, 16380, 29485]
+    assert [addresses.compute_node_cidr_index(name) for name in names] == [0, 99, 3276, 16380, 29485]
 
 
 def test_released_pod_ip_is_reused() -> None:

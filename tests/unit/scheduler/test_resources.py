@@ -8,7 +8,7 @@ from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY
 from kube32_sim.kestrel import filters
 from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, format_fit_error
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32 import NOT_READY, UNSCHEDULABLE, parse_amount, pod_request, read_node
+from kube32_sim.scheduler.kube32 import NOT_READY, UNSCHEDULABLE, compute_pod_request, parse_amount, read_node
 from tests.support.objects import AMPLE_RESOURCES
 from tests.support.scheduling_objects import container, node, pod
 
@@ -19,26 +19,26 @@ def evaluate(resources, request):
 
 def score_or_reason(requests, *, spec=None, **node_args):
     node_args.setdefault("allocatable", AMPLE_RESOURCES)
-    request = pod_request(pod("p", requests, **(spec or {}))["spec"])
+    request = compute_pod_request(pod("p", requests, **(spec or {}))["spec"])
     return evaluate(read_node(node("n", **node_args)), request)
 
 
 def requested_amounts(**spec):
-    return dict(zip(("memory", "psram", "gpio", "i2c", "uart"), pod_request(spec).amounts, strict=False))
+    return dict(zip(("memory", "psram", "gpio", "i2c", "uart"), compute_pod_request(spec).amounts, strict=False))
 
 
 def test_unschedulable_and_unready_nodes_are_rejected():
     assert score_or_reason({}, unschedulable=True, ready=False) == UNSCHEDULABLE
     assert score_or_reason({}, ready=False) == NOT_READY
     bare = {"metadata": {"name": "n"}, "spec": {}}
-    assert evaluate(read_node(bare), pod_request({})) == NOT_READY
-    assert evaluate(read_node({**bare, "status": {}}), pod_request({})) == NOT_READY
+    assert evaluate(read_node(bare), compute_pod_request({})) == NOT_READY
+    assert evaluate(read_node({**bare, "status": {}}), compute_pod_request({})) == NOT_READY
 
 
 def test_node_must_match_requested_node_name():
     resources = read_node(node("n", allocatable=AMPLE_RESOURCES))
-    assert evaluate(resources, pod_request({}, node_name="other")) == REASON_NODE_NAME
-    assert isinstance(evaluate(resources, pod_request({}, node_name="n")), int)
+    assert evaluate(resources, compute_pod_request({}, node_name="other")) == REASON_NODE_NAME
+    assert isinstance(evaluate(resources, compute_pod_request({}, node_name="n")), int)
 
 
 def test_node_must_match_every_selector_label():
@@ -168,7 +168,7 @@ def test_cpu_hardware_pins_taints_and_affinity_are_ignored():
     )
     tainted = node("n", allocatable=AMPLE_RESOURCES)
     tainted["spec"]["taints"] = [{"key": "a", "effect": "NoSchedule"}]
-    assert evaluate(read_node(tainted), pod_request({"containers": [container()]})) == free
+    assert evaluate(read_node(tainted), compute_pod_request({"containers": [container()]})) == free
 
 
 def test_score_is_the_mean_of_memory_and_gpio_after_binding():

@@ -10,11 +10,11 @@ from kube32_sim.kestrel import ranking, selection
 from kube32_sim.kestrel.filters import evaluate_node, format_fit_error
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.kestrel.score import rank_key
+from kube32_sim.kestrel.score import build_rank_key
 from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.framework import Decision, Framework
-from kube32_sim.scheduler.kube32 import pod_request, read_node
+from kube32_sim.scheduler.kube32 import compute_pod_request, read_node
 from tests.support.scheduling_objects import container, node, pod
 from tests.support.seeds import seeds
 
@@ -32,19 +32,19 @@ def unreported(pod_obj, pod_revision, node_revision):
 
 def reference_decision(nodes, pods, spec):
     """Schedule a pod without a cache. `nodes` and `pods` map keys to (object, revision)."""
-    request, scores, reasons = pod_request(spec), [], Counter()
+    request, scores, reasons = compute_pod_request(spec), [], Counter()
     for name, (obj, revision) in nodes.items():
         resources = read_node(obj)
         for other, other_revision in pods.values():
             if other["spec"].get("nodeName") == name and unreported(other, other_revision, revision):
-                taken = pod_request(other["spec"]).amounts
+                taken = compute_pod_request(other["spec"]).amounts
                 resources.free = tuple(have - take for have, take in zip(resources.free, taken, strict=True))
         result = evaluate_node(KUBE32, request, resources)
         if isinstance(result, str):
             reasons[result] += 1
         else:
             scores.append((name, result))
-    best = min(scores, key=lambda item: rank_key(*item), default=None)
+    best = min(scores, key=lambda item: build_rank_key(*item), default=None)
     return Decision(best[0], score=best[1]) if best else Decision(None, format_fit_error(reasons, len(nodes)))
 
 
@@ -117,7 +117,7 @@ def test_decisions_match_reference_after_every_change(seed, mode, monkeypatch):
         cluster.rng.choice((cluster.change_node, cluster.change_pod))()
         spec = cluster.random_spec()
         expected = reference_decision(cluster.nodes, cluster.pods, spec)
-        assert cluster.framework.decide(PodSpec(pod_request(spec))) == expected
+        assert cluster.framework.decide(PodSpec(compute_pod_request(spec))) == expected
 
 
 def test_only_unbound_schedulable_pods_are_waiting():
@@ -177,7 +177,7 @@ def test_identical_pods_reevaluate_only_changed_nodes(monkeypatch):
     evaluated, placements = record_evaluations(cache, monkeypatch), []
     for number in range(100):
         new = pod(f"p{number:03}", {"memory": "3Ki"})
-        placements.append(framework.decide(PodSpec(pod_request(new["spec"]))).node)
+        placements.append(framework.decide(PodSpec(compute_pod_request(new["spec"]))).node)
         new["spec"]["nodeName"] = placements[-1]
         cache.put_pod(new, 1000 + number)
     warmup_scans = 300 // 128 + 3
@@ -203,7 +203,7 @@ def test_rolled_back_node_report_subtracts_its_pods_again(mode):
     obj = node("n", allocatable=allocatable, capacity=allocatable)
     bound = pod("a", containers=[container({"memory": "60Ki"})], nodeName="n")
     bound["status"]["phase"] = "Running"
-    request = pod_request({"containers": [container({"memory": "60Ki"})]})
+    request = compute_pod_request({"containers": [container({"memory": "60Ki"})]})
     cache.put_node(obj, 1)
     cache.put_pod(bound, 2)
     assert framework.decide(PodSpec(request)).node is None

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 
 import orjson
 from kube32_controllers.deployment.replica_sets import HASH_LABEL as DEPLOYMENT_HASH_LABEL
-from kube32_controllers.deployment.replica_sets import current_hash, without_hash_label
+from kube32_controllers.deployment.replica_sets import compute_current_hash, strip_hash_label
 from kube32_controllers.util.daemons import HASH_LABEL as DAEMON_HASH_LABEL
-from kube32_controllers.util.pod_control import get_controller_ref, template_hash
+from kube32_controllers.util.pod_control import compute_template_hash, get_controller_ref
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
@@ -60,7 +60,9 @@ class WorkloadConverter:
         uid = metadata.get("uid", "")
         if resource_type.group_resource == DEPLOYMENTS:
             owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": metadata["name"], "uid": uid}
-            pod_hash = current_hash(obj) if self._keep_replica_sets else template_hash(obj["spec"]["template"])
+            pod_hash = (
+                compute_current_hash(obj) if self._keep_replica_sets else compute_template_hash(obj["spec"]["template"])
+            )
             template = _TemplateRef(owner, pod_hash)
             self._deployments[uid] = self._by_name[metadata["namespace"], metadata["name"]] = template
         elif resource_type.group_resource == REPLICA_SETS and self._keep_replica_sets:
@@ -68,9 +70,12 @@ class WorkloadConverter:
         elif resource_type.group_resource == REPLICA_SETS:
             controller = get_controller_ref(obj)
             if controller is not None and controller["kind"] == "Deployment":
-                self._replica_sets[uid] = controller["uid"], template_hash(without_hash_label(obj["spec"]["template"]))
+                self._replica_sets[uid] = (
+                    controller["uid"],
+                    compute_template_hash(strip_hash_label(obj["spec"]["template"])),
+                )
         elif resource_type.group_resource == DAEMON_SETS:
-            self._daemon_sets[uid] = template_hash(obj["spec"]["template"])
+            self._daemon_sets[uid] = compute_template_hash(obj["spec"]["template"])
         elif resource_type.group_resource == REVISIONS:
             controller = get_controller_ref(obj)
             if controller is not None:

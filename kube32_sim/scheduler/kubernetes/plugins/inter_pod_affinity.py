@@ -41,10 +41,12 @@ def filter_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
 def filter_existing_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes whose topology domain has a pod whose required anti-affinity matches the incoming pod."""
     snapshot, pod = cycle.snapshot, cycle.pod
-    terms = _terms_selecting_pod(cycle, snapshot.anti_affinity)
+    terms = _find_terms_selecting_pod(cycle, snapshot.anti_affinity)
     # kube-scheduler skips the plugin, and so ignores nominated pods, unless it has another term to check.
     if cycle.changes and (pod.affinity or pod.anti_affinity or _find_conflicts(Cycle(snapshot, pod), terms).any()):
-        terms |= _terms_selecting_pod(cycle, {term for change in cycle.changes for term in change.pod.anti_affinity})
+        terms |= _find_terms_selecting_pod(
+            cycle, {term for change in cycle.changes for term in change.pod.anti_affinity}
+        )
     if terms:
         reason = "node(s) didn't satisfy existing pods anti-affinity rules"
         yield Rejection(_find_conflicts(cycle, terms), reason, resolvable=True)
@@ -61,7 +63,7 @@ def score_inter_pod_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
     that select the incoming pod.
     """
     parts = [term.weight * _count_matches(cycle, term) for term in cycle.pod.preferred_pods]
-    for term in _terms_selecting_pod(cycle, cycle.snapshot.scored_terms):
+    for term in _find_terms_selecting_pod(cycle, cycle.snapshot.scored_terms):
         parts.append(term.weight * _count_declarations(cycle, term))
     if not any(map(np.count_nonzero, parts)):
         return None
@@ -105,12 +107,12 @@ def _resolve_namespaces(cycle: Cycle, term: PodTerm) -> PodTerm:
     if selector is NOTHING or selector.matches_all:
         return term
     known = {cycle.pod.namespace, *cycle.snapshot.cache.objects("Namespace")}
-    selected = {name for name in known if selector.matches(_namespace_labels(cycle, name))}
+    selected = {name for name in known if selector.matches(_get_namespace_labels(cycle, name))}
     return term._replace(namespaces=term.namespaces | selected)
 
 
-def _terms_selecting_pod(cycle: Cycle, terms: Iterable[PodTerm]) -> set[PodTerm]:
-    pod, labels = cycle.pod, _namespace_labels(cycle, cycle.pod.namespace)
+def _find_terms_selecting_pod(cycle: Cycle, terms: Iterable[PodTerm]) -> set[PodTerm]:
+    pod, labels = cycle.pod, _get_namespace_labels(cycle, cycle.pod.namespace)
     return {
         term
         for term in terms
@@ -119,7 +121,7 @@ def _terms_selecting_pod(cycle: Cycle, terms: Iterable[PodTerm]) -> set[PodTerm]
     }
 
 
-def _namespace_labels(cycle: Cycle, name: str) -> dict[str, str]:
+def _get_namespace_labels(cycle: Cycle, name: str) -> dict[str, str]:
     namespace = cycle.snapshot.cache.objects("Namespace").get(name)
     labels = namespace["metadata"].get("labels") if namespace else None
     return {**(labels or {}), "kubernetes.io/metadata.name": name}

@@ -34,20 +34,22 @@ def _is_cordoned(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> b
 
 def filter_node_name(cycle: Cycle) -> Iterator[Rejection]:
     if name := cycle.pod.request.node_name:
-        yield Rejection(_all_nodes_except(cycle.snapshot, {name}), "node(s) didn't match the requested node name")
+        yield Rejection(
+            _select_all_nodes_except(cycle.snapshot, {name}), "node(s) didn't match the requested node name"
+        )
 
 
-def _all_nodes_except(snapshot: Snapshot, names: set[str]) -> Mask:
+def _select_all_nodes_except(snapshot: Snapshot, names: set[str]) -> Mask:
     nodes = snapshot.all_nodes()
     nodes[[snapshot.rows[name] for name in names if name in snapshot.rows]] = False
     return nodes
 
 
 def filter_taints(cycle: Cycle) -> Iterator[Rejection]:
-    yield Rejection(untolerated_nodes(cycle), "node(s) had untolerated taint(s)")
+    yield Rejection(select_untolerated_nodes(cycle), "node(s) had untolerated taint(s)")
 
 
-def untolerated_nodes(cycle: Cycle) -> Mask:
+def select_untolerated_nodes(cycle: Cycle) -> Mask:
     return cycle.snapshot.select_nodes(_has_untolerated_taint, cycle.pod.request.tolerations)
 
 
@@ -76,16 +78,18 @@ def _is_tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
 
 
 def check_named_nodes(cycle: Cycle) -> str:
-    return "pod affinity terms conflict" if allowed_node_names(cycle.pod.required_nodes) == set() else ""
+    return "pod affinity terms conflict" if find_allowed_node_names(cycle.pod.required_nodes) == set() else ""
 
 
 def filter_named_nodes(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes that the required node affinity excludes by name, as it does for DaemonSet pods."""
-    if names := allowed_node_names(cycle.pod.required_nodes):
-        yield Rejection(_all_nodes_except(cycle.snapshot, names), "node(s) didn't satisfy plugin(s) [NodeAffinity]")
+    if names := find_allowed_node_names(cycle.pod.required_nodes):
+        yield Rejection(
+            _select_all_nodes_except(cycle.snapshot, names), "node(s) didn't satisfy plugin(s) [NodeAffinity]"
+        )
 
 
-def allowed_node_names(terms: tuple[NodeTerm, ...] | None) -> set[str] | None:
+def find_allowed_node_names(terms: tuple[NodeTerm, ...] | None) -> set[str] | None:
     """Return the only node names that the terms allow, or None if they allow any name."""
     if not terms:
         return None
@@ -99,17 +103,17 @@ def allowed_node_names(terms: tuple[NodeTerm, ...] | None) -> set[str] | None:
 
 
 def filter_node_affinity(cycle: Cycle) -> Iterator[Rejection]:
-    yield Rejection(~node_affinity_mask(cycle), "node(s) didn't match Pod's node affinity/selector")
+    yield Rejection(~compute_node_affinity_mask(cycle), "node(s) didn't match Pod's node affinity/selector")
 
 
-def node_affinity_mask(cycle: Cycle) -> Mask:
+def compute_node_affinity_mask(cycle: Cycle) -> Mask:
     """Return the nodes that match the pod's node selector and required node affinity."""
     return cycle.snapshot.cached(_match_nodes, cycle.pod.request.selector, cycle.pod.required_nodes)
 
 
 def _match_nodes(snapshot: Snapshot, selector: Labels, terms: tuple[NodeTerm, ...] | None) -> Mask:
     matching, required = ~snapshot.all_nodes(), dict(selector).items()
-    for name in allowed_node_names(terms) or snapshot.names:
+    for name in find_allowed_node_names(terms) or snapshot.names:
         if (node := snapshot.nodes.get(name)) and required <= node.labels.items():
             matching[snapshot.rows[name]] = terms is None or any(term.matches(name, node.labels) for term in terms)
     return matching

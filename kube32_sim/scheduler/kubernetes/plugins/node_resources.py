@@ -30,8 +30,8 @@ def _uses_any_port(pod: KubernetesPod, ports: tuple[HostPort, ...]) -> bool:
 def filter_resources(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes that cannot fit the pod's requests, with a separate reason for each insufficient resource."""
     for resource, amount in cycle.pod.requests.items():
-        allocatable = cycle.snapshot.map_nodes(_allocatable_amount, resource)
-        insufficient = allocatable - cycle.sum_pods(_requested_amount, resource) < amount
+        allocatable = cycle.snapshot.map_nodes(_get_allocatable_amount, resource)
+        insufficient = allocatable - cycle.sum_pods(_get_requested_amount, resource) < amount
         if resource == "pods":
             yield Rejection(insufficient, "Too many pods", resolvable=True)
         elif np.count_nonzero(insufficient):
@@ -51,8 +51,8 @@ def score_least_allocated(cycle: Cycle, feasible: Mask) -> Numbers:
 def _score_free_share(snapshot: Snapshot, rows: Rows, *requests: int) -> Numbers:
     shares = []
     for resource, request in zip(RESOURCES, requests, strict=True):
-        allocatable = snapshot.map_nodes(_allocatable_amount, resource)[rows]
-        free = allocatable - snapshot.sum_pods(_scored_usage, resource)[rows] - request
+        allocatable = snapshot.map_nodes(_get_allocatable_amount, resource)[rows]
+        free = allocatable - snapshot.sum_pods(_get_scored_usage, resource)[rows] - request
         shares.append(np.maximum(free, 0) * MAX_SCORE // np.maximum(allocatable, 1))
     total: Numbers = shares[0] + shares[1]
     return np.where(snapshot.select_nodes(_has_cpu_and_memory)[rows], total // 2, total)
@@ -71,14 +71,14 @@ def score_balanced_allocation(cycle: Cycle, feasible: Mask) -> Numbers | None:
 def _score_balance(snapshot: Snapshot, rows: Rows, *requests: int) -> Numbers:
     fractions = []
     for resource, request in zip(RESOURCES, requests, strict=True):
-        requested = snapshot.sum_pods(_requested_amount, resource)[rows] + request
-        allocatable = snapshot.map_nodes(_allocatable_amount, resource)[rows]
+        requested = snapshot.sum_pods(_get_requested_amount, resource)[rows] + request
+        allocatable = snapshot.map_nodes(_get_allocatable_amount, resource)[rows]
         fractions.append(np.minimum(requested / np.maximum(allocatable, 1), 1))
     deviation = np.abs(fractions[0] - fractions[1]) / 2 * snapshot.select_nodes(_has_cpu_and_memory)[rows]
     return np.asarray((1 - deviation) * MAX_SCORE, np.int64)
 
 
-def _allocatable_amount(node: KubernetesNode, resource: str) -> int:
+def _get_allocatable_amount(node: KubernetesNode, resource: str) -> int:
     # The cache corrects `capacity` for boards, which report free rather than allocatable memory.
     return node.capacity[RESOURCES.index(resource)] if resource in RESOURCES else node.resources.get(resource, 0)
 
@@ -87,11 +87,11 @@ def _has_cpu_and_memory(node: KubernetesNode) -> bool:
     return all(node.capacity)
 
 
-def _requested_amount(pod: KubernetesPod, resource: str) -> int:
+def _get_requested_amount(pod: KubernetesPod, resource: str) -> int:
     return pod.requests.get(resource, 0)
 
 
-def _scored_usage(pod: KubernetesPod, resource: str) -> int:
+def _get_scored_usage(pod: KubernetesPod, resource: str) -> int:
     return pod.scored_usage.get(resource, 0)
 
 
@@ -106,10 +106,10 @@ def score_image_locality(cycle: Cycle, feasible: Mask) -> Numbers:
 def _score_images(snapshot: Snapshot, images: tuple[str, ...]) -> Numbers:
     total, limit = snapshot.zeros(), MAX_IMAGE_BYTES * max(len(images), 1)
     for image in images:
-        sizes = snapshot.map_nodes(_image_size, image)
+        sizes = snapshot.map_nodes(_get_image_size, image)
         total += (sizes * (np.count_nonzero(sizes) / len(sizes))).astype(np.int64)
     return MAX_SCORE * (total.clip(MIN_IMAGE_BYTES, limit) - MIN_IMAGE_BYTES) // (limit - MIN_IMAGE_BYTES)
 
 
-def _image_size(node: KubernetesNode, image: str) -> int:
+def _get_image_size(node: KubernetesNode, image: str) -> int:
     return node.images.get(image, 0)

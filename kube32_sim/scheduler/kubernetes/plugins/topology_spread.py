@@ -11,7 +11,10 @@ from kube32_sim.apimachinery.selectors import LabelSelector, Requirement, label_
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.kubernetes.constraints import SpreadConstraint, intern_selector
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
-from kube32_sim.scheduler.kubernetes.plugins.node_constraints import node_affinity_mask, untolerated_nodes
+from kube32_sim.scheduler.kubernetes.plugins.node_constraints import (
+    compute_node_affinity_mask,
+    select_untolerated_nodes,
+)
 from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection
 
 REASON = "node(s) didn't match pod topology spread constraints"
@@ -24,7 +27,7 @@ def filter_topology_spread(cycle: Cycle) -> Iterator[Rejection]:
     constraints = [constraint for constraint in cycle.pod.spread if constraint.required]
     if not constraints:
         return
-    labeled, remaining = _labeled_nodes(cycle, constraints), cycle.snapshot.all_nodes()
+    labeled, remaining = _select_labeled_nodes(cycle, constraints), cycle.snapshot.all_nodes()
     for constraint in constraints:
         topology, eligible = (
             cycle.snapshot.topology(constraint.topology_key),
@@ -46,10 +49,10 @@ def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
     constraint applies.
     """
     explicit = [constraint for constraint in cycle.pod.spread if not constraint.required]
-    constraints = explicit if cycle.pod.spread else _default_constraints(cycle)
+    constraints = explicit if cycle.pod.spread else _build_default_constraints(cycle)
     if not constraints:
         return None
-    labeled = _labeled_nodes(cycle, explicit)
+    labeled = _select_labeled_nodes(cycle, explicit)
     scored, crowding = feasible & labeled, np.zeros(len(feasible))
     if not scored.any():
         return cycle.snapshot.zeros()
@@ -70,7 +73,7 @@ def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
     return np.where(scored, MAX_SCORE * (highest + lowest - rounded) // highest if highest else MAX_SCORE, 0)
 
 
-def _default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
+def _build_default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
     """Return the default hostname and zone spread constraints for a pod that declares none.
 
     They select pods with the same Services and controller. The list is empty if neither provides a selector.
@@ -95,7 +98,7 @@ def _default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
     return [SpreadConstraint(combined, key, max_skew) for key, max_skew in DEFAULT_MAX_SKEW.items()]
 
 
-def _labeled_nodes(cycle: Cycle, constraints: list[SpreadConstraint]) -> Mask:
+def _select_labeled_nodes(cycle: Cycle, constraints: list[SpreadConstraint]) -> Mask:
     nodes = cycle.snapshot.all_nodes()
     for constraint in constraints:
         nodes &= cycle.snapshot.topology(constraint.topology_key).labeled
@@ -105,8 +108,8 @@ def _labeled_nodes(cycle: Cycle, constraints: list[SpreadConstraint]) -> Mask:
 def _select_eligible_nodes(cycle: Cycle, constraint: SpreadConstraint, nodes: Mask) -> Mask:
     """Return the subset of `nodes` that a constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy` include."""
     if constraint.honors_affinity:
-        nodes = nodes & node_affinity_mask(cycle)
-    return nodes & ~untolerated_nodes(cycle) if constraint.honors_taints else nodes
+        nodes = nodes & compute_node_affinity_mask(cycle)
+    return nodes & ~select_untolerated_nodes(cycle) if constraint.honors_taints else nodes
 
 
 def _count_pods(cycle: Cycle, constraint: SpreadConstraint) -> Numbers:

@@ -11,7 +11,7 @@ from kube32_sim.scheduler.framework import SELECTED_NODE
 from kube32_sim.scheduler.kubernetes.constraints import NodeTerm, parse_node_selector, parse_node_term
 from kube32_sim.scheduler.kubernetes.model import KubernetesNode, KubernetesPod
 from kube32_sim.scheduler.kubernetes.snapshot import Cycle, Mask, Rejection
-from kube32_sim.scheduler.kubernetes.volume_matching import find_matching_volumes, requested_bytes
+from kube32_sim.scheduler.kubernetes.volume_matching import find_matching_volumes, get_requested_bytes
 
 ZONE_LABELS = {
     f"{prefix}.kubernetes.io/{name}": f"topology.kubernetes.io/{name}"
@@ -38,12 +38,12 @@ def _iter_claim_errors(cycle: Cycle) -> Iterator[str]:
         if (claim := existing.get(name)) is None:
             yield f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
         elif _get_nested_field(claim, "status", "phase") == "Lost":
-            yield f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{_volume_name(claim)}"'
+            yield f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{_get_volume_name(claim)}"'
         elif _get_nested_field(claim, "metadata", "deletionTimestamp"):
             yield f'persistentvolumeclaim "{name}" is being deleted'
     if not all(_is_bound(claim) or _waits_for_first_consumer(cycle, claim) for claim in _get_claims(cycle)):
         yield "pod has unbound immediate PersistentVolumeClaims"
-    for name in filter(None, map(_volume_name, _get_claims(cycle))):
+    for name in filter(None, map(_get_volume_name, _get_claims(cycle))):
         if name not in cycle.snapshot.cache.objects("PersistentVolume"):
             yield f'persistentvolume "{name}" not found'
 
@@ -66,8 +66,8 @@ def filter_volume_binding(cycle: Cycle) -> Iterator[Rejection]:
     if not cycle.pod.claims:
         return
     reachable, bindable = cycle.snapshot.all_nodes(), cycle.snapshot.all_nodes()
-    for volume in _bound_volumes(cycle):
-        reachable &= _reachable_nodes(cycle, volume)
+    for volume in _list_bound_volumes(cycle):
+        reachable &= _select_reachable_nodes(cycle, volume)
     for _, options in _iter_binding_options(cycle):
         bindable &= sum(options.values(), cycle.snapshot.zeros()) > 0
     yield Rejection(~reachable, "node(s) didn't match PersistentVolume's node affinity")
@@ -94,7 +94,7 @@ def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]
     for a newly provisioned volume.
     """
     unused: dict[str, Mask] = {}
-    for claim in sorted((claim for claim in _get_claims(cycle) if not _is_bound(claim)), key=requested_bytes):
+    for claim in sorted((claim for claim in _get_claims(cycle) if not _is_bound(claim)), key=get_requested_bytes):
         remaining, options = cycle.snapshot.all_nodes(), {}
         if selected := _get_nested_field(claim, "metadata", "annotations", SELECTED_NODE):
             remaining &= cycle.snapshot.select_nodes(_has_name, selected)
@@ -103,10 +103,10 @@ def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]
             same_class = (volume for volume in volumes if get_storage_class(volume) == get_storage_class(claim))
             for volume in find_matching_volumes(same_class, claim):
                 name = volume["metadata"]["name"]
-                available = unused.get(name, _reachable_nodes(cycle, volume))
+                available = unused.get(name, _select_reachable_nodes(cycle, volume))
                 options[name], unused[name] = available & remaining, available & ~remaining
                 remaining &= ~available
-        options[""] = remaining & _find_provisionable_nodes(cycle, _storage_class(cycle, claim))
+        options[""] = remaining & _find_provisionable_nodes(cycle, _find_storage_class(cycle, claim))
         yield claim["metadata"]["name"], options
 
 
@@ -120,7 +120,7 @@ def _find_provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
     return cycle.snapshot.select_nodes(_matches_labels, tuple(terms) or None)
 
 
-def _reachable_nodes(cycle: Cycle, volume: JsonObject) -> Mask:
+def _select_reachable_nodes(cycle: Cycle, volume: JsonObject) -> Mask:
     terms = parse_node_selector(_get_nested_field(volume, "spec", "nodeAffinity", "required"))
     return cycle.snapshot.select_nodes(_matches_labels, terms)
 
@@ -137,7 +137,7 @@ def filter_volume_zone(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes outside the zones and regions in the labels of the bound volumes."""
     labels = [
         item
-        for volume in _bound_volumes(cycle)
+        for volume in _list_bound_volumes(cycle)
         for item in (_get_nested_field(volume, "metadata", "labels") or {}).items()
     ]
     if zones := tuple((key, value) for key, value in labels if key in ZONE_LABELS and value):
@@ -156,25 +156,28 @@ def _get_claims(cycle: Cycle) -> list[JsonObject]:
     ]
 
 
-def _bound_volumes(cycle: Cycle) -> list[JsonObject]:
+def _list_bound_volumes(cycle: Cycle) -> list[JsonObject]:
     volumes = cycle.snapshot.cache.objects("PersistentVolume")
-    return [volumes[_volume_name(claim)] for claim in _get_claims(cycle) if _is_bound(claim)]
+    return [volumes[_get_volume_name(claim)] for claim in _get_claims(cycle) if _is_bound(claim)]
 
 
 def _is_bound(claim: JsonObject) -> bool:
     completed = _get_nested_field(claim, "metadata", "annotations", "pv.kubernetes.io/bind-completed")
-    return bool(_volume_name(claim)) and completed is not None
+    return bool(_get_volume_name(claim)) and completed is not None
 
 
 def _waits_for_first_consumer(cycle: Cycle, claim: JsonObject) -> bool:
-    return not _volume_name(claim) and _storage_class(cycle, claim).get("volumeBindingMode") == "WaitForFirstConsumer"
+    return (
+        not _get_volume_name(claim)
+        and _find_storage_class(cycle, claim).get("volumeBindingMode") == "WaitForFirstConsumer"
+    )
 
 
-def _storage_class(cycle: Cycle, claim: JsonObject) -> JsonObject:
+def _find_storage_class(cycle: Cycle, claim: JsonObject) -> JsonObject:
     return cycle.snapshot.cache.objects("StorageClass").get(get_storage_class(claim), {})
 
 
-def _volume_name(claim: JsonObject) -> str:
+def _get_volume_name(claim: JsonObject) -> str:
     return _get_nested_field(claim, "spec", "volumeName") or ""
 
 

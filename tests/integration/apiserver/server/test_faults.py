@@ -17,7 +17,7 @@ from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import Kubelet
-from kube32_sim.kubelet.node_types import builtin_node_types
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig, OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
 from tests.support.loop_time import skip_time
@@ -350,7 +350,7 @@ async def test_http_kubelet_recovers_from_faults() -> None:
                 cluster.clock,
                 IdGenerator(1),
                 "esp32-node-01",
-                builtin_node_types()["esp32-s3"],
+                get_builtin_node_types()["esp32-s3"],
                 HeartbeatConfig(report_interval=0.5),
             )
             kubelet.start()

@@ -9,17 +9,17 @@ from kube32_sim.cli.commands.verify import find_mismatches
 from kube32_sim.features.preview.boards import release_pods
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.kubelet.node_object import format_amounts, node_labels
-from kube32_sim.kubelet.node_types import builtin_node_types
+from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
+from kube32_sim.kubelet.node_types import get_builtin_node_types
 from tests.support import objects
 
-S3 = builtin_node_types()["esp32-s3"]
+S3 = get_builtin_node_types()["esp32-s3"]
 
 
 def board(name: str, revision: int = 5, **free: str) -> JsonObject:
     """Build an ESP32-S3 node. Keyword arguments override its reported free resources."""
     return {
-        "metadata": {"name": name, "labels": dict(node_labels(name, S3)), "resourceVersion": str(revision)},
+        "metadata": {"name": name, "labels": dict(build_node_labels(name, S3)), "resourceVersion": str(revision)},
         "spec": {},
         "status": {
             "capacity": format_amounts(S3.capacity()),

@@ -12,8 +12,8 @@ from kube32_sim.features.preview.explain import would_run
 from kube32_sim.features.preview.node_failure import analyze_failures, estimate_resilient_capacity, find_failure_domains
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.scheduler.kestrel import binding_sort_key
-from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.kestrel import get_binding_sort_key
+from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 from tests.integration.features.preview.random_states import StateGenerator
 
 PROFILES = ("kube32", "kestrel")
@@ -24,7 +24,7 @@ def find_stranded(state: ClusterState, new: list[JsonObject], lost: tuple[str, .
 
     Each pod gets a fresh placer, because a placer still counts a pod that the node rejects.
     """
-    pods = [*sorted(state.pods, key=binding_sort_key), *new]
+    pods = [*sorted(state.pods, key=get_binding_sort_key), *new]
     displaced = sorted(
         (pod for pod in pods if pod["spec"]["nodeName"] in lost), key=lambda pod: -pod["spec"]["priority"]
     )
@@ -39,7 +39,7 @@ def find_stranded(state: ClusterState, new: list[JsonObject], lost: tuple[str, .
         candidate = CandidatePod({**pod, "spec": {**spec, "preemptionPolicy": "Never"}})
         placement = create_placer(profile, remaining, [candidate]).place(candidate, details=False)
         if not would_run(placement):
-            result.append(namespaced_name(pod))
+            result.append(format_namespaced_name(pod))
             continue
         bound = {**pod, "spec": {**pod["spec"], "nodeName": placement.node}, "status": {"phase": "Pending"}}
         remaining = replace(remaining, pods=[*remaining.pods, bound])

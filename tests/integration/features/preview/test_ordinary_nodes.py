@@ -11,7 +11,7 @@ from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.cli import main
 from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.kubelet.resume import running_nodes
+from kube32_sim.kubelet.resume import iter_running_nodes
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.framework import load_plugin_set
 from tests.support import objects
@@ -144,7 +144,9 @@ async def test_external_board_does_not_subtract_pods_twice_after_import_or_fork(
         await cluster.advance(12)
         node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
         assert node["status"]["allocatable"]["memory"] == "180Ki"
-        assert dict(running_nodes(cluster.store, cluster.clock.now()))["board"].allocatable()["memory"] == 280 << 10
+        assert (
+            dict(iter_running_nodes(cluster.store, cluster.clock.now()))["board"].allocatable()["memory"] == 280 << 10
+        )
 
 
 INIT = {"name": "init", "image": "i", "resources": {"requests": {"memory": "6Gi"}}}

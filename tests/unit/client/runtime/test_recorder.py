@@ -3,7 +3,7 @@
 from contextlib import asynccontextmanager
 
 import pytest
-from kube32_controllers.event_ttl import EventTTLController, last_observed_time
+from kube32_controllers.event_ttl import EventTTLController, get_last_observed_time
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
@@ -204,11 +204,11 @@ def event(**times):
 
 
 def test_last_observed_time_uses_latest_valid_timestamp():
-    assert last_observed_time(event()) == EPOCH
-    assert last_observed_time(event(lastTimestamp="2026-01-01T00:00:05Z")) == EPOCH + 5
-    assert last_observed_time(event(eventTime="2026-01-01T00:00:05.500000Z")) == EPOCH + 5.5
-    assert last_observed_time(event(series={"lastObservedTime": "2026-01-01T00:01:00.000000Z"})) == EPOCH + 60
-    assert last_observed_time(event(lastTimestamp="no time")) == EPOCH
+    assert get_last_observed_time(event()) == EPOCH
+    assert get_last_observed_time(event(lastTimestamp="2026-01-01T00:00:05Z")) == EPOCH + 5
+    assert get_last_observed_time(event(eventTime="2026-01-01T00:00:05.500000Z")) == EPOCH + 5.5
+    assert get_last_observed_time(event(series={"lastObservedTime": "2026-01-01T00:01:00.000000Z"})) == EPOCH + 60
+    assert get_last_observed_time(event(lastTimestamp="no time")) == EPOCH
 
 
 def test_event_is_deleted_one_hour_after_last_observation():
