@@ -152,7 +152,6 @@ class Connections:
 
     async def run(self, until: Callable[[], Awaitable[None]] | None = None) -> Load:
         """Run until all sources are exhausted and `until` has returned. Raise `RuntimeError` if any request failed."""
-        gc.collect()
         gc.disable()
         try:
             start = time.perf_counter()
