@@ -147,7 +147,7 @@ class MeteredBinder:
 
 
 class SchedulerControllerMetrics(ControllerMetrics):
-    """Controller metrics for the scheduler that also count its reconciles as scheduling attempts."""
+    """The scheduler's controller metrics. A reconcile that produces actions also counts as a scheduling attempt."""
 
     __slots__ = ("_scheduling",)
 

@@ -1,4 +1,4 @@
-"""Handle POSTs to resources that store nothing, such as SubjectAccessReview, TokenReview and Binding."""
+"""Handle POSTs of objects that are not themselves stored, such as SubjectAccessReview, TokenReview and Binding."""
 
 from __future__ import annotations
 
