@@ -91,6 +91,8 @@ def _check_encoded_rules(schema: bytes, path: str, old: bytes | None) -> tuple[F
 
 def get_unknown_format_warnings(spec: JsonObject, old: JsonObject | None) -> list[str]:
     """Return a warning for each unknown string format that the old spec did not already use."""
+    if spec == old:
+        return []
     old_formats = _find_unknown_formats(old) if old else {}
     return [f'unrecognized format "{name}"' for name in _find_unknown_formats(spec) if name not in old_formats]
 
