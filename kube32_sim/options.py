@@ -660,7 +660,7 @@ def _check_boards(options: ServeOptions) -> None:
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatConfig:
-    """A node's Lease duration, and the intervals between unchanged status reports and renewals, in seconds."""
+    """A node's Lease duration, Lease renewal interval, and interval for reporting an unchanged status, in seconds."""
 
     lease_seconds: int = 15
     report_interval: float = 10.0

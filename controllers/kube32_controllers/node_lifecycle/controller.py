@@ -42,7 +42,7 @@ from kube32_sim.client.runtime.controller import (
 LEASE_NAMESPACE = "kube-node-lease"
 REASON_STATUS_UNKNOWN = "NodeStatusUnknown"
 STALL_THRESHOLD = 5.0
-"""A check that is this many seconds plus two intervals late means that the controller stalled, as after a suspend."""
+"""If a check is late by two intervals plus this many seconds, the controller stalled (for example, the host slept)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -261,7 +261,7 @@ class _NodeHealth:
 
 
 class NodeLifecycleController(Controller):
-    """Tracks Lease renewals, timed by the clock function `now`, and reconciles node health."""
+    """Tracks Lease renewals and reconciles node health. `now` returns the current Unix time."""
 
     name = "node-lifecycle"
     watches: tuple[Resource, ...] = (NODES, LEASES, PODS)
