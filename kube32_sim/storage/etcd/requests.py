@@ -88,12 +88,12 @@ def build_page_request(key: bytes, end: bytes, revision: int, limit: int) -> Mes
     return rpc.RangeRequest(key=key, range_end=end, revision=revision, limit=limit)
 
 
-def watch_request(key: bytes, end: bytes, revision: int) -> Message:
+def build_watch_request(key: bytes, end: bytes, revision: int) -> Message:
     """Build a request to watch a key range, starting at the given revision."""
     return rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=key, range_end=end, start_revision=revision))
 
 
-def progress_request() -> Message:
+def build_progress_request() -> Message:
     """Build a watch progress request. etcd responds with its revision unless events are pending."""
     return rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
 

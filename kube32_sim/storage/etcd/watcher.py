@@ -109,7 +109,7 @@ class EtcdWatcher:
         stream: Any = self._connection.watch()
         try:
             async with asyncio.timeout(self._connection.timeout) as timeout:
-                await stream.write(requests.watch_request(self._keys.root, self._keys.end, position + 1))
+                await stream.write(requests.build_watch_request(self._keys.root, self._keys.end, position + 1))
                 timeout.reschedule(None)
                 probe_task = asyncio.get_running_loop().create_task(self._probe(stream, timeout), name="etcd probe")
                 try:
@@ -183,4 +183,4 @@ class EtcdWatcher:
 
 async def _request_progress(stream: Any) -> None:
     with suppress(rpc.AioRpcError, asyncio.InvalidStateError):  # the stream's reader gets the same error
-        await stream.write(requests.progress_request())
+        await stream.write(requests.build_progress_request())
