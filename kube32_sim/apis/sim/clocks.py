@@ -27,7 +27,7 @@ def definitions() -> dict[str, JsonObject]:
     )
     clock = kind_schema(
         "Clock",
-        "The simulator's clock, a singleton named cluster.",
+        "The simulator's clock, a singleton named `cluster`.",
         status=sim_reference("ClockStatus", "The mode and current time."),
     )
     clocks = list_schema("Clock")

@@ -26,7 +26,7 @@ def _build_ref_array_schema(name: str, description: str) -> JsonObject:
 def definitions() -> dict[str, JsonObject]:
     scenario = kind_schema(
         "FaultScenario",
-        "Injects API faults to test clients. It is a singleton named cluster and is not persisted.",
+        "Injects API faults to test clients. The only FaultScenario is named `cluster`. It is not persisted.",
         spec=sim_reference("FaultScenarioSpec", "The faults to inject."),
         status=sim_reference("FaultScenarioStatus", "The faults injected so far."),
     )

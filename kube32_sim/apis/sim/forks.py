@@ -27,7 +27,7 @@ def definitions() -> dict[str, JsonObject]:
     )
     fork = kind_schema(
         "Fork",
-        "An independent copy of the cluster on a virtual clock. Changes to one do not affect the other.",
+        "An independent copy of the cluster on a virtual clock. Later changes are not shared.",
         spec=sim_reference("ForkSpec", "Server settings of the fork."),
         status=sim_reference("ForkStatus", "The address and starting point of the fork."),
     )

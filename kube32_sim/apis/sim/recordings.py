@@ -32,7 +32,7 @@ def definitions() -> dict[str, JsonObject]:
     )
     recording = kind_schema(
         "Recording",
-        "Records client writes and pod placements. The first POST starts it; later POSTs with the same name poll it.",
+        "Records client writes and pod placements. POST a new name to start a recording, and again to poll it.",
         spec=sim_reference("RecordingSpec", "The part of the recording to return."),
         status=sim_reference("RecordingStatus", "A batch of recorded lines."),
     )

@@ -41,7 +41,7 @@ def definitions() -> dict[str, JsonObject]:
     )
     snapshot = kind_schema(
         "Snapshot",
-        "Imports cluster state. Only administrators can use it. All parts of an import share one name.",
+        "Imports cluster state, in one or more requests with the same name. Requires administrator access.",
         spec=sim_reference("SnapshotSpec", "The objects to import."),
         status=sim_reference("SnapshotStatus", "The result of the import."),
     )
