@@ -12,7 +12,7 @@ from typing import Any
 from kube32_sim.storage.objects import StoredObject
 
 COMPRESSION_THRESHOLDS = {("", "events"): 50_000}
-"""For each compressed resource, the number of stored objects from which new revisions are compressed."""
+"""For each compressed resource, the object count at which the store starts compressing new revisions."""
 OBJECTS_PER_DICTIONARY = 256  # a recent dictionary has similar names and timestamps
 # Raw deflate with small buffers, because setting up large ones takes longer than compressing 1 KB.
 _WINDOW_BITS, _MEMORY_LEVEL = -11, 3

@@ -37,7 +37,10 @@ def fence_writes(term: str) -> Iterator[None]:
 
 @contextmanager
 def acquire_term(term: str) -> Iterator[None]:
-    """Make `term` current atomically with each create or update in this context, normally that of the Lease."""
+    """Store `term` as the current leader term, atomically with each create or update in this context.
+
+    A new leader wraps its Lease write in this context.
+    """
     token = ACQUIRING_TERM.set(term)
     try:
         yield

@@ -48,7 +48,7 @@ class StoreUnavailableError(ApiError):
 
 
 class StoreError(Exception):
-    """The store cannot be opened or used. The message gives the cause and the remedy."""
+    """The store cannot be opened or used. The message gives the cause and, if known, the remedy."""
 
 
 class TransactionConflictError(Exception):

@@ -11,7 +11,12 @@ MAX_POLICY_PERIOD = 1800
 
 
 class ScalingHistory:
-    """The recent recommendations and replica changes of one autoscaler, as (time, replicas) pairs."""
+    """The recent recommendations and replica changes of one autoscaler.
+
+    Attributes:
+        recommendations: (time, desired replica count) pairs.
+        changes: (time, replica delta) pairs. The delta is negative for a scale-down.
+    """
 
     def __init__(self) -> None:
         self.recommendations: list[tuple[float, int]] = []

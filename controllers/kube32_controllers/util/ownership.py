@@ -100,7 +100,10 @@ class AdoptingController(Controller):
     def build_pod_ownership_patches(
         self, owner: JsonObject, orphans: list[JsonObject], mismatched: list[JsonObject], now: float
     ) -> tuple[Patch, ...]:
-        """Return up to `BURST` patches that adopt orphans and release mismatched pods at least `MIN_AGE` old."""
+        """Return up to `BURST` patches that adopt orphans and release mismatched pods.
+
+        A pod is released only if it is at least `MIN_AGE` seconds old. Orphans are adopted at any age.
+        """
         pods = orphans + [pod for pod in mismatched if get_creation_time(pod) + MIN_AGE <= now]
         return tuple(self.build_ownership_patch(owner, pod) for pod in pods[:BURST])
 

@@ -42,7 +42,7 @@ def compute_template_hash(template: JsonObject) -> str:
 def build_pod_from_template(
     template: JsonObject, reference: JsonObject, generate_name: str, labels: dict[str, str] | None = None
 ) -> JsonObject:
-    """Build a pod that is controlled by `reference` from a deep copy of the template."""
+    """Build a pod from a deep copy of the template, with `reference` as its controlling owner reference."""
     copy: JsonObject = orjson.loads(orjson.dumps(template))
     metadata: JsonObject = {"generateName": generate_name, "namespace": reference["namespace"]}
     template_metadata = copy.get("metadata", {})
