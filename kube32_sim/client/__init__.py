@@ -111,7 +111,10 @@ PATCHES = {"merge": "application/merge-patch+json", "strategic": "application/st
 
 
 class UnreachableError(Exception):
-    """The connection to the server failed, broke or timed out. Only HTTP clients raise this error."""
+    """An HTTP client got no valid response.
+
+    The connection failed or timed out, the response was malformed, or the credential plugin failed.
+    """
 
 
 class Client(Protocol):

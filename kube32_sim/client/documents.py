@@ -113,7 +113,7 @@ def _parse_yaml_document(part: bytes, line: int) -> Document:
 
 
 def _offset_line_numbers(text: str, lines: int) -> str:
-    """Make the line number in a message relative to the whole stream."""
+    """Add `lines` to the first line number in a message, which makes the number relative to the whole stream."""
     return _LINE.sub(lambda match: f"line {int(match[1]) + lines}", text, count=1)
 
 

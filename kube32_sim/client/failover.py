@@ -42,8 +42,9 @@ def _with_failover(
 class FailoverClient:
     """A `Client` that uses one replica until it fails, then moves on to the next in round-robin order.
 
-    Failed calls are retried on the next replica, so a write can be applied twice; kubelets tolerate this. A broken
-    connection is first retried once on the same replica. Errors come from the last replica tried.
+    A call that fails during a failover is retried on the next replica, so a write can be applied twice. Kubelets
+    tolerate this. After a broken connection, the call is first retried once on the same replica. If a call raises an
+    error, the error comes from the last replica that was tried.
     """
 
     def __init__(self, clients: Sequence[HttpClient], clock: Clock) -> None:

@@ -340,7 +340,7 @@ def _parse_object(content: bytes) -> JsonObject | None:
 
 
 def _parse_error(response: aiohttp.ClientResponse, content: bytes) -> ApiError:
-    """Convert an error response to an ApiError. The body may not be a Status if it comes from a proxy."""
+    """Convert an error response to an ApiError, even if its body is not a Status, as with a proxy's error page."""
     headers = [("Retry-After", response.headers["Retry-After"])] if "Retry-After" in response.headers else []
     status = _parse_object(content)
     if status is None or status.get("kind") != "Status":

@@ -167,7 +167,9 @@ def find_access(
 def find_servers(
     servers: Sequence[str], kubeconfigs: Sequence[str], environ: Mapping[str, str] = os.environ, *, context: str = ""
 ) -> list[Access]:
-    """Return the distinct replicas named by `--server` or `--kubeconfig`, or else the default server.
+    """Return the connection settings of each API server replica, without duplicate URLs.
+
+    `servers` takes precedence over `kubeconfigs`. If both are empty, `find_access` selects a single server.
 
     Raises:
         OptionError: A comma-separated server list has an empty entry.
@@ -184,7 +186,10 @@ def find_servers(
 
 
 def _build_access_from_url(url: str) -> Access:
-    """Move any username and password out of a URL, because the URL appears in messages."""
+    """Build connection settings from a server URL.
+
+    A username and password in the URL are moved to their own fields, because the URL appears in messages.
+    """
     scheme, _, rest = url.partition("://")
     authority, slash, path = rest.partition("/")
     user, at, host = authority.rpartition("@")
@@ -270,7 +275,10 @@ def _build_cluster_info(access: Access, cluster: JsonObject, source: str) -> Jso
 
 
 def _read_exec_config(config: object, directory: Path, source: str) -> JsonObject:
-    """Validate a user's `exec` section and resolve a relative command against the kubeconfig's directory."""
+    """Validate a user's `exec` section and return a copy of it.
+
+    A command that is a relative path, such as `./login`, is resolved against `directory`. A bare name is unchanged.
+    """
     prefix = f"the kubeconfig {source}: exec"
     if not isinstance(config, dict):
         raise KubeconfigError(f"{prefix} must be a mapping")

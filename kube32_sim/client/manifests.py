@@ -180,7 +180,7 @@ def _is_list(value: JsonObject) -> bool:
 
 
 def _inherit_type_meta(item: Any, parent: JsonObject) -> Any:
-    """Fill in the missing apiVersion and kind of an item of a typed list."""
+    """Return a list item, adding apiVersion and kind if it has neither and `parent` is a typed list like PodList."""
     if not isinstance(item, dict) or "kind" in item or "apiVersion" in item or parent["kind"] == "List":
         return item
     return {"apiVersion": parent["apiVersion"], "kind": parent["kind"].removesuffix("List"), **item}

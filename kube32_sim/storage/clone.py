@@ -38,7 +38,11 @@ class ClonedStore(MemoryStore):
     def update_type(
         self, group_resource: GroupResource, resource_type: ResourceType, convert: Callable[[JsonObject], JsonObject]
     ) -> None:
-        """Update a resource type, but skip rebuilding its objects when a copied CRD is first registered."""
+        """Replace a resource type's definition and reindex its objects.
+
+        The first call for a copied type does not convert the objects if the selectable and indexed fields are
+        unchanged. This avoids rebuilding all custom resources when the clone registers their CRD.
+        """
         bucket = self._buckets.get(group_resource)
         fields = (*resource_type.fields, *resource_type.indexed)
         if bucket is not None and self._inherited_fields.pop(group_resource, None) == fields:

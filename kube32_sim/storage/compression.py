@@ -19,7 +19,7 @@ _WINDOW_BITS, _MEMORY_LEVEL = -11, 3
 
 
 class Compressor:
-    """Compressor of similar byte strings, which periodically takes one of them as its dictionary."""
+    """Compressor for similar byte strings. It periodically adopts an input as the preset deflate dictionary."""
 
     def __init__(self) -> None:
         self._dictionary = b""

@@ -27,7 +27,7 @@ class LeadershipLostError(StoreUnavailableError):
 
 @contextmanager
 def fence_writes(term: str) -> Iterator[None]:
-    """Make writes in this context raise `LeadershipLostError` unless `term` is still current."""
+    """Make etcd object writes in this context raise `LeadershipLostError` unless `term` is still current."""
     token = CURRENT_TERM.set(term)
     try:
         yield

@@ -9,7 +9,10 @@ from contextlib import contextmanager
 
 @contextmanager
 def pause_gc() -> Iterator[None]:
-    """Disable the collector, which would otherwise take half the time of loading many acyclic objects."""
+    """Disable the cyclic garbage collector inside the block, and restore its previous state afterwards.
+
+    When many objects are loaded at once, collections would otherwise take about half of the time.
+    """
     enabled = gc.isenabled()
     gc.disable()
     try:

@@ -56,7 +56,7 @@ class TransactionConflictError(Exception):
 
 
 class Remove:
-    """Marker that an updater returns to delete the object in its last stored state."""
+    """Marker that an updater returns to delete the object instead of updating it."""
 
 
 class HeartbeatWriter(Protocol):
@@ -65,7 +65,10 @@ class HeartbeatWriter(Protocol):
     revision: int
 
     def beat(self, timestamp: str) -> bool:
-        """Write a new timestamp. Return false if this writer is no longer valid, such as after another write."""
+        """Set the object's heartbeat timestamp, and return whether that succeeded.
+
+        On failure, for example because another write has changed the object, the caller must use a normal update.
+        """
 
 
 class ObjectRevision(Protocol):
@@ -135,7 +138,7 @@ class Store(Protocol):
     def count(self, group_resource: GroupResource) -> int: ...
 
     def count_in(self, group_resource: GroupResource, namespace: str) -> int:
-        """Count the objects in a namespace, or in all namespaces if it is empty."""
+        """Count the objects of a type in `namespace`, or in all namespaces if `namespace` is ""."""
 
     def count_after(self, group_resource: GroupResource, namespace: str, after: str, revision: int) -> int:
         """Count the objects that `page` returns for the same arguments."""
@@ -150,7 +153,7 @@ class Store(Protocol):
         """
 
     def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
-        """Return a type's events after `revision`, oldest first. Raise `CompactedError` if it is too old."""
+        """Return a type's events after `revision`, oldest first. Raise `CompactedError` if `revision` is too old."""
 
     def oldest_revision(self, group_resource: GroupResource) -> int:
         """Return the earliest revision that a watch of this type may start from."""
@@ -168,7 +171,7 @@ class Store(Protocol):
 
     @property
     def connection_error(self) -> str:
-        """The reason why the store cannot watch its remote backend, or "" if it can or has none."""
+        """The reason why the store cannot watch etcd, or "" if the watch works or the store does not use etcd."""
 
     async def wait_until_durable(self, revision: int) -> None:
         """Wait until `revision` is durable. Raise `StoreUnavailableError` if it is rolled back."""
@@ -180,10 +183,16 @@ class Store(Protocol):
         """Wait briefly until the store reaches `revision`. Return false on timeout."""
 
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
-        """Return a durable internal value, such as a signing key, creating it with `factory` on first use."""
+        """Return a named internal value, such as a signing key, creating it with `factory` on first use.
+
+        The SQLite and etcd stores persist the value before returning it.
+        """
 
     async def persist_time(self, now: float) -> None:
-        """Persist the virtual clock's Unix time. Raise `StoreUnavailableError` on failure."""
+        """Persist the virtual clock's Unix time. Raise `StoreUnavailableError` on failure.
+
+        The in-memory store does nothing.
+        """
 
     async def close(self) -> None:
         """Flush pending writes and close the store."""
@@ -226,9 +235,10 @@ class Store(Protocol):
     async def replace(
         self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None], obj: JsonObject
     ) -> Change:
-        """Delete an object as `delete` does, and create `obj`, which has another UID, in the same commit.
+        """Atomically replace an object with `obj`, which must have a different UID, unless `check` raises.
 
-        Listeners receive DELETED and then ADDED. On etcd, the two events have the same revision.
+        Listeners receive DELETED and then ADDED. On etcd, the two events have the same revision. Raise
+        `KeyNotFoundError` if no object is stored under `key`.
         """
 
     def update_type(

@@ -55,7 +55,7 @@ class Bucket:
 
     @property
     def indexes(self) -> FieldIndexes:
-        """The objects by indexed field and value, and then by key."""
+        """The field indexes, which map each (field, value) pair to the matching objects by key."""
         if self._indexes is None:
             self._indexes = {}
             for field in self.resource_type.indexed:
@@ -80,7 +80,7 @@ class Bucket:
         self.objects[stored.key] = stored
 
     def replace(self, stored: StoredObject) -> None:
-        """Replace an object with a revision that has the same metadata and selectable fields."""
+        """Replace an existing object with a new revision, whose indexed fields must be unchanged."""
         dict.__setitem__(self.objects, stored.key, stored)  # bypass SortedDict: the key order is unchanged
         for field in self.resource_type.indexed:
             self.indexes[field, stored.value(field)][stored.key] = stored

@@ -83,7 +83,10 @@ class DecodeCache:
 
 
 class ObjectAttributes(NamedTuple):
-    """The attributes that index a stored object without decoding it. `metadata_end` is a byte offset."""
+    """The attributes that are needed to index a stored object without decoding it.
+
+    `metadata_end` is the byte offset in the object's `raw` JSON at which the metadata ends.
+    """
 
     uid: str
     labels: dict[str, str]
@@ -96,7 +99,7 @@ class ObjectAttributes(NamedTuple):
 class EncodedObject(NamedTuple):
     """An encoded object that has no revision yet. Created by `encode_object`.
 
-    `values` holds the selectable fields, and `metadata_end` is a byte offset into `content`.
+    `values` holds the values of the selectable fields. The metadata ends at offset `metadata_end` in `content`.
     """
 
     content: bytes
@@ -404,7 +407,10 @@ class Event:
         self.time = time
 
     def tombstone(self) -> StoredObject:
-        """Return the previous state at this revision, for watchers whose selectors no longer match."""
+        """Return the object for the DELETED event that a watcher receives when its selectors no longer match.
+
+        This is the previous state under this event's revision, or `stored` if there is no previous state.
+        """
         if self.type == "DELETED" or self.previous is None:
             return self.stored
         return self.previous.at_revision(self.revision)

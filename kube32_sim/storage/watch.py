@@ -59,7 +59,10 @@ class PassthroughEncoder:
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """The objects that a watch selects. `exact` is an (indexed field, value) pair that they must have."""
+    """The criteria by which a watch selects objects.
+
+    If `exact` is set, it is an (indexed field, value) pair that every selected object must match.
+    """
 
     namespace: str = ""
     name: str = ""
@@ -138,10 +141,10 @@ class WatchGroup:
 
 
 class Watcher:
-    """One watch subscription. Once it is live, `deliver` is called with each batch of events.
+    """One watch subscription, which buffers batches of events until `go_live` and then passes them to `deliver`.
 
-    `limit` caps the total `len()` of the payloads buffered before then. If it is exceeded or delivery fails, the
-    watcher is removed and `overflow` is called.
+    `limit` caps the total `len()` of the buffered batches. If the limit is exceeded, or an event cannot be encoded or
+    delivered, the watcher is removed and `overflow` is called.
     """
 
     def __init__(

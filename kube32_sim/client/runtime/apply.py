@@ -26,9 +26,10 @@ class Recorder(Protocol):
 async def apply(actions: Iterable[Action], client: Client, recorder: Recorder) -> bool:
     """Apply actions in order, and return whether the controller saw stale state and must reconcile again.
 
-    A failed Create only skips later Creates of the same resource in that namespace, so status updates still happen. Its
-    error is raised at the end, as is that of a Delete with `continue_on_error`. Any other failure is raised
-    immediately, because later actions may depend on it.
+    If a Create is rejected, later Creates for the same resource, subresource and namespace are skipped, but other
+    actions, such as status updates, still run. A rejected Delete with `continue_on_error` skips nothing. The first of
+    these errors is raised at the end. Any other error is raised immediately, because later actions may depend on the
+    action that failed.
 
     Raises:
         ApiError: An action was rejected.

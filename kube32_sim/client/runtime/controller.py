@@ -42,7 +42,8 @@ class Create:
 class Delete:
     """An action that deletes an object if it still has the given UID. NotFound is ignored.
 
-    With `continue_on_error`, later actions are applied even if this one fails. The events are as in `Create`.
+    With `continue_on_error`, later actions are applied even if the deletion is rejected. `succeeded` and `failed` are
+    the events to record. The placeholders `{name}` and `{error}` are replaced only in the message of `failed`.
     """
 
     resource: Resource
@@ -72,8 +73,8 @@ class Update:
 class Patch:
     """An action that merge-patches an object or a subresource. An empty patch is skipped.
 
-    If an earlier Create or Delete failed, `failure_patch` is used instead, with `{error}` in its strings replaced by
-    the error message.
+    If `failure_patch` is set and an earlier Create or Delete failed, `failure_patch` is sent instead of `patch`. The
+    placeholder `{error}` in its string values is replaced with the message of the first error.
     """
 
     resource: Resource
@@ -159,7 +160,7 @@ class Controller(Protocol):
         name: Name of the controller in `--controllers`.
         watches: Resources whose changes trigger reconciliation.
         heartbeats: Watched resources whose heartbeats are passed to `handle_heartbeat`.
-        event_driven: A workload controller reacts at once, instead of every `--reconcile-interval`.
+        event_driven: Whether this workload controller reacts to changes at once, ignoring `--reconcile-interval`.
     """
 
     name: str

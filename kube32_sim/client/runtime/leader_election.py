@@ -156,7 +156,7 @@ class LeaderElector:
             await self._release()
 
     def handle_lease_update(self, lease: JsonObject) -> None:
-        """Handle a change to the Lease, waking the election loop if the Lease was released or taken over."""
+        """Record a Lease change, and wake the election loop if the Lease is free or was taken from this replica."""
         record = LeaderElectionRecord.from_lease(lease)
         if record.holder != self.identity and record != self._observed_record:
             self._observe(record)
@@ -347,9 +347,10 @@ class LeaderElector:
         return True
 
     def _is_held(self, record: LeaderElectionRecord) -> bool:
-        """Return whether an unexpired Lease prevents this candidate from acquiring it.
+        """Return whether `record` has a holder whose unexpired Lease blocks this candidate.
 
-        A temporary holder (see `run_with_lease`) is not blocked by a regular leader's Lease.
+        A candidate that only borrows the Lease (see `run_with_lease`) is blocked by other borrowers, but not by a
+        regular leader.
         """
         if not record.holder or (self._borrower and not self.is_leader and not record.holder.endswith(BORROWER_SUFFIX)):
             return False
@@ -385,7 +386,7 @@ class LeaderElector:
             log.warning("failed to release the lease %s, so it will expire: %s", self._config.name, error.message)
 
     async def _try_release(self) -> bool:
-        """Release the Lease if we hold it. Return false on a conflict, such as with our own last renewal."""
+        """Release the Lease if this replica holds it, and return False if a conflict requires another attempt."""
         now = format_rfc3339_micro(self._clock.now())
         lease = await self._client.get(LEASES, self._config.namespace, self._config.name)
         if LeaderElectionRecord.from_lease(lease).holder != self.identity:

@@ -19,7 +19,7 @@ class Event(Protocol):
     Attributes:
         stored: The new state, or the last state for DELETED.
         previous: The state before the change, or None.
-        heartbeat: The new timestamp, if nothing else has changed.
+        heartbeat: The new heartbeat timestamp if this event is only a heartbeat, otherwise "".
         time: The Unix time of the change.
     """
 
@@ -79,10 +79,10 @@ class StoreLister:
         return [stored.object() for stored in candidates if selector.matches(stored.labels)]
 
     async def prefetch_owned(self, resource: Resource, uid: str) -> StoreLister:
-        """Return a lister in which the objects owned by `uid` are already decoded.
+        """Decode the objects of `resource` that `uid` owns, and return a lister whose `owned` method reuses them.
 
-        Decoding yields to the event loop between batches. If the objects fit into one batch, this lister is returned
-        without prefetching. Objects that change later are decoded on demand, so results are never stale.
+        Decoding yields to the event loop between batches. If the objects fit into one batch, nothing is decoded and
+        `self` is returned. Objects that change later are decoded on demand, so results are never stale.
         """
         group_resource = to_group_resource(resource)
         owned = [stored for stored in self._store.by_owner(uid) if stored.group_resource == group_resource]

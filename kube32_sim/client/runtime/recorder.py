@@ -114,7 +114,7 @@ class EventRecorder:
             self._task = None
 
     def record(self, emit: Emit) -> None:
-        """Queue an event. Never blocks or raises."""
+        """Queue an event for writing, or drop it if the queue is full. This method never blocks or raises."""
         now = self._clock.now()
         key = _build_event_key(emit)
         entry = self._entries.get(key)
@@ -213,7 +213,10 @@ class EventRecorder:
                     raise
 
     async def _increment_count(self, entry: _CachedEvent, emit: Emit) -> bool:
-        """Patch the count of the stored Event. Return False if the Event no longer exists."""
+        """Write the entry's count and last timestamp to its Event, and return whether the Event still exists.
+
+        If the Event was deleted, the entry is reset to a single occurrence.
+        """
         patch = {"count": entry.count, "lastTimestamp": format_rfc3339(entry.last_seen)}
         try:
             await self._select_client(emit).patch(EVENTS, _get_event_namespace(emit), entry.name, patch)

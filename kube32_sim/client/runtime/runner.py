@@ -154,9 +154,10 @@ class ControllerRunner:
             self._task = None
 
     def _mark_keys_dirty(self, event: Event) -> None:
-        """Mark the keys that an event affects as dirty.
+        """Mark the keys that a store event affects as dirty, and request a reconciliation pass.
 
-        Runs during the write, while both versions of the object are available. They may map to different keys.
+        Both the old and the new version of the object are mapped to keys, because their keys may differ. A sweeping
+        controller tracks its own keys, so it only gets the pass.
         """
         if event.heartbeat and not self._controller.handle_heartbeat(event):
             return
@@ -207,7 +208,7 @@ class ControllerRunner:
                 self._cancel_timer()
 
     def _on_timer(self) -> None:
-        """Wake the runner for the next pass, unless all due keys can be postponed."""
+        """Postpone the due keys that can wait, then wake the runner, or reset the timer if the next pass is later."""
         now = self._clock.now()
         if self._dirty_since is None:
             self._queue.postpone(now, self._controller.postpone_until)
@@ -218,7 +219,7 @@ class ControllerRunner:
             self._cancel_timer = self._clock.call_at(when, self._on_timer)
 
     def _compute_next_pass_time(self) -> float | None:
-        """Return the time of the next pass, or None if no key is dirty or queued."""
+        """Return the Unix time of the next pass, or None if no change is pending and no key is queued."""
         now = self._handle_clock_jump()
         changed, due = self._dirty_since, self._queue.next_due_time()
         times = [when for when in (changed, due) if when is not None]
@@ -331,5 +332,8 @@ class ControllerRunner:
 
 
 def _is_expected_error(error: ApiError) -> bool:
-    """Return whether an error is a routine race or a store outage, which the store logs itself."""
+    """Return whether an error needs no warning.
+
+    Conflict and NotFound result from routine races, and the store logs its own outages.
+    """
     return isinstance(error, StoreUnavailableError) or error.reason in ("Conflict", "NotFound")

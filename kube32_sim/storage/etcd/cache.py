@@ -50,9 +50,10 @@ class MissedEvent(NamedTuple):
 def compute_missed_events(
     cached: Mapping[ObjectKey, int], current: Mapping[ObjectKey, EtcdValue], since: int
 ) -> list[MissedEvent]:
-    """Reconstruct the events after revision `since` that turn the `cached` revisions into `current`.
+    """Reconstruct the events that the cache missed after revision `since`, in revision order.
 
-    The revisions of deletions are unknown, so each deletion gets a revision that no existing key uses.
+    `cached` holds the revision of each cached object, and `current` holds the objects that are now in etcd. The real
+    revisions of deletions are unknown, so each deletion gets a revision after `since` that no other returned event has.
     """
     written = [MissedEvent(new.revision, key, new.content) for key, new in current.items() if new.revision > since]
     used = {event.revision for event in written}
@@ -73,14 +74,17 @@ _DECODE_ERRORS = (ValueError, KeyError, TypeError, AttributeError)
 
 
 class _UntrackedDecodeCache(DecodeCache):
-    """Decode cache that does not track objects, for writes that may never be committed."""
+    """Decode cache for writes that may never be committed. It sets `stored.decoded` but holds no references."""
 
     def add(self, stored: StoredObject, obj: JsonObject) -> None:
         stored.decoded = obj
 
 
 class PendingWrite:
-    """An in-flight write to the etcd key `name`. The cache reuses `stored` instead of decoding the event."""
+    """An in-flight write to the etcd key `name`.
+
+    When etcd's watch reports this write, the cache reuses `stored` instead of decoding the value again.
+    """
 
     __slots__ = ("committed", "content", "name", "object_key", "stored")
 
@@ -157,7 +161,7 @@ class WatchCache(MemoryStore):
         self._apply_committed()
 
     def _iter_objects(self, kvs: Iterable[Message]) -> Iterable[tuple[ObjectKey, Message]]:
-        """Yield the entries that hold objects, and record the revisions of guard keys."""
+        """Yield (object key, etcd entry) for each API object in `kvs`, and record the revisions of guard keys."""
         for kv in kvs:
             if kv.key.startswith(self.keys.objects):
                 try:
@@ -288,7 +292,7 @@ class WatchCache(MemoryStore):
         return False
 
     async def wait_until(self, condition: Callable[[], bool], seconds: float) -> bool:
-        """Wait until an event makes `condition` true. Return false on timeout."""
+        """Wait until `condition()` is true, checking it after each cache update. Return false on timeout."""
         deadline = connection.now() + seconds
         while not condition():
             future = asyncio.get_running_loop().create_future()

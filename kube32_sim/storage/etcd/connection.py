@@ -29,7 +29,7 @@ def now() -> float:
 
 
 async def wait_with_timeout(future: asyncio.Future[None], seconds: float) -> bool:
-    """Wait for a future. On timeout, cancel it and return false."""
+    """Wait up to `seconds` of real time for a future, and return whether it completed. A timeout cancels it."""
 
     def on_timeout() -> None:
         future.cancel()
@@ -117,7 +117,7 @@ class EtcdConnection:
             await member.channel.close()
 
     def fail_over(self, failed: int) -> None:
-        """Send future requests to the next member, unless they no longer go to the member with index `failed`."""
+        """Switch to the next etcd member if the member with index `failed` is still the current one."""
         if self.current == failed:
             self.current = (failed + 1) % len(self._members)
 

@@ -18,9 +18,10 @@ from kube32_sim.storage.interface import StoreUnavailableError
 
 
 class GuardScope:
-    """The guard keys of an active block, with the revision at which each was last seen.
+    """The etcd guard keys of a `guard` or `invalidate_guards` block.
 
-    If `conditional` is false, writes update the keys without checking their revisions.
+    Each write in the block also rewrites the keys in `revisions`. If `conditional` is true, the write commits only if
+    each key still has the revision recorded there.
     """
 
     def __init__(self, revisions: dict[bytes, int], *, conditional: bool = True) -> None:
@@ -96,5 +97,5 @@ class GuardManager:
             _CURRENT_SCOPE.reset(token)
 
     def refresh(self, scope: GuardScope, names: Iterable[bytes] | None = None) -> None:
-        """Update a scope to the latest known guard revisions before a retry."""
+        """Set a scope's guard revisions to the latest known ones. If given, `names` replaces the scope's guard keys."""
         scope.revisions = {name: self.revisions.get(name, 0) for name in (scope.revisions if names is None else names)}

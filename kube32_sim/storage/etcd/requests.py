@@ -73,7 +73,7 @@ def get_key_value(response: Message, index: int) -> Message | None:
 
 
 def get_mod_revision(response: Message, index: int) -> int:
-    """Return the revision from a transaction's read at `index`, or 0 if the key is absent."""
+    """Return the `mod_revision` of the key that a transaction read at `index`, or 0 if the key is absent."""
     kv = get_key_value(response, index)
     return 0 if kv is None else int(kv.mod_revision)
 

@@ -173,7 +173,7 @@ class EtcdStore(WatchCache):
                 log.debug("etcd compaction failed: %s", error.message)
 
     async def _probe_commits(self) -> None:
-        """Periodically check that etcd can commit, because watches and reads still work when it is out of space.
+        """Periodically check that etcd can commit, because watches and reads still work on a full etcd.
 
         The probe's condition never holds, so it creates no revision. etcd still replicates it and checks its quota.
         """
@@ -347,9 +347,10 @@ class EtcdStore(WatchCache):
     async def _handle_conflict(
         self, name: bytes, object_key: ObjectKey, current: StoredObject | None, scope: GuardScope | None, term: str
     ) -> None:
-        """Find out which condition of a write failed, and wait for the cache to catch up.
+        """Find out which condition of a write failed, and wait for the cache to catch up so the caller can retry.
 
-        This is a separate request because conflicts are rare. If the cause has disappeared, the caller simply retries.
+        The keys are read in a separate request because conflicts are rare. An error is raised if a plain retry cannot
+        help: etcd has lost data, the leader's term has ended, or a guard key changed during a create.
         """
         guards = scope.revisions if scope is not None else {}
         txn = Transaction().get(self.keys.origin, with_value=True).get(self.keys.leader, with_value=True).get(name)
@@ -372,9 +373,10 @@ class EtcdStore(WatchCache):
             await self._sync_guards(scope, last, raise_conflict=current is None)
 
     async def _sync_guards(self, scope: GuardScope, latest: Mapping[bytes, int], *, raise_conflict: bool) -> None:
-        """Wait until the cache has seen the given guard revisions.
+        """Wait until the cache has seen the guard revisions in `latest`, and then refresh `scope`.
 
-        If they changed and `raise_conflict` is set, raise `TransactionConflictError` so that the caller starts over.
+        If `latest` differs from the scope's previous revisions and `raise_conflict` is set, raise
+        `TransactionConflictError` so that the caller starts over.
         """
         if latest == scope.revisions:
             return

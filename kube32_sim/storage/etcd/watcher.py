@@ -125,7 +125,7 @@ class EtcdWatcher:
         raise _WatchEndedError("etcd compacted the revision that the watch needs")
 
     async def _listen(self, stream: Any, position: int) -> None:
-        """Forward watch responses. Return if the next revision has been compacted."""
+        """Pass watch responses to `on_response`. Return only if etcd has compacted events that the watch needs."""
         while True:
             response = await stream.read()
             self._idle_checks = 0
@@ -143,7 +143,8 @@ class EtcdWatcher:
     async def _probe(self, stream: Any, timeout: asyncio.Timeout) -> None:
         """Send progress requests while the watch is idle, and expire `timeout` if etcd stays silent.
 
-        Count probes rather than seconds, as this process may stall too. Sending can block, so it has its own task.
+        Silence is measured in probe intervals rather than elapsed time, so that a pause of this process is not mistaken
+        for an etcd failure. Each request is sent from a separate task because sending can block.
         """
         self._idle_checks, request = 0, None
         try:
@@ -160,7 +161,10 @@ class EtcdWatcher:
         timeout.reschedule(asyncio.get_running_loop().time())
 
     async def _verify_history(self, position: int) -> None:
-        """Verify that etcd has lost no data. Use a linearizable read, because a single member may lag."""
+        """Raise `_WatchEndedError` if etcd's revision is below `position` or the stored cluster ID has changed.
+
+        The read is linearizable, so a lagging member is not mistaken for data loss.
+        """
         response = await self._connection.range(requests.build_key_request(self._keys.origin, with_value=True))
         revision = response.header.revision
         if revision < position:

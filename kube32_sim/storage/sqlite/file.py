@@ -34,10 +34,10 @@ PrivateCheck = Callable[[Mapping[str, bytes]], object]
 
 
 def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
-    """Verify or create a store file and return its identity. May raise `StoreError` or `OSError`.
+    """Verify or create a store file and return its (device, inode) pair. May raise `StoreError` or `OSError`.
 
-    Files in `open_files` are rejected without being opened. POSIX locks are per process, so they would not block a
-    second open, and closing any descriptor would release them.
+    A file in `open_files` is rejected without being opened. Its POSIX lock belongs to this process, so the lock would
+    not block a second open, and closing the second descriptor would release the lock.
     """
     if not path.parent.is_dir():
         raise StoreError(f"--store: directory {path.parent} does not exist; create it, or use another file")
@@ -244,7 +244,11 @@ class StoreFile:
         self.database.execute("DELETE FROM filler")
 
     def commit(self) -> None:
-        """Commit and sync to disk. Raise `FileMovedError` if a file was deleted, replaced or truncated."""
+        """Commit the transaction and sync it to disk.
+
+        Raise `FileMovedError` instead if the database or its WAL file was deleted, replaced or truncated since the
+        previous commit.
+        """
         for path, (identity, size) in self._sizes.items():
             _check_file_intact(path, identity, size)
         self.database.execute("COMMIT")

@@ -47,7 +47,7 @@ class JournaledStore(Protocol):
         """Handle events that have been committed."""
 
     def roll_back(self, events: Sequence[Event], private: Iterable[str]) -> None:
-        """Revert the most recent events and the named private values after a failed commit."""
+        """Revert `events`, which are the store's latest, and discard the named private values after a failed commit."""
 
 
 @dataclass(slots=True)
@@ -81,7 +81,11 @@ class Journal:
         self._cancel_retry: Callable[[], object] | None = None
 
     def ensure_writable(self) -> None:
-        """Apply backpressure before a write. Raise `StoreUnavailableError` if the file is unwritable."""
+        """Raise `StoreUnavailableError` if the store cannot accept a write.
+
+        If too many writes are queued, block the event loop until the current commit finishes. This limit does not apply
+        inside an `atomic` block.
+        """
         if self.health_error or self._atomic_error:
             raise StoreUnavailableError(self.health_error or self._atomic_error)
         batch = self._next

@@ -108,7 +108,7 @@ class Ledger:
         self._bases[base.revision] = entry._replace(heartbeat_count=entry.heartbeat_count + 1)
 
     def retain(self, stored: StoredObject) -> None:
-        """Mark a loaded row as needed by a current object or a retained event."""
+        """Mark a loaded row as still in use, so that it is not deleted with the last heartbeat that refers to it."""
         entry = self._bases.get(stored.revision)
         if entry is not None:
             self._bases[stored.revision] = entry._replace(released=False)
