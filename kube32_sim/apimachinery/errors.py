@@ -60,7 +60,11 @@ _error_collector: ContextVar[_ErrorCollector | None] = ContextVar("error_collect
 
 
 def collect_field_errors(validate: Callable[[], list[FieldError]]) -> list[FieldError]:
-    """Run `validate` and return its errors. If it reaches an error limit, stop it and append a notice."""
+    """Run `validate` and return its field errors.
+
+    If the errors reach the limit on their number or total size, validation is aborted. The result is then the errors so
+    far, followed by a "Too many errors" entry.
+    """
     collector = _ErrorCollector()
     token = _error_collector.set(collector)
     try:
@@ -225,7 +229,7 @@ def unauthorized() -> ApiError:
 
 
 def forbidden(group: str, plural: str, name: str, message: str) -> ApiError:
-    """Return a 403. `message` is the text after `PLURAL "NAME" is forbidden: `."""
+    """Return a 403 with the text `PLURAL "NAME" is forbidden: MESSAGE`, or only `message` if `plural` is empty."""
     subject = f'{qualify_resource(group, plural)} "{name}"' if name else qualify_resource(group, plural)
     text = f"{subject} is forbidden: {message}" if plural else message
     return ApiError(403, "Forbidden", text, _build_status_details(group, plural, name))

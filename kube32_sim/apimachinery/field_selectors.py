@@ -41,7 +41,10 @@ class FieldSelector:
         return next((r.value for r in self.requirements if r.path == path and r.op == "="), None)
 
     def without(self, path: str) -> FieldSelector:
-        """Return a copy without the equality requirement on `path`, for use after an index lookup."""
+        """Return a copy without the requirement that `path` equals `required_value(path)`.
+
+        Use this after an index lookup has already satisfied that requirement.
+        """
         satisfied = (path, "=", self.required_value(path))
         return FieldSelector(requirement for requirement in self.requirements if requirement != satisfied)
 

@@ -52,7 +52,7 @@ def is_limit_optional(resource: str) -> bool:
 
 
 def omits_probe_handler(container: JsonObject, kind: str) -> bool:
-    """Return whether a container has a `wasm://` image and a probe of this kind without a handler."""
+    """Return whether a container has a `wasm://` image and its probe `kind`, such as livenessProbe, has no handler."""
     return (
         kind in container
         and container.get("image", "").startswith("wasm://")

@@ -15,7 +15,7 @@ def object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
 
 
 def parse_revision(resource_version: str) -> int | None:
-    """Return an object's resourceVersion as a uint64: 0 if it is empty, None if it is not such a number."""
+    """Parse a resourceVersion as a uint64. Return 0 for an empty string, or None for an invalid one."""
     digits = resource_version.lstrip("0") or "0"
     if len(digits) <= 20 and digits.isascii() and digits.isdigit() and (revision := int(digits)) < 1 << 64:
         return revision
@@ -117,7 +117,10 @@ def get_managed_fields(obj: JsonObject | None) -> Any:
 
 
 def set_condition(status: JsonObject, condition: JsonObject) -> None:
-    """Add or replace a condition, preserving lastTransitionTime if its status is unchanged."""
+    """Add a condition to `status` in place, replacing any existing condition of the same type.
+
+    The existing lastTransitionTime is preserved if the condition's `status` value has not changed.
+    """
     conditions = status["conditions"] = list(status.get("conditions") or ())
     for index, old in enumerate(conditions):
         if old.get("type") == condition["type"]:

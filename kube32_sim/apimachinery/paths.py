@@ -83,7 +83,7 @@ def parse_query(raw: str) -> Query:
 
 
 def parse_bool_param(values: Sequence[str] | None) -> bool:
-    """Parse a boolean parameter as Kubernetes does: any value except `false` or `0` is true."""
+    """Return whether a query parameter is present with a first value other than `0` or `false` (in any case)."""
     return bool(values) and values[0].lower() not in _FALSE  # type: ignore[index]
 
 
@@ -187,7 +187,7 @@ def is_board_upload(resource_type: ResourceType, info: RequestInfo) -> bool:
 
 
 def _check_name(info: RequestInfo) -> None:
-    """Reject object names that kube-apiserver's storage layer rejects, including an empty path segment."""
+    """Raise a 400 if the object name is `.` or `..`, contains `%`, or is missing before a subresource."""
     reason = ""
     if info.subresource and not info.name:
         raise bad_request("name must be provided")
@@ -235,9 +235,10 @@ def _is_verb_allowed(resource_type: ResourceType, info: RequestInfo, all_namespa
 
 
 def uses_plain_text_not_found(table: ResourceTable, info: RequestInfo) -> bool:
-    """Return whether upstream responds with plain-text `404 page not found` instead of a Status.
+    """Return whether upstream's 404 for this path is the plain text `404 page not found` instead of a Status.
 
-    This applies outside the API, and outside the built-in groups if no CRD serves the version, plural and scope.
+    Plain text is used for paths outside `/api` and `/apis`. It is also used in API groups that are not built in, if no
+    CRD serves the requested version, plural and scope.
     """
     if info.prefix != "apis":
         return info.prefix != "api"

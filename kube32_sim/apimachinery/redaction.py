@@ -29,12 +29,12 @@ def is_sensitive_path(path: str) -> bool:
 
 
 def redact_message(reason: str) -> str:
-    """Remove quoted input from a parser or type error message."""
+    """Remove the client's input from the `unknown anchor '...'` and `, got ...` parts of an error message."""
     return _QUOTED.sub(lambda match: f"{match[1]}" if match[1] else f"{match[2]} another value", reason)
 
 
 def redact_patch_error(error: ApiError) -> ApiError:
-    """Replace a 400 error, which may quote the patch, with a redacted one."""
+    """Return a redacted replacement for a 400 error, which may quote the patch. Return other errors unchanged."""
     return errors.bad_request(f"the patch cannot be applied: {REDACTED}") if error.code == 400 else error
 
 

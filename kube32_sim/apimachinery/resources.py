@@ -89,7 +89,7 @@ class CustomSchema(Protocol):
         """Prune and default an object that was stored under an earlier schema."""
 
     def with_version_marker(self, obj: JsonObject) -> JsonObject:
-        """Return an object to store, with this version as its apiVersion if the CRD has a conversion webhook."""
+        """Return the object to store. If the CRD has a conversion webhook, its apiVersion is set to this version."""
 
 
 class WebhookConverter(Protocol):
@@ -159,7 +159,10 @@ class ResourceType:
 
 
 def _strip_schema(resource_type: ResourceType) -> ResourceType:
-    """Return a lightweight version of a removed type that does not reference its CRD's schema."""
+    """Return a stand-in for a removed or unknown resource type that has no references to a CRD's schema.
+
+    Built-in types are returned unchanged.
+    """
     if resource_type.custom is None and resource_type.strategy is not None:
         return resource_type
     from kube32_sim.apimachinery.strategy import Strategy
@@ -207,7 +210,7 @@ class ResourceTable:
         self.generation += 1
 
     def copy(self) -> ResourceTable:
-        """Return a table with the same types and generation, which later changes to this one do not affect."""
+        """Return an independent copy of the table, with the same resource types and generation."""
         other = ResourceTable()
         vars(other).update({name: copy(value) for name, value in vars(self).items()})
         return other

@@ -115,7 +115,10 @@ class Strategy:
         """
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
-        """Reset the fields that clients cannot set: the status, if it is a subresource, and the generation."""
+        """Initialize the fields of a new object that clients cannot set.
+
+        The status is reset if the type has a status subresource. The generation is set to 1 if the type tracks it.
+        """
         if context.resource_type.subresource("status") is not None:
             self.reset_status(obj)
         if context.resource_type.generation:
@@ -126,7 +129,11 @@ class Strategy:
         obj["status"] = {}
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """Preserve the old status if it is a subresource, and increment the generation if the spec changed."""
+        """Restore the fields that clients cannot change in an update.
+
+        The old status is kept if the type has a status subresource. The old generation is kept too, and is incremented
+        if the type tracks generations and the result of `spec_of` has changed.
+        """
         if context.resource_type.subresource("status") is not None:
             if "status" in old:
                 obj["status"] = old["status"]
@@ -170,7 +177,7 @@ class Strategy:
         return validate_dns1123_subdomain(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        """Return the field errors of a new object, excluding its metadata."""
+        """Return the field errors of a new object. Its metadata is validated separately."""
         return []
 
     def hides_metadata_errors(self, context: WriteContext) -> bool:

@@ -24,7 +24,10 @@ RowTemplate = tuple[Any, ...]
 
 @dataclass(frozen=True, slots=True)
 class Age:
-    """A cell that shows the time elapsed `since` an RFC 3339 timestamp, between `before` and `after`."""
+    """A cell that shows the time elapsed since the RFC 3339 timestamp `since`.
+
+    `before` and `after` are literal text to print before and after the age.
+    """
 
     since: str
     before: str = ""

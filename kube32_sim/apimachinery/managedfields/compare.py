@@ -89,7 +89,10 @@ def get_child_shape(shape: Shape, name: str) -> Shape:
 
 
 def collect_fields(shape: Shape, value: Any) -> FieldSet:
-    """Return the field set node for an added or removed value, including all of its children."""
+    """Return a field set node that contains a value and all of its descendants.
+
+    An atomic or empty value produces a leaf node, which is an empty dict.
+    """
     if not value:
         return EMPTY_SET
     kind = get_effective_kind(shape, value)
@@ -210,7 +213,7 @@ def _record_type_change(shape: Shape, element: str, old: Any, new: Any, changed:
 
 
 def to_field_set(shape: Shape, value: Any) -> FieldSet:
-    """Return the set of fields that an applied list or map specifies."""
+    """Return the set of fields that are specified in a list or map from an apply configuration."""
     result: FieldSet = {}
     if isinstance(value, dict):
         for name, item in value.items():

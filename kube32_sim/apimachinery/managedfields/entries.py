@@ -118,7 +118,10 @@ def sort_fields(owners: ManagedFields) -> ManagedFields:
 
 
 def cap_update_managers(owners: ManagedFields) -> ManagedFields:
-    """Enforce `MAX_UPDATE_MANAGERS` by merging the oldest Update entries of each API version."""
+    """Return the ownership with the oldest Update entries merged, if there are more than `MAX_UPDATE_MANAGERS`.
+
+    Entries are merged into one `ancient-changes` entry per API version, so the result can still exceed the limit.
+    """
     if len(owners) <= MAX_UPDATE_MANAGERS:
         return owners
     updaters = [manager for manager in owners if manager.operation == UPDATE]

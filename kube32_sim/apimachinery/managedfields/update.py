@@ -91,7 +91,7 @@ _RESET_FIELDS: dict[tuple[tuple[str, str], str], FieldSet] = {
 
 
 class FieldFilter(NamedTuple):
-    """The fields that a write can own: those outside `exclude`."""
+    """Filter that removes the fields in `exclude`, which a write must not own, from a field set."""
 
     exclude: FieldSet
 
@@ -219,14 +219,17 @@ def revoke_ownership(
 
 
 def track_create(write: ManagedWrite, specified: FieldSet) -> ManagedFields:
-    """Return the ownership of a new object, whose creator owns the fields that it specified."""
+    """Return the field ownership of a new object. The creator owns the `specified` fields that pass the filter."""
     fields = write.field_filter.apply(specified)
     writer = Manager(write.manager, UPDATE, write.version, write.subresource)
     return {writer: VersionedSet(fields, write.version, write.now)} if fields else {}
 
 
 def track_update(write: ManagedWrite, owners: ManagedFields, old: JsonObject, new: JsonObject) -> ManagedFields:
-    """Return the ownership after an update. Both objects are in the request's version, without managedFields."""
+    """Return the field ownership after an update from `old` to `new`.
+
+    Both objects must be in the request's API version and have no managedFields.
+    """
     diffs = diff_versions(write, owners, old, new)
     changed, removed = diffs[write.version] or ({}, {})
     if not (changed or removed) and all(diff is not None and not any(diff) for diff in diffs.values()):

@@ -21,7 +21,10 @@ MAX_COPY_BYTES = 3 * 2**20
 
 
 class PatchNotApplicableError(ApiError):
-    """A 422 for a patch that cannot be applied. As upstream, `detail` is not sent to the client."""
+    """A 422 for a patch that cannot be applied.
+
+    As upstream, the message is generic. The specific reason is in `detail`, which is not part of the Status.
+    """
 
     def __init__(self, reason: str = "") -> None:
         super().__init__(422, "Invalid", "the server rejected our request due to an error in our request", {})
@@ -100,7 +103,10 @@ def _parse_index(name: str, length: int) -> int:
 
 
 def get_member(container: Any, name: str) -> Any:
-    """Return a list item or an object member. A missing member yields None."""
+    """Return the list item or object member that a JSON Pointer segment names.
+
+    A missing object member yields None. An invalid list index raises `_OperationError`.
+    """
     if isinstance(container, dict):
         return container.get(name)
     return container[_parse_index(name, len(container))]

@@ -119,7 +119,10 @@ def _parse_patch_meta(field_schema: JsonObject) -> PatchMeta:
 
 
 def apply_strategic_merge_patch(obj: JsonObject, patch: Any, schema_key: str) -> JsonObject:
-    """Return a patched copy of `obj`, using the definition `schema_key`. Raise a 400 or 422 on failure."""
+    """Return the result of applying a strategic merge patch to `obj`, which is not modified.
+
+    `schema_key` names the object's OpenAPI definition. Raise a 400 or 422 `ApiError` if the patch is invalid.
+    """
     if patch is None:
         return obj
     if not isinstance(patch, dict):
@@ -239,7 +242,11 @@ def strip_directives(value: Any) -> tuple[bool, Any]:
 
 
 def merge_list(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[Any]:
-    """Merge objects by merge key and scalars as a set, or return `patch` if the list is not mergeable."""
+    """Return the result of patching the list `current` with the list `patch`.
+
+    If the field has the `merge` strategy, objects are matched by merge key and scalars are merged as a set. Otherwise,
+    `patch` replaces the list.
+    """
     if not meta.merge or not (current or patch):
         return patch if not meta.merge else current
     if _infer_element_type(current, patch) is not dict:

@@ -44,7 +44,10 @@ def loads(data: bytes) -> Any:
 
 
 def loads_exact(data: bytes) -> Any:
-    """Parse JSON, using `ExactNumber` for non-int64 numbers and merging duplicate objects as Go does."""
+    """Parse JSON, preserving the source text of every number that is not an int64 as an `ExactNumber`.
+
+    As in Go, if a key is repeated and both of its values are objects, they are merged.
+    """
     return _loads_slow(data, ExactNumber, merge_pairs)
 
 
@@ -110,7 +113,11 @@ class _ObjectPairs(list[tuple[str, Any]]):
 
 
 def index_paths(data: bytes) -> tuple[dict[str, int], dict[str, int]]:
-    """Return two maps from field path to document position: first occurrences, and duplicates."""
+    """Return the positions of a JSON document's fields as two maps keyed by field path.
+
+    The first map holds the first occurrence of each field, and the second holds the first repetition of each duplicate
+    field. Positions are sequence numbers in document order, not byte offsets.
+    """
     first: dict[str, int] = {}
     duplicates: dict[str, int] = {}
     _record_paths(_loads_slow(data, float, _ObjectPairs), "", first, duplicates)

@@ -79,7 +79,7 @@ def _parse_quality(text: str) -> float:
 
 
 def _precedes(clause: _AcceptClause, other: _AcceptClause) -> bool:
-    """Return whether an Accept clause sorts before `other`, by having a higher quality or fewer wildcards.
+    """Return whether `clause` has a higher quality than `other`, or names a type or subtype for which `other` has `*`.
 
     As upstream, this is not a strict ordering, so the final order depends on the sort algorithm.
     """
@@ -274,7 +274,10 @@ def negotiate_discovery(accept: str, *, aggregated: bool, routed: bool = True) -
 
 
 def check_transform(accepted: NegotiatedFormat, resource_type: ResourceType, *, is_list: bool) -> None:
-    """Raise a 406 if PartialObjectMetadata is requested for a list, or its list form for a single object."""
+    """Raise a 406 if the requested metadata-only form does not fit the response.
+
+    PartialObjectMetadata requires a single object, and PartialObjectMetadataList requires a list.
+    """
     if accepted.form == "partial" and is_list:
         detail = (
             f"PartialObjectMetadata, but the requested object is a list (*{_internal_type_name(resource_type)}List)"

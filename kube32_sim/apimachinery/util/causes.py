@@ -93,6 +93,6 @@ def record_placement(pod: JsonObject, placement: Placement) -> None:
 def pop_placement(uid: str) -> Placement | None:
     """Remove and return the placement that this task recorded for a pod, or None if there is none.
 
-    This also releases it from the tasks and timers that have copied the context.
+    The placement is also removed from the contexts that other tasks and timers have copied from this task.
     """
     return _CURRENT_PLACEMENT.get({}).pop(uid, None)

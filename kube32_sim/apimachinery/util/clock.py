@@ -290,9 +290,10 @@ class Clock(ABC):
 
     @abstractmethod
     async def step(self, until: float) -> bool:
-        """Fire the next timer that is due by `until`, and return whether there was one.
+        """Move toward the time `until` by one step, and return False if there was nothing left to wait for.
 
-        A real clock sleeps briefly instead, and returns False once `until` has passed.
+        A virtual clock fires the next timer that is due by `until`, or advances to `until` and returns False if there
+        is none. A real clock sleeps briefly, or returns False if `until` has passed.
         """
 
     def signal(self) -> Signal:
@@ -381,7 +382,10 @@ class VirtualClock(Clock):
         return self._now
 
     def jump_forward(self, now: float) -> None:
-        """Jump to `now` without firing timers, as after a suspend. Overdue timers fire on the next advance."""
+        """Move the clock to `now` without firing timers, unless `now` is in the past.
+
+        Timers that become overdue fire on the next advance.
+        """
         self._now = max(self._now, round_to_micros(now))
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:

@@ -31,7 +31,10 @@ class IdGenerator:
         self._random = random.Random(f"{self._random.getrandbits(64)} and {marker}")
 
     def fork(self, label: str) -> IdGenerator:
-        """Derive an independent generator from `label`, without affecting a seeded parent's sequence."""
+        """Return an independent generator whose seed is derived from this generator's seed and `label`.
+
+        If this generator was given a seed, forking does not change the values that it produces.
+        """
         if not self._origin:
             self._origin = str(self._random.getrandbits(64))
         child = IdGenerator(0)

@@ -13,7 +13,7 @@ WRITES_PER_ITERATION = 8  # about 2 ms of work
 class WriteThrottle:
     """Limit on the writes started per event loop iteration, so that a burst of writes cannot starve reads.
 
-    The loop runs all ready tasks before it polls for I/O, so 200 writes would delay new requests by about 100 ms.
+    The loop runs all ready tasks before it polls for I/O, so without a limit new requests wait for the whole burst.
     """
 
     def __init__(self, limit: int = WRITES_PER_ITERATION) -> None:
@@ -34,7 +34,7 @@ class WriteThrottle:
         await waiter
 
     async def wait_for_batch(self) -> None:
-        """Let the other writes of this iteration run, if any were admitted, before the caller sends its response.
+        """Yield to the event loop once if several writes were admitted in this iteration. Call this before responding.
 
         Processing several writes and then sending their responses takes about 10% less CPU time than alternating.
         """

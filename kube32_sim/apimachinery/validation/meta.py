@@ -50,7 +50,7 @@ _OWNER_KEYS = ("apiVersion", "kind", "name", "uid", "controller", "blockOwnerDel
 _BANNED_OWNERS = frozenset((("v1", "Event"),))
 _IMMUTABLE_FIELDS = ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds")
 _CHECKED_FIELDS = (*_IMMUTABLE_FIELDS, "generateName", "labels", "annotations", "ownerReferences", "finalizers")
-"""Update validation is skipped if none of these fields changed."""
+"""Metadata update validation is skipped if none of these fields changed and the generation did not decrease."""
 
 
 _RESOURCES_BY_PASSES = {
@@ -98,7 +98,7 @@ def validate_object_metadata(
 
 
 def validate_template_metadata(metadata: JsonObject, path: str) -> list[FieldError]:
-    """Validate a template's labels and annotations. As upstream, error paths omit `metadata`."""
+    """Validate the labels and annotations in `metadata`, reporting errors at `PATH.labels` and `PATH.annotations`."""
     errors: list[FieldError] = []
     if labels := metadata.get("labels"):
         errors += validate_labels(labels, f"{path}.labels")
@@ -234,7 +234,10 @@ def validate_finalizers(finalizers: Sequence[str], path: str) -> list[FieldError
 
 
 def validate_finalizer_names(finalizers: Sequence[str], resource_type: ResourceInfo, path: str) -> list[FieldError]:
-    """Require standard or domain-qualified finalizers, for the resource types where upstream does."""
+    """Return an error for each finalizer that is neither a standard name nor domain-qualified.
+
+    As upstream, custom resources, core Events and the groups in `_ANY_FINALIZER_GROUPS` are exempt.
+    """
     if (
         resource_type.custom is not None
         or resource_type.group in _ANY_FINALIZER_GROUPS
@@ -250,7 +253,10 @@ def validate_finalizer_names(finalizers: Sequence[str], resource_type: ResourceI
 
 
 def collect_finalizer_warnings(new: JsonObject, old: JsonObject) -> list[str]:
-    """Warn about finalizers added to the metadata that are neither standard nor domain-qualified."""
+    """Return a warning for each added finalizer that is not a standard name and has no `/`.
+
+    `new` and `old` are the object's metadata after and before the write.
+    """
     added = set(new.get("finalizers") or ()).difference(old.get("finalizers") or (), _STANDARD_FINALIZERS)
     return [
         f"metadata.finalizers: {go_value(name)}: prefer a domain-qualified finalizer name "

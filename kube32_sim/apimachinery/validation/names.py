@@ -150,7 +150,7 @@ def validate_dns1035_label(value: str, *, prefix: bool = False) -> list[str]:
 
 
 def validate_path_segment(value: str, *, prefix: bool = False) -> list[str]:
-    """Validate a name that only has to be a safe URL path segment, such as that of an RBAC object."""
+    """Validate a name whose only requirement is to be a safe URL path segment. RBAC objects have such names."""
     if not prefix and value in (".", ".."):
         return [f"may not be '{value}'"]
     return [f"may not contain '{part}'" for part in ("/", "%") if part in value]

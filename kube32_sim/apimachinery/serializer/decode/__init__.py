@@ -82,7 +82,10 @@ def _decode_slow(value: Any, schema_key: str, exact: bool, decoder: DiagnosticDe
 def decode(
     value: Any, schema_key: str, go_kind: str, version: str = "v1", *, lenient: bool = False
 ) -> tuple[JsonObject, list[str]]:
-    """Decode like `decode_value`, but raise errors as a 400 `ApiError`. `version` is the apiVersion."""
+    """Decode like `decode_value`, but raise a 400 `ApiError` instead of a `DecodeError`.
+
+    The kind `go_kind` and the apiVersion `version` are used only in the error message.
+    """
     try:
         return decode_value(value, schema_key, lenient=lenient)
     except DecodeError as error:

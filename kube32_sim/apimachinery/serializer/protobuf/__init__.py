@@ -84,7 +84,10 @@ def serialize(message: str, obj: JsonObject) -> bytes:
 
 
 def encode_event(kind: str, obj: bytes) -> bytes:
-    """Wrap an encoded object in a WatchEvent, prefixed with its four-byte length."""
+    """Encode a WatchEvent of type `kind`, such as ADDED, around an encoded object.
+
+    The result starts with the length of the event as four big-endian bytes.
+    """
     from kube32_sim.apimachinery.serializer.protobuf.messages import META, get_message_class
 
     event: Any = get_message_class(f"{META}.WatchEvent")()

@@ -87,7 +87,10 @@ def _build_field_reader(field: Field) -> tuple[str | None, Reader]:
 
 
 def _check_item_limit(items: Any) -> Any:
-    """Reject oversized lists. An empty message takes two bytes, so a 3 MB body could hold 1.5 million."""
+    """Return `items`, or raise ValueError if there are more than `MAX_VALUES` of them.
+
+    An empty message takes only two bytes, so a 3 MB body could otherwise hold 1.5 million items.
+    """
     if len(items) > MAX_VALUES:
         raise ValueError(f"a repeated protobuf field contains more than {MAX_VALUES} values")
     return items
@@ -98,7 +101,10 @@ def _identity(value: Any) -> Any:
 
 
 def _read_double(value: float) -> float | int:
-    """Convert whole numbers to int, because Go serializes them without a fraction."""
+    """Return a double as a JSON number, or raise ValueError if it is not finite.
+
+    Whole numbers below 2**53 in magnitude become ints, because Go serializes them without a fraction.
+    """
     if not math.isfinite(value):
         raise ValueError(f"unsupported value: {value}")
     return int(value) if value.is_integer() and abs(value) < 2**53 else value

@@ -10,7 +10,10 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 class ListEncoder:
-    """Incremental list encoder. `head` is the list without its items; an unknown kind raises ValueError."""
+    """Encoder that converts a Kubernetes list to protobuf one item at a time.
+
+    `head` is the list object without its items. The constructor raises ValueError if the list's kind is unknown.
+    """
 
     def __init__(self, head: JsonObject) -> None:
         self._api_version = head.get("apiVersion", "")

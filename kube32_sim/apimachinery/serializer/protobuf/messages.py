@@ -160,7 +160,10 @@ def get_message_class(message: str) -> type[Message]:
 
 
 class _DescriptorRegistry:
-    """A descriptor pool that adds one file per requested kind, containing the messages that are still missing."""
+    """A protobuf descriptor pool that is filled on demand.
+
+    Each call to `describe` adds a message and those of its dependencies that are not yet in the pool.
+    """
 
     def __init__(self) -> None:
         from google.protobuf.descriptor_pool import DescriptorPool

@@ -114,7 +114,10 @@ def validate(
 
 
 def check_quota(obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    """Enforce ResourceQuotas. Callers repeat this step if other writes may have occurred since `validate`."""
+    """Raise a 403 ApiError if quota enforcement is enabled and the write would exceed a ResourceQuota.
+
+    `validate` includes this check. Callers repeat it if other writes may have occurred since then.
+    """
     if config.resource_quota and context.resource_type.namespaced:
         quota.check(obj, old, context, by_status=config.quota_by_status, recount=config.quota_recount)
 

@@ -26,7 +26,11 @@ _EXEMPT_KINDS = frozenset(("LocalSubjectAccessReview", "Binding"))
 
 
 def check_namespace(verb: str, obj: JsonObject, context: WriteContext, *, required: bool = True) -> None:
-    """Reject a create with 404 if the namespace is missing but `required`, or with 403 if it is terminating."""
+    """Reject the creation of a namespaced object in a terminating or missing namespace.
+
+    A terminating namespace raises a 403. A missing one raises a 404 only if `required` is true. The kinds in
+    `_EXEMPT_KINDS` are not checked.
+    """
     if verb != "create" or not context.resource_type.namespaced or context.resource_type.kind in _EXEMPT_KINDS:
         return
     namespace = context.cluster.get(NAMESPACES, "", context.namespace)

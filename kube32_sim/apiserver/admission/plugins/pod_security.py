@@ -353,9 +353,9 @@ POD_TEMPLATE_PATHS = {
 
 
 def _get_policy(context: WriteContext, mode: str) -> tuple[str, str]:
-    """Return the namespace's (level, version) for a mode, or empty strings if it has no restrictions.
+    """Return the Pod Security (level, version) that the request's namespace sets for `mode`.
 
-    The `warn` mode defaults to the enforced level.
+    Both strings are empty unless the level is baseline or restricted. The `warn` mode defaults to the enforced level.
     """
     namespace = context.cluster.get(NAMESPACES, "", context.namespace)
     labels = ((namespace or {}).get("metadata") or {}).get("labels") or {}
@@ -389,7 +389,7 @@ def validate(obj: JsonObject, context: WriteContext) -> None:
 
 
 def is_significant_update(new: JsonObject, old: JsonObject) -> bool:
-    """Return whether a pod update must be checked again because its containers or images changed."""
+    """Return whether a pod update adds or removes a container or changes an image, and so must be checked again."""
     return any(
         [container.get("image") for container in new["spec"].get(field) or ()]
         != [container.get("image") for container in old["spec"].get(field) or ()]
@@ -423,7 +423,11 @@ def validate_namespace(obj: JsonObject, old: JsonObject | None, context: WriteCo
 
 
 def collect_namespace_warnings(obj: JsonObject, old: JsonObject, context: WriteContext) -> list[str]:
-    """Return warnings about existing pods that violate a namespace's new enforced level, grouped by reason."""
+    """Return warnings about the existing pods that violate a namespace's new enforced level.
+
+    Pods with the same violations share a warning. Pods are checked only if the update tightens the enforced level or
+    changes the enforced version.
+    """
     labels, old_labels = _get_security_labels(obj), _get_security_labels(old)
     level, old_level = (source.get(f"{_LABEL_PREFIX}enforce", "privileged") for source in (labels, old_labels))
     version, old_version = (source.get(f"{_LABEL_PREFIX}enforce-version", "latest") for source in (labels, old_labels))

@@ -63,7 +63,11 @@ def check(
 
 
 def is_charged_update(group_resource: GroupResource, subresource: str, obj: JsonObject, old: JsonObject) -> bool:
-    """Return whether quotas apply to an update. Giving a pod a deadline moves it into the Terminating scope."""
+    """Return whether an update must be checked against quotas.
+
+    This is true for updates of Services and PersistentVolumeClaims, for pod resizes, and for adding
+    activeDeadlineSeconds to a pod, which moves the pod into the Terminating scope.
+    """
     if subresource:
         return subresource == "resize"
     if group_resource == PODS:

@@ -14,7 +14,7 @@ RUNTIME_CLASSES = ("node.k8s.io", "runtimeclasses")
 
 
 def _get_runtime_class(obj: JsonObject, context: WriteContext) -> JsonObject:
-    """Return the pod's RuntimeClass, or {} if it names none. Raise a 403 ApiError if it does not exist."""
+    """Return the pod's RuntimeClass, or {} if the pod names none. Raise a 403 ApiError if the class is missing."""
     name = obj["spec"].get("runtimeClassName")
     if name is None:
         return {}

@@ -36,7 +36,10 @@ def add_protection_finalizer(
 def set_default_storage_class(
     verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> None:
-    """Set the default StorageClass on a new claim that omits it. An empty class name is left unchanged."""
+    """Set the default StorageClass, if there is one, on a new claim that does not specify a class.
+
+    An explicit empty storageClassName, or the beta storage class annotation, counts as specifying a class.
+    """
     annotations = obj["metadata"].get("annotations") or {}
     if verb != "create" or "storageClassName" in obj["spec"] or BETA_STORAGE_CLASS_ANNOTATION in annotations:
         return

@@ -11,7 +11,7 @@ UNREACHABLE = "node.kubernetes.io/unreachable"
 
 
 def tolerates_no_execute(tolerations: list[JsonObject], key: str) -> bool:
-    """Return whether any toleration matches `key` and the NoExecute effect, regardless of its value."""
+    """Return whether any toleration matches the taint key `key` and the NoExecute effect. Values are ignored."""
     return any(
         toleration.get("key", "") in ("", key) and toleration.get("effect", "") in ("", "NoExecute")
         for toleration in tolerations

@@ -175,7 +175,10 @@ PolicyWithBindings = tuple[Policy, Sequence[Binding]]
 def find_invocations(
     policies: Iterable[PolicyWithBindings], request: AdmissionRequest, equivalents: EquivalentResourceMapper
 ) -> Iterator[Invocation | PolicyFailure]:
-    """Yield an Invocation per matching policy, binding and parameter, or a PolicyFailure if misconfigured."""
+    """Yield an Invocation for each combination of policy, binding and parameter object that matches the request.
+
+    A PolicyFailure is yielded instead for a policy or binding whose matching or parameter lookup fails.
+    """
     for policy, bindings in policies:
         try:
             resource_type = policy.matcher.find_matching_type(request, equivalents, request.cluster)

@@ -252,7 +252,10 @@ def _apply_mutation(
 
 
 def _is_too_large(patch: Any) -> bool:
-    """Return whether a patch is too large or too deep to apply. Shared parts make such a patch cheap to compute."""
+    """Return whether a patch is too large or too deeply nested to apply.
+
+    The CEL cost limit does not prevent this, because an expression can cheaply reference one value many times.
+    """
     size, pending = 0, [(patch, 0)]
     while pending:
         value, depth = pending.pop()

@@ -156,7 +156,10 @@ class Dispatcher:
     async def _match(
         self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations
     ) -> ResourceType | None:
-        """Return the resource type to convert the request to, or None if the webhook does not match."""
+        """Return the resource type under which a webhook matches the request, or None if it does not match.
+
+        Raise a 403 ApiError if the matchConditions cannot be evaluated and the failurePolicy is Fail.
+        """
         resource_type = hook.matcher.find_matching_type(request, hooks.equivalents, self._cluster)
         if resource_type is None or hook.conditions is None:
             return resource_type
@@ -221,7 +224,10 @@ def _apply_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
 
 
 def _merge_results(results: Iterable[Sequence[str] | BaseException]) -> list[str]:
-    """Return all warnings, or raise the first error with the warnings attached."""
+    """Return the combined warnings of the validating webhook calls, or raise the first error among the results.
+
+    If that error is an ApiError, the combined warnings are attached to it.
+    """
     warnings: list[str] = []
     first_error: BaseException | None = None
     for result in results:
