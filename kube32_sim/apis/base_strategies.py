@@ -26,7 +26,10 @@ def reset_non_status_fields(obj: JsonObject, old: JsonObject, *metadata_keys: st
 
 
 class SpecStrategy(Strategy):
-    """Strategy for a kind that always has a spec and whose status updates may also change metadata."""
+    """Base strategy for kinds that have a spec. Defaulting adds an empty spec if it is missing.
+
+    A status update may also change metadata, except for the generation and the keys in `status_reset_metadata`.
+    """
 
     # Status fields that are set to 0 on create.
     counters: tuple[str, ...] = ()

@@ -357,7 +357,7 @@ def build_builtin_table() -> ResourceTable:
 
 
 def enable_leniency(table: ResourceTable) -> None:
-    """Enable kube32's relaxed validation and write behavior for the types that its kubelet and client write."""
+    """Replace the resource types in `_LENIENT_KINDS` with variants that use kube32's relaxed write rules."""
     for resource_type in _get_lenient_resource_types():
         table.replace(resource_type)
 

@@ -62,7 +62,10 @@ _CONVERSIONS: dict[tuple[str, str, str], tuple[Conversion, Conversion]] = {
 
 
 def from_storage_version(resource_type: ResourceType, stored: JsonObject) -> JsonObject:
-    """Convert a stored object to the version of `resource_type`. May return the same object."""
+    """Convert a stored object to the version of `resource_type`. The result may be `stored` itself.
+
+    Conversion webhooks are not called; see `convert_by_webhook`.
+    """
     if resource_type.custom is not None:
         return resource_type.custom.from_storage(stored)
     conversions = _CONVERSIONS.get((resource_type.group, resource_type.version, resource_type.kind))
@@ -70,7 +73,10 @@ def from_storage_version(resource_type: ResourceType, stored: JsonObject) -> Jso
 
 
 def to_storage_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-    """Convert a built-in object from the version of `resource_type` to its storage version, if they differ."""
+    """Convert a built-in object from the version of `resource_type` to the storage version.
+
+    Custom resources and objects that are already in the storage version are returned unchanged.
+    """
     if resource_type.custom is not None:
         return obj
     conversions = _CONVERSIONS.get((resource_type.group, resource_type.version, resource_type.kind))
@@ -78,7 +84,7 @@ def to_storage_version(resource_type: ResourceType, obj: JsonObject) -> JsonObje
 
 
 class ConversionFailedError(ApiError):
-    """A conversion webhook failed or returned an invalid object."""
+    """A conversion webhook failed or returned an invalid object, or a request needed too many webhook calls."""
 
 
 class _ConversionPendingError(Exception):

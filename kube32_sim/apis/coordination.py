@@ -10,7 +10,11 @@ _LEASE_STRATEGIES = ("OldestEmulationVersion",)
 
 
 class LeaseStrategy(Strategy):
-    """Strategy for Leases. It drops the coordinated leader election fields, which upstream disables by default."""
+    """Write strategy for Leases.
+
+    `spec.strategy` and `spec.preferredHolder` are dropped unless the stored Lease already has them, because upstream
+    disables coordinated leader election by default.
+    """
 
     create_on_update = True
     unconditional_update = False

@@ -20,7 +20,10 @@ DEFAULT_INGRESS_CLASS_KEYS = ("ingressclass.kubernetes.io/is-default-class",)
 
 
 def get_storage_class(obj: JsonObject) -> str:
-    """Return the storage class of a volume or claim, or "". The beta annotation wins, even if it is empty."""
+    """Return the storage class name of a volume or claim, or "" if it has none.
+
+    The beta storage class annotation takes precedence over `spec.storageClassName`, even if the annotation is empty.
+    """
     annotations = obj["metadata"].get("annotations") or {}
     if BETA_STORAGE_CLASS_ANNOTATION in annotations:
         return str(annotations[BETA_STORAGE_CLASS_ANNOTATION])

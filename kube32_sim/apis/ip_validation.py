@@ -20,7 +20,7 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 @memoize_short_strings
 def parse_ip(text: str) -> Address | None:
-    """Parse an IP address. Return None if it is invalid or has a zone."""
+    """Parse an IP address. Return None if it is invalid or has an IPv6 zone suffix such as `%eth0`."""
     try:
         return None if "%" in text else ipaddress.ip_address(text)
     except ValueError:
@@ -127,7 +127,10 @@ def validate_canonical_cidr(text: str, path: str) -> list[FieldError]:
 
 
 def get_ip_warnings(text: str, path: str) -> list[str]:
-    """Return a warning if an IP address is not in its standard or canonical form."""
+    """Return a warning if an IP address has leading zeros, is IPv4-mapped, or is non-canonical IPv6.
+
+    An address that cannot be parsed produces no warning.
+    """
     address = parse_ip_sloppy(text)
     if address is None:
         return []

@@ -30,7 +30,10 @@ class Kube32PodStrategy(PodStrategy):
 
 
 class Kube32DaemonSetStrategy(DaemonSetStrategy):
-    """Write strategy for DaemonSets that omits the error's `details` if only `restartPolicy` is invalid."""
+    """Write strategy for DaemonSets under kube32's rules.
+
+    If the pod template's `restartPolicy` is the only invalid field, the error response has no `details`.
+    """
 
     message_only_field = _RESTART_POLICY
 

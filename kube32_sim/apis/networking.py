@@ -50,7 +50,11 @@ _PATH_TYPES = ("Exact", "ImplementationSpecific", "Prefix")
 
 
 def validate_ingress(ingress: JsonObject, *, is_create: bool, skip_secret_names: bool = False) -> list[FieldError]:
-    """Validate an Ingress. A conflict between the class annotation and the field is rejected only on create."""
+    """Validate the spec of an Ingress.
+
+    On create, the ingress class annotation must equal `spec.ingressClassName` if both are set. `skip_secret_names`
+    disables validation of the TLS secret names.
+    """
     spec = ingress["spec"]
     rules, backend, path = spec.get("rules"), spec.get("defaultBackend"), "spec"
     errors: list[FieldError] = []

@@ -53,7 +53,10 @@ def validate_enum(value: str | None, supported: Sequence[str], path: str) -> lis
 
 
 def validate_pointer_enum(value: str | None, supported: Sequence[str], path: str) -> list[FieldError]:
-    """Validate like `validate_enum`, for a field that is a pointer in Go: "" is unsupported rather than missing."""
+    """Validate a required enum field that is a pointer in Go.
+
+    Unlike `validate_enum`, this reports "" as an unsupported value. Only None counts as missing.
+    """
     return [not_supported(path, value, supported)] if value == "" else validate_enum(value, supported, path)
 
 
@@ -121,17 +124,20 @@ def validate_immutable(new: Any, old: Any, path: str, display_value: Any = None)
 
 
 def order_fields(value: Mapping[str, Any], *keys: str) -> JsonObject:
-    """Return the non-empty fields in the order of `keys`, to match how Go prints the struct."""
+    """Return the fields named in `keys`, in that order, to match how Go prints a struct.
+
+    Fields that are missing, None, an empty list or an empty dict are omitted.
+    """
     return {key: value[key] for key in keys if value.get(key) not in (None, [], {})}
 
 
 def format_map(labels: Mapping[str, str] | None) -> Any:
-    """Return a map as Go prints it in errors: sorted by key, or None if it is empty."""
+    """Return a copy of a map sorted by key, or None for an empty map, to match upstream's error messages."""
     return dict(sorted(labels.items())) if labels else None
 
 
 def format_selector(selector: Mapping[str, Any] | None) -> Any:
-    """Return a label selector in the form that Go prints in errors."""
+    """Return a label selector as a dict with the key order of upstream's error messages. None is returned as is."""
     if selector is None:
         return None
     formatted: JsonObject = {}

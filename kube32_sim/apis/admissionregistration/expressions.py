@@ -151,7 +151,7 @@ def get_runtime_environment() -> Environment:
 
 @cache
 def _build_checker_environment(params: bool, authorizer: bool) -> Environment:
-    """Return the base environment for type checking, without policy variables."""
+    """Return the base environment for type checking. It does not declare a policy's `variables`."""
     from kube32_sim.apis.cel.environment import Environment
 
     return Environment(_BASE_VARIABLES | (_PARAMS if params else {}) | (_AUTHORIZER if authorizer else {}))
@@ -175,7 +175,7 @@ class ExpressionCompiler:
         self._environments: dict[bool, Environment] = {}
 
     def add_variable(self, name: str, source: str) -> Expression:
-        """Compile a policy variable and make it available to later expressions."""
+        """Compile a policy variable. If the compiler is `composed`, later expressions can refer to the variable."""
         expression = self.compile(source)
         if self._variables is not None:
             self._variables[name] = DYN if expression.compile_error else _get_variable_type(expression.type)
@@ -185,9 +185,10 @@ class ExpressionCompiler:
     def compile(
         self, source: str, *, returns: Sequence[CelType] = (), authorizer: bool = True, patch: bool = False
     ) -> Expression:
-        """Compile an expression, recording any error in the result.
+        """Compile an expression. Errors are returned in `Expression.compile_error` rather than raised.
 
-        If given, `returns` lists the allowed result types. `patch` enables `Object` and `JSONPatch` literals.
+        If `returns` is not empty, the result must have one of those types. `authorizer` declares the CEL variable of
+        that name, and `patch` enables `Object` and `JSONPatch` literals.
         """
         literals = rewrite_literals(source) if patch else RewrittenSource(source, source, {}, {})
         environment = self._get_checker(literals.types, authorizer)

@@ -42,7 +42,10 @@ def authorize_policy(obj: JsonObject, old: JsonObject | None, context: WriteCont
 
 
 def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: WriteContext) -> list[FieldError]:
-    """Check that the user can read a binding's paramRef. `policies` is the bound policy's group-resource."""
+    """Return a field error if the user may not read the objects that a binding's `paramRef` refers to.
+
+    `policies` is the group-resource in which the bound policy is looked up.
+    """
     reference = obj["spec"].get("paramRef")
     if reference is None or MASTERS_GROUP in context.user.groups:
         return []

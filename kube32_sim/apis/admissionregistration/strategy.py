@@ -26,7 +26,7 @@ def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
 
 
 def default_match_resources(match: JsonObject | None) -> None:
-    """Set the defaults of the matching fields of a webhook, policy or binding."""
+    """Default the `matchPolicy`, selectors and resource rule scopes of a webhook or a MatchResources."""
     if match is None:
         return
     match.setdefault("matchPolicy", "Equivalent")

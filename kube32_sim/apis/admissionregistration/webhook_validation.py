@@ -174,7 +174,10 @@ def validate_rule(rule: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_resources(resources: Sequence[str], path: str) -> list[FieldError]:
-    """Validate a rule's resources, rejecting entries that a wildcard already covers."""
+    """Validate a rule's resources and check for entries that overlap with a wildcard.
+
+    Some overlaps depend on order: `pods/log` is rejected after `pods/*`, but not before it.
+    """
     errors = [] if resources else [required(path)]
     wild_subresources: set[str] = set()
     wild_resources: set[str] = set()
@@ -227,7 +230,10 @@ def validate_match_conditions(owner: JsonObject, path: str, *, params: bool = Fa
 
 
 def validate_expression(expression: Expression, path: str, original: str = "") -> list[FieldError]:
-    """Report an expression's compile error, quoting the untrimmed `original` source if it is given."""
+    """Return a field error if the expression failed to compile.
+
+    The error shows `original` as the invalid value, or the compiled source if `original` is empty.
+    """
     if expression.compile_error:
         return [invalid_value(path, original or expression.source, expression.compile_error)]
     return []

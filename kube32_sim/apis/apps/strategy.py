@@ -22,7 +22,7 @@ _NUMBER = re.compile(r"-?[0-9]{1,18}").fullmatch
 
 
 def get_template_warnings(template: JsonObject, old: JsonObject | None, path: str) -> list[str]:
-    """Return the warnings for a pod template, unless it is unchanged."""
+    """Return the warnings for a pod template, or an empty list if the template equals `old`."""
     return [] if template == old else get_pod_template_warnings(template, path)
 
 

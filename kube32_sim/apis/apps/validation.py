@@ -50,7 +50,10 @@ def validate_restart_always(template: JsonObject, path: str, kind: str) -> list[
 
 
 def _validate_selector(spec: JsonObject, kind: str, invalid_message: str) -> tuple[list[FieldError], bool]:
-    """Validate `spec.selector`. Return its errors and whether it can be matched against labels."""
+    """Validate `spec.selector` and return `(errors, usable)`.
+
+    `usable` is false only if the selector is malformed. A missing or empty selector is an error, but counts as usable.
+    """
     selector = spec.get("selector")
     if selector is None:
         return [required("spec.selector")], True
@@ -203,7 +206,10 @@ def validate_stateful_set(spec: JsonObject, *, is_create: bool) -> list[FieldErr
 
 
 def _with_claim_volumes(spec: JsonObject) -> JsonObject:
-    """Return a StatefulSet's pod template with a volume per claim template, which replaces any of the same name."""
+    """Return a copy of a StatefulSet's pod template with one volume added for each claim template.
+
+    An added volume replaces an existing volume of the same name.
+    """
     pod = spec["template"].get("spec") or {}
     claims = dict.fromkeys(
         (claim.get("metadata") or {}).get("name", "") for claim in spec.get("volumeClaimTemplates") or ()

@@ -59,7 +59,10 @@ _V1_FIELD_MAPPINGS: dict[str, tuple[dict[str, str], dict[str, str], dict[str, st
 
 
 def _get_cpu_utilization(metric: JsonObject, section: str) -> int | None:
-    """Return the average CPU utilization in the `target` or `current` section of a metric, if any."""
+    """Return `averageUtilization` from a CPU Resource metric, or None if it is unset or the metric is another kind.
+
+    `section` is "target" for a metric in the spec and "current" for one in the status.
+    """
     source = metric.get("resource") or {}
     if metric.get("type") != "Resource" or source.get("name") != "cpu":
         return None

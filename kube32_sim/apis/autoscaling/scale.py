@@ -65,7 +65,7 @@ def get_replicas_path(resource_type: ResourceType) -> tuple[str, ...]:
 
 
 def _build_custom_scale(resource_type: ResourceType, obj: JsonObject, default_replicas: int | None) -> JsonObject:
-    """Build the Scale of a custom resource from the paths in its CRD."""
+    """Build the Scale of a custom resource, reading the fields that the CRD's `scale` subresource specifies."""
     paths = _get_scale_paths(resource_type)
     if paths is None:
         raise path_not_found()

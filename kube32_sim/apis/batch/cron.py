@@ -43,7 +43,10 @@ _LOCAL_MSG = "timeZone must be an explicit time zone as defined in https://www.i
 
 
 class CronField(NamedTuple):
-    """The values that a field matches. `wildcard` is true if it contains `*` or `?` without a step above 1."""
+    """One of the five fields of a cron schedule, expanded into the `values` that it matches.
+
+    `wildcard` is true if the field has a `*` or `?` item whose step is 1 or omitted.
+    """
 
     values: set[int]
     wildcard: bool
@@ -130,7 +133,10 @@ def _find_duration_error(text: str) -> str:
 
 
 def _list_item_error(part: str, low: int, high: int, names: dict[str, int]) -> str:
-    """Return the error message for one list item (`N`, `N-M` or `*`, with an optional `/STEP`), or ""."""
+    """Return the error message for one comma-separated item of a cron field, or "" if the item is valid.
+
+    An item is `N`, `N-M`, `*` or `?`, optionally followed by `/STEP`.
+    """
     pieces = part.split("/")
     ends = pieces[0].split("-")
     start, end = low, high
@@ -179,7 +185,7 @@ def _parse_number(text: str, names: dict[str, int]) -> tuple[int, str]:
 
 @cache
 def _load_time_zone_names() -> frozenset[str]:
-    """Return the IANA time zone names. Unlike `zoneinfo`, this ignores the host's time zone database."""
+    """Return the IANA time zone names from the `tzdata` package, so that the result does not depend on the host."""
     from importlib.resources import files
 
     return frozenset(files("tzdata").joinpath("zones").read_text(encoding="utf-8").split())

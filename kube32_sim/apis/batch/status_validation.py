@@ -83,7 +83,7 @@ def _validate_uncounted_pods(status: JsonObject) -> list[FieldError]:
 
 
 def _validate_terminal_conditions(update: _StatusUpdate) -> Iterator[FieldError]:
-    """Reject a Job that is both complete and failed."""
+    """Reject an update that makes the Complete condition true at the same time as Failed or FailureTarget."""
     if not _is_condition_true(update.after, "Complete"):
         return
     if update.condition_changed("Complete", "Failed") and _is_condition_true(update.after, "Failed"):
@@ -93,7 +93,10 @@ def _validate_terminal_conditions(update: _StatusUpdate) -> Iterator[FieldError]
 
 
 def _validate_completion_time(update: _StatusUpdate) -> Iterator[FieldError]:
-    """Validate that a Job has a `completionTime` if and only if it is complete, and not before `startTime`."""
+    """Require `completionTime` to be set exactly when the Job is complete, and to be no earlier than `startTime`.
+
+    Each rule is checked only if the update changes a field or condition that the rule involves.
+    """
     complete, path = _is_condition_true(update.after, "Complete"), "status.completionTime"
     started, completed = update.after.get("startTime"), update.after.get("completionTime")
     if update.condition_changed("Complete") or update.changed("completionTime"):
@@ -106,9 +109,11 @@ def _validate_completion_time(update: _StatusUpdate) -> Iterator[FieldError]:
 
 
 def _validate_finished_job(update: _StatusUpdate) -> Iterator[FieldError]:
-    """Validate that a finished Job has a start time and no active or uncounted pods.
+    """Validate the status of a Job whose Complete or Failed condition is true.
 
-    A failed Job must also have the FailureTarget condition, and a complete Job the SuccessCriteriaMet condition.
+    Failed requires the FailureTarget condition, and Complete requires SuccessCriteriaMet. The Job must have no active
+    or uncounted pods. It needs a `startTime` unless it is suspended and `spec.completions` is 0. Each rule is checked
+    only if the update changes a related field or condition.
     """
     status = update.after
     transitioned = update.condition_changed("Failed") or update.changed("failedIndexes")
@@ -135,7 +140,10 @@ def _validate_finished_job(update: _StatusUpdate) -> Iterator[FieldError]:
 
 
 def _validate_indexes(update: _StatusUpdate) -> Iterator[FieldError]:
-    """Validate that completed and failed indexes are well-formed, allowed for this Job, and disjoint."""
+    """Validate changes to `completedIndexes` and `failedIndexes`, which must be well-formed and must not overlap.
+
+    `completedIndexes` requires an Indexed Job, and `failedIndexes` requires `backoffLimitPerIndex`.
+    """
     spec, completed, failed = update.spec, update.after.get("completedIndexes", ""), update.after.get("failedIndexes")
     completions, limit = spec.get("completions"), spec.get("backoffLimitPerIndex")
     if completions is not None and update.changed("completedIndexes"):
@@ -196,7 +204,12 @@ def _validate_success_criteria_met(update: _StatusUpdate) -> Iterator[FieldError
 
 
 def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
-    """Reject updates that revert terminal conditions, decrease counters or change recorded times."""
+    """Reject status updates that undo a Job's progress.
+
+    Terminal conditions and SuccessCriteriaMet must stay true, and SuccessCriteriaMet cannot be added after Complete.
+    `completionTime` cannot be set to another time, and an existing `startTime` can change only while the Job is
+    suspended or resuming. Pod counters are checked by `_validate_no_counter_decrease`.
+    """
     before, after = update.before, update.after
     for kind in ("Failed", "Complete", "FailureTarget"):
         if _is_condition_true(before, kind) and not _is_condition_true(after, kind):
@@ -217,7 +230,11 @@ def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
 
 
 def _validate_no_counter_decrease(update: _StatusUpdate) -> Iterator[FieldError]:
-    """Reject decreasing counters, except `succeeded` of an elastic Indexed Job, which can scale down."""
+    """Reject a decrease of `status.failed` or `status.succeeded`.
+
+    `succeeded` may decrease in an Indexed Job whose `completions` equals `parallelism`, because such a Job can be
+    scaled down.
+    """
     spec, before, after = update.spec, update.before, update.after
     if after.get("failed", 0) < before.get("failed", 0):
         yield invalid_value("status.failed", after.get("failed", 0), "cannot decrease the failed counter")

@@ -89,7 +89,10 @@ def _default_labels(obj: JsonObject) -> None:
 
 
 def _generate_selector(job: JsonObject) -> None:
-    """Add the Job's name and UID to the template labels and select by UID, preserving user-set labels."""
+    """Add the Job's name and UID labels to its pod template, and the UID label to its selector.
+
+    Labels that are already set are not overwritten.
+    """
     spec, metadata = job["spec"], job["metadata"]
     uid, name = metadata.get("uid", ""), metadata.get("name", "")
     template = spec["template"]["metadata"]

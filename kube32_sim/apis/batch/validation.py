@@ -257,7 +257,10 @@ def _validate_pod_names(job: JsonObject) -> list[FieldError]:
 
 
 def _validate_generated_selector(job: JsonObject) -> list[FieldError]:
-    """Validate that the generated labels and selector are intact, so that the Job selects only its own pods."""
+    """Check that a Job's pod template has the generated name and UID labels, and that the selector matches them.
+
+    Nothing is checked if `manualSelector` is true or the selector is missing.
+    """
     spec, metadata = job["spec"], job["metadata"]
     if spec.get("manualSelector") or spec.get("selector") is None:
         return []
@@ -341,7 +344,10 @@ def _validate_indexed_job(spec: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_large_job_limits(spec: JsonObject, path: str) -> list[FieldError]:
-    """Enforce the limits that let all failed indexes of a large Job fit in its status."""
+    """Require `maxFailedIndexes`, and limit both it and `parallelism` to 10,000.
+
+    These rules ensure that the failed indexes of a Job with many completions fit in the Job's status.
+    """
     errors: list[FieldError] = []
     if spec.get("maxFailedIndexes") is None:
         reason = f"must be specified when completions is above {_COMPLETIONS_SOFT_LIMIT}"
@@ -394,7 +400,7 @@ def validate_job_spec_update(new: JsonObject, old: JsonObject) -> list[FieldErro
 
 
 def _validate_completions_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
-    """Allow `completions` to change only in an Indexed Job, and only together with `parallelism`."""
+    """Reject a change to `completions`, unless the Job is Indexed and the new value equals `parallelism`."""
     completions, path = spec.get("completions"), "spec.completions"
     if spec.get("completionMode") != "Indexed":
         return validate_immutable(completions, old_spec.get("completions"), path)
@@ -407,7 +413,11 @@ _SCHEDULING_DIRECTIVES = ("nodeSelector", "tolerations", "schedulingGates")
 
 
 def _validate_template_update(spec: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Reject template changes, except to metadata, scheduling and resources of a suspended, idle Job."""
+    """Reject changes to a Job's pod template.
+
+    If the `old` Job is suspended and idle, the template's metadata, node selector, node affinity, tolerations,
+    scheduling gates and container resources may change.
+    """
     template, old_template = spec["template"], old["spec"]["template"]
     if template == old_template:
         return []
@@ -418,7 +428,10 @@ def _validate_template_update(spec: JsonObject, old: JsonObject) -> list[FieldEr
 
 
 def _is_suspended_and_idle(job: JsonObject) -> bool:
-    """Return whether a Job is suspended and has either never started or finished stopping its pods."""
+    """Return whether a Job is suspended and has no active pods.
+
+    A Job that has a `startTime` must also have the condition `Suspended=True`.
+    """
     status = job.get("status") or {}
     if not job["spec"].get("suspend") or status.get("active"):
         return False

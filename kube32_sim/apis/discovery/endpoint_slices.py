@@ -45,7 +45,10 @@ def build_slices(
     existing: Iterable[JsonObject] = (),
     is_taken: Callable[[str], bool] = lambda _: False,
 ) -> list[JsonObject]:
-    """Build a Service's EndpointSlices, reusing `existing` ones. An IP family without pods gets an empty slice."""
+    """Return the desired EndpointSlices of a Service, reusing the `existing` slices that the Service owns.
+
+    An IP family without endpoints gets one empty slice. Names for which `is_taken` is true are not used for new slices.
+    """
     owned = [_parse_slice(obj) for obj in existing if _get_owner_uid(obj) == service["metadata"]["uid"]]
     owned.sort(key=lambda slice_: slice_.name)
     names = filterfalse(is_taken, generate_names(service["metadata"], {slice_.name for slice_ in owned}))
@@ -89,7 +92,10 @@ def _parse_slice(obj: JsonObject) -> _PlannedSlice:
 
 
 def generate_names(metadata: JsonObject, taken: set[str]) -> Iterator[str]:
-    """Yield unused slice names, derived deterministically from the Service's name and UID."""
+    """Yield slice names that are not in `taken`, and add each one to that set.
+
+    The names are derived deterministically from the name and UID in the Service's `metadata`.
+    """
     number = 0
     while True:
         name = f"{metadata['name']}-{_generate_suffix(metadata['uid'], number)}"
@@ -178,7 +184,7 @@ def _fill_slices(
 
 
 def _reuse_or_create_slice(family: str, spare: list[_PlannedSlice], names: Iterator[str]) -> _PlannedSlice:
-    """Return a spare empty slice, or create a new one."""
+    """Remove and return the first slice in `spare`, or create a slice if `spare` is empty."""
     return spare.pop(0) if spare else _PlannedSlice(next(names), family)
 
 

@@ -23,9 +23,9 @@ HEADLESS_LABEL = "service.kubernetes.io/headless"
 
 @dataclass(frozen=True, slots=True)
 class PodEndpoint:
-    """One pod IP as an endpoint of a Service. It is cached and shared, so do not modify its contents.
+    """One pod IP as an endpoint of a Service. Instances are cached and shared, so do not modify their dicts.
 
-    `address` is its entry in an Endpoints object, and `endpoint` its entry in an EndpointSlice.
+    `address` is the pod's entry in an Endpoints object, and `endpoint` is the pod's entry in an EndpointSlice.
     """
 
     family: str
@@ -44,12 +44,12 @@ def selects_pods(service: JsonObject) -> bool:
 
 
 def pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
-    """Return a pod's endpoint for each IP family of the Service, or none if the pod is terminating."""
+    """Return the result of `resolve_pod_endpoints`, or an empty tuple if the pod is terminating."""
     return () if is_terminating(pod) else resolve_pod_endpoints(service, pod)
 
 
 def resolve_pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
-    """Return a pod's endpoint for each IP family of the Service in which it has an address."""
+    """Return one endpoint for each of the Service's IP families in which the pod has an address."""
     addresses = ((family, _find_pod_ip(pod, family)) for family in get_ip_families(service))
     return tuple(
         _build_pod_endpoint(service, pod, family, address) for family, address in addresses if address is not None
@@ -84,7 +84,7 @@ def get_ip_families(service: JsonObject) -> list[str]:
 
 
 def with_headless_label(service: JsonObject, labels: dict[str, str]) -> dict[str, str]:
-    """Return `labels` with the headless label added or removed to match the Service."""
+    """Return a copy of `labels` that has the headless label if and only if the Service is headless."""
     if service["spec"].get("clusterIP") == "None":
         return {**labels, HEADLESS_LABEL: ""}
     return {key: value for key, value in labels.items() if key != HEADLESS_LABEL}
@@ -105,7 +105,7 @@ def _build_pod_endpoint(service: JsonObject, pod: JsonObject, family: str, addre
 
 
 def group_by_ports(entries: Iterable[PodEndpoint], family: str) -> dict[Ports, list[PodEndpoint]]:
-    """Group the endpoints of an IP family by their resolved ports, sorted by address."""
+    """Group the endpoints of one IP family by their resolved ports. Each group is sorted by address."""
     groups: dict[Ports, list[PodEndpoint]] = {}
     for entry in sorted(entries, key=_SORT_KEY):
         if entry.family == family:
@@ -134,9 +134,10 @@ def _resolve_ports(service: JsonObject, pod: JsonObject) -> Ports:
 
 
 def _resolve_target_port(port: JsonObject, pod: JsonObject) -> int | None:
-    """Resolve a Service port's `targetPort` on a pod, or return None if the pod has no port of that name.
+    """Return the port number on a pod that a Service port forwards to.
 
-    The first port with a matching name and protocol wins. Sidecars are searched last.
+    A named `targetPort` resolves to the first container port with that name and the same protocol, or to None if there
+    is no such port. Regular containers are searched before sidecars.
     """
     target = port.get("targetPort") or port["port"]
     if isinstance(target, int):

@@ -70,7 +70,7 @@ _MAX_HINTS = 8
 
 
 def validate_endpoint_slice(obj: JsonObject, old: JsonObject | None = None) -> list[FieldError]:
-    """Validate an EndpointSlice. Endpoints that equal those of `old` are not checked again."""
+    """Validate an EndpointSlice. The `endpoints` list is skipped if the whole list is unchanged from `old`."""
     kind, endpoints, ports = obj.get("addressType", ""), obj.get("endpoints") or [], obj.get("ports") or []
     seen: set[str] = set()
     errors = validate_enum(kind, _ADDRESS_TYPES, "addressType")

@@ -60,7 +60,10 @@ def _iter_hardware_dependencies(container: JsonObject) -> Iterator[str]:
 
 
 def find_entry_point(module: bytes) -> str:
-    """Return the entry point that a Wasm module exports, or "" if it has none or is malformed."""
+    """Return the name of the first `_start`, `app_main` or `main` function that a Wasm module exports.
+
+    The result is "" if there is no such export or the exports cannot be read.
+    """
     stream = BytesIO(module)
     if stream.read(len(_WASM_HEADER)) != _WASM_HEADER:
         return ""

@@ -46,7 +46,7 @@ DRIVERS = {
 
 
 class DeviceStrategy(SpecStrategy):
-    """Strategy for Devices. A Device's name must also be valid for its Service."""
+    """Write strategy for Devices. The name must be a DNS label, because it is also used for the Device's Service."""
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_dns1123_label(name, prefix=prefix)
@@ -67,7 +67,7 @@ class DeviceStrategy(SpecStrategy):
 
 
 def _parse_address(value: str | int) -> int:
-    """Return an I2C address as a number, which is negative if it is malformed."""
+    """Convert an I2C address such as "0x77" to an integer, or to -1 if it is malformed. Integers are unchanged."""
     if isinstance(value, int):
         return value
     return int(value, 16) if re.fullmatch("0[xX][0-9a-fA-F]{1,2}", value) else -1

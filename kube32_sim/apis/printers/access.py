@@ -89,7 +89,7 @@ def _format_param_ref(spec: JsonObject) -> str:
 
 
 def _format_go_selector(selector: JsonObject) -> str:
-    """Format a label selector as a Go struct, as upstream does in this column."""
+    """Format a label selector as a Go struct, as upstream does in the ParamRef column of a policy binding."""
     labels = get_nested_map(selector, "matchLabels")
     pairs = "".join(f"{key}: {labels[key]}," for key in sorted(labels))
     expressions = "".join(

@@ -87,7 +87,10 @@ def format_selector_or_none(selector: JsonObject | None) -> str:
 
 
 def format_truncated(items: Sequence[str], maximum: int = 3, placeholder: str = "<unset>") -> str:
-    """Join up to `maximum` items, followed by the number of omitted ones."""
+    """Join the first `maximum` items with commas, and append `+ N more...` if any were omitted.
+
+    Return `placeholder` if the text would be empty.
+    """
     if len(items) > maximum:
         return f"{','.join(items[:maximum])} + {len(items) - maximum} more..."
     return ",".join(items) or placeholder

@@ -133,7 +133,10 @@ def _print_service_cidr(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _print_ip_address(obj: JsonObject) -> Sequence[Cell]:
-    """Return an IPAddress's cells. As upstream, the last one is the age, which has no column."""
+    """Return the name, parent reference and age of an IPAddress.
+
+    As upstream, the age is included although the table defines no column for it.
+    """
     parent = get_nested_map(obj, "spec").get("parentRef")
     if parent is None:
         return get_name(obj), "<none>", age_of(obj)

@@ -82,9 +82,11 @@ def _summarize_init_containers(summary: _PodSummary, sidecars: _PodSummary, pod:
 
 
 def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
-    """Add regular containers to the summary.
+    """Add the restarts, readiness and state of a pod's regular containers to `summary`.
 
-    The first waiting or terminated one determines the reason, unless it completed while another runs or has failed.
+    The reason comes from the first container that has terminated or has a waiting reason. "Completed" is replaced if
+    another container is running and ready, or has failed: it becomes "Running" if a container is running and the pod is
+    Ready, or else the reason for the failure, or else "NotReady".
     """
     running, failure = False, ""
     for container in reversed(status.get("containerStatuses") or ()):

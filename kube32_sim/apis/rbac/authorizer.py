@@ -19,10 +19,10 @@ MAX_RULE_EXPANSION = 4096  # rules with more verb, group and resource combinatio
 
 
 class _IndexEntry:
-    """The positions of the earliest grants that allow one combination of verb, API group and resource.
+    """The earliest grants that allow one combination of verb, API group and resource.
 
-    `any_name` is the earliest grant that applies to all objects. `by_name` holds the earliest grant for each name
-    listed in `resourceNames`.
+    A grant is identified by its position in the `GrantIndex`. `any_name` is the position of the earliest grant without
+    `resourceNames`, or None. `by_name` maps each name listed in `resourceNames` to its earliest position.
     """
 
     __slots__ = ("any_name", "by_name")
@@ -232,7 +232,7 @@ class RbacAuthorizer:
         return Decision(False, f"RBAC: {format_aggregate(grants.errors)}") if grants.errors else NO_OPINION
 
     def _build_index(self, user: User, namespace: str) -> GrantIndex:
-        """Index a user's rules. A role granted by several bindings is attributed to the first."""
+        """Index a user's rules. If several bindings grant the same role, decisions cite the first of those bindings."""
         grants, seen = GrantIndex(), set()
         for resolved in self.rules_for(user, namespace):
             if resolved.failure:
@@ -244,7 +244,10 @@ class RbacAuthorizer:
 
     @on_event_loop
     def rules_for(self, user: User, namespace: str) -> list[ResolvedRules]:
-        """Return the rules of every binding that applies to the user, cluster-wide bindings first."""
+        """Return the rules of each binding that applies to the user in `namespace`.
+
+        ClusterRoleBindings come before RoleBindings. If a binding's role cannot be found, its entry has `failure` set.
+        """
         resolved = []
         keys = [f"User {user.name}", *(f"Group {group}" for group in user.groups)]
         for scope in ("", namespace) if namespace else ("",):

@@ -24,7 +24,10 @@ _SUBJECT_KINDS = {"user": "User", "group": "Group"}
 
 
 class BootstrapObject(NamedTuple):
-    """An object to create at startup, without apiVersion and kind. `namespace` is empty if it is cluster-scoped."""
+    """A role or binding to create at startup.
+
+    `obj` has no `apiVersion` or `kind`. `namespace` is empty for a cluster-scoped object.
+    """
 
     plural: str
     namespace: str
@@ -84,7 +87,7 @@ def _build_aggregated_role(name: str, aggregate_to: str, roles: list[JsonObject]
 
 
 def _parse_rule(line: str) -> JsonObject:
-    """Parse one line into a PolicyRule whose lists are sorted, like upstream's."""
+    """Parse a rule line from `bootstrap_roles.toml` into a PolicyRule. As upstream, the rule's lists are sorted."""
     words = (_EVENTS_RULE if line == "events" else line).split()
     verbs = sorted({verb for word in words[0].split(",") for verb in _VERB_ALIASES.get(word, (word,))})
     if words[1] == "urls":

@@ -103,12 +103,12 @@ class _RuleIndex:
                             yield {**subrule, "resourceNames": [name]} if named else subrule
 
     def _match_rules(self, field: str, *values: str) -> int:
-        """Return the bitmask of rules that allow any of the values."""
+        """Return the bitmask of the rules whose `field` lists at least one of `values`."""
         allowing = self._masks[field]
         return reduce(or_, (allowing.get(value, 0) for value in values))
 
     def _match_path_rules(self, path: str) -> int:
-        """Return the bitmask of rules that allow a non-resource path. Rules with resourceNames never do."""
+        """Return the bitmask of the rules that allow a non-resource path, excluding rules with `resourceNames`."""
         mask = self._masks["nonResourceURLs"].get(path, 0)
         for length in self._lengths:
             mask |= self._prefixes.get(path[:length], 0)
@@ -122,7 +122,10 @@ def _to_wildcard_subresource(resource: str) -> str:
 
 
 def describe_rules(subrules: Sequence[JsonObject]) -> list[str]:
-    """Format subrules for an error message, sorted and with the verbs of each resource merged."""
+    """Return sorted descriptions of subrules for an error message.
+
+    Subrules for the same group and resource are merged into one description, unless they have `resourceNames`.
+    """
     plain: dict[tuple[str, str], list[str]] = {}
     rules: list[JsonObject] = []
     for subrule in subrules:
@@ -165,7 +168,11 @@ class AuthorizationContext(Protocol):
 
 
 def check_role(obj: JsonObject, old: JsonObject | None, context: AuthorizationContext, plural: str) -> None:
-    """Raise a 403 ApiError if writing this Role or ClusterRole would escalate the user's privileges."""
+    """Raise a 403 ApiError if a Role or ClusterRole grants permissions that the user does not hold.
+
+    A role with an `aggregationRule` requires all permissions. The check is skipped for members of `system:masters`, for
+    users with the `escalate` verb, and for updates that change only `_GC_FIELDS`.
+    """
     if MASTERS_GROUP in context.user.groups or _only_gc_fields_changed(obj, old):
         return
     name = "" if old is None else context.name
@@ -181,10 +188,13 @@ def check_role(obj: JsonObject, old: JsonObject | None, context: AuthorizationCo
 
 
 def check_binding(obj: JsonObject, old: JsonObject | None, context: AuthorizationContext, plural: str) -> None:
-    """Check that writing a RoleBinding or ClusterRoleBinding does not escalate the user's privileges.
+    """Check that the user holds all permissions of the role that a binding refers to.
+
+    The check is skipped for members of `system:masters`, for users with the `bind` verb on the role, and for updates
+    that change only `_GC_FIELDS`.
 
     Raises:
-        ApiError: 403 if it does, or 404 if the referenced role does not exist.
+        ApiError: 403 if a permission is missing or `roleRef.kind` is unsupported, or 404 if the role does not exist.
     """
     if MASTERS_GROUP in context.user.groups or _only_gc_fields_changed(obj, old):
         return

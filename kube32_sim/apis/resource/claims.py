@@ -263,7 +263,7 @@ def _validate_device_statuses(devices: Sequence[JsonObject], allocated: Collecti
 
 
 def _validate_address(text: str, path: str) -> list[FieldError]:
-    """Require an interface address in canonical CIDR notation. Unlike a network, it may have host bits."""
+    """Require an interface address in canonical CIDR notation. Host bits may be set, as in `10.9.8.7/24`."""
     network, address = parse_cidr_sloppy(text), parse_ip_sloppy(text.partition("/")[0])
     if network is None:
         return [invalid_value(path, text, "must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)")]

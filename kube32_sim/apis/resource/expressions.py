@@ -15,7 +15,10 @@ _ENVIRONMENT = Environment({"device": build_object_type("kubernetes.DRADevice", 
 
 
 def validate_device_expression(expression: str) -> list[str]:
-    """Return the reason why an expression is not a valid device selector, if any. Its cost is not estimated."""
+    """Type-check a device selector expression. Return a list with one error message, or an empty list.
+
+    An expression that contains `cel.bind` is accepted without checking. Evaluation cost is not estimated.
+    """
     if "cel.bind" in expression:  # Only device selectors may use this macro, so the shared environment lacks it.
         return []
     try:

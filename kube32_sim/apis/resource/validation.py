@@ -39,14 +39,14 @@ _IDENTIFIER_MSG = names.regex_error(
 
 
 def validate_list(items: Sequence[Any] | None, maximum: int, check: Validator, path: str) -> list[FieldError]:
-    """Validate each item, unless there are more than `maximum`."""
+    """Validate each item with `check`. If there are more than `maximum` items, return only a "Too many" error."""
     return validate_max_items(items or (), path, maximum) or validate_each(items, check, path)
 
 
 def validate_set(
     items: Sequence[Any] | None, maximum: int, check: Validator, path: str, key: str = ""
 ) -> list[FieldError]:
-    """Validate like `validate_list`, and require unique items, or unique values of their field `key`."""
+    """Validate like `validate_list`, and also reject duplicates. Items are compared by the field `key`, if given."""
     keys = [item.get(key, "") if key else item for item in items or ()]
     return validate_max_items(keys, path, maximum) or validate_each(items, check, path) + validate_unique(keys, path)
 
@@ -63,7 +63,7 @@ def validate_dns_label(name: str, path: str) -> list[FieldError]:
 
 
 def validate_length(text: str, maximum: int, path: str) -> list[FieldError]:
-    """Limit the length of a string in bytes."""
+    """Return a "Too long" error if `text` has more than `maximum` bytes in UTF-8."""
     return [too_long(path, maximum)] if names.count_utf8_bytes(text) > maximum else []
 
 
@@ -96,7 +96,11 @@ def validate_attribute_name(name: str, path: str) -> list[FieldError]:
 
 
 def validate_binding_conditions(device: JsonObject, path: str) -> list[FieldError]:
-    """Require a device to have both or neither of its two lists of condition types, without overlap."""
+    """Validate the `bindingConditions` and `bindingFailureConditions` of a device or allocation result.
+
+    Either both lists or neither must be set. Each holds up to four condition types, and no type may appear twice in one
+    list or appear in both.
+    """
     success, failure = "bindingConditions", "bindingFailureConditions"
     errors = []
     for field in (success, failure):

@@ -32,7 +32,7 @@ FOREVER = "forever"  # value of `run-seconds`
 def is_job_or_hook_pod(metadata: Mapping[str, Any]) -> bool:
     """Return whether a pod belongs to a Job, was orphaned by one, or is a Helm hook.
 
-    Such pods exit on their own, even without the `run-seconds` annotation.
+    By default, such pods exit on their own. The `run-seconds` annotation overrides that default.
     """
     if "helm.sh/hook" in (metadata.get("annotations") or ()):
         return True
