@@ -46,10 +46,10 @@ def _get_account_name(pod: JsonObject) -> str:
 
 
 class AssumedSecretsController(Controller):
-    """Adds a pod's installation to its namespace's annotation if the pod's ServiceAccount may create Secrets.
+    """Records the installations whose pods may create Secrets in an annotation on their namespace.
 
-    The default ServiceAccount is ignored. ClusterRoles count only for the pods of Jobs, because most operators
-    need cluster-wide access to Secrets for other purposes.
+    Pods that use the default ServiceAccount are ignored. Permissions from a ClusterRole count only for the pods of
+    Jobs, because most operators need cluster-wide access to Secrets for other purposes.
     """
 
     name = "serviceaccount"

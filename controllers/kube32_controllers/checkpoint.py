@@ -196,7 +196,8 @@ def _build_failure_actions(
 ) -> tuple[Action, ...]:
     """Return the actions that mark a Checkpoint as failed and emit a warning event.
 
-    If the Checkpoint was created for an eviction of the pod, the actions also delete the pod.
+    If the Checkpoint was created for an eviction and `_was_evicted` confirms that eviction, the actions also delete the
+    pod.
     """
     reason = "MoveFailed" if checkpoint["spec"]["action"] == "Move" else "CheckpointFailed"
     event = _build_event(checkpoint, pod, reason, "; ".join((message, *blockers)))

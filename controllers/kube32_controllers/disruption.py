@@ -36,7 +36,10 @@ _UNMANAGED_MESSAGE = (
 
 
 class ControllerScale(NamedTuple):
-    """The UID and desired replicas of a pod's controller, or of the Deployment that owns it."""
+    """The UID and desired replica count of the workload that manages a pod.
+
+    If the pod's ReplicaSet belongs to a Deployment, the workload is that Deployment.
+    """
 
     uid: str
     replicas: int
@@ -46,7 +49,10 @@ ScaleByUid = Mapping[str, ControllerScale | str]  # a scale or an error message 
 
 
 class ExpectedCounts(NamedTuple):
-    """The desired total and healthy pod counts. `unmanaged` is true if a pod has no controller."""
+    """The number of pods that a PodDisruptionBudget expects, and how many of them must be healthy.
+
+    `unmanaged` is true if the counts were derived from the pods' controllers and a selected pod has no controller.
+    """
 
     pods: int
     healthy: int
@@ -120,7 +126,10 @@ def count_expected_pods(spec: JsonObject, pods: Sequence[JsonObject], scales: Sc
 
 
 def compute_expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tuple[int, bool]:
-    """Return the total replicas of the pods' controllers, and whether any pod has no controller."""
+    """Return the total replicas of the pods' controllers, and whether any pod has no controller.
+
+    Raise `UnknownScaleError` if `scales` has no replica count for one of the controllers.
+    """
     counted: dict[str, int] = {}
     unmanaged = False
     for pod in pods:
@@ -140,7 +149,10 @@ def compute_expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tu
 def calculate_status(
     budget: JsonObject, expected: ExpectedCounts, healthy: int, disrupted: Mapping[str, str], now: float
 ) -> JsonObject:
-    """Compute the budget's status. Allow no disruptions if no pods are expected, to protect uncounted pods."""
+    """Return a PodDisruptionBudget's new status, given its expected and healthy pod counts.
+
+    If the expected pod count is 0, the status allows no disruptions.
+    """
     allowed = max(0, healthy - expected.healthy) if expected.pods > 0 else 0
     generation = budget["metadata"].get("generation", 0)
     value, reason = ("True", "SufficientPods") if allowed else ("False", "InsufficientPods")

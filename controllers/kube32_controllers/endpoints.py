@@ -198,7 +198,7 @@ def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: J
 
 
 def _repack_subsets(subsets: list[JsonObject]) -> list[JsonObject]:
-    """Regroup subsets so that each port is in exactly one, along with the other ports that have the same addresses."""
+    """Regroup Endpoints subsets so that ports with the same addresses share one subset."""
     if len(subsets) < 2:
         return subsets
     by_port: dict[tuple[tuple[str, object], ...], dict[tuple[str, str], tuple[str, JsonObject]]] = {}

@@ -31,8 +31,9 @@ def _find_latest_timestamp(*timestamps: str | None) -> float:
 class EventTTLController(Controller):
     """Deletes each Event `ttl` seconds after it was last observed.
 
-    Events outnumber all other objects, so those that expire in the same second share a key: `NAMESPACE/UNIX_TIME`.
-    Events that are dated in the future are deleted `ttl` seconds after the last write to an Event with their key.
+    Events are numerous, so those that expire in the same namespace and second share the reconcile key
+    `NAMESPACE/UNIX_TIME`. An Event with a timestamp in the future is deleted at most `ttl` seconds after the last write
+    to any Event that shares its key.
     """
 
     name = "event-ttl"

@@ -1,4 +1,4 @@
-"""Update nodes to the staged firmware one at a time: workers by name, and then the control plane."""
+"""Update nodes to the staged firmware one at a time, starting with the workers and ending with the control plane."""
 
 from __future__ import annotations
 

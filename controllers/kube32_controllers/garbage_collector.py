@@ -69,7 +69,10 @@ def is_deleting_dependents(stored: ObjectRevision) -> bool:
 
 
 class GarbageCollector(SweepingController):
-    """Performs cascading deletion. Run it with `source` as its lister and without an interval."""
+    """Performs cascading deletion by following owner references.
+
+    The controller's runner must use the `source` attribute as its lister and must have no interval.
+    """
 
     name = "garbage-collector"
     watches: tuple[Resource, ...] = ()
@@ -234,7 +237,8 @@ class GarbageCollector(SweepingController):
     ) -> None:
         """Classify an owner reference by the state of the owner, and append it to `classified`.
 
-        A stored object counts as the owner only if its UID, kind, name and namespace all match.
+        A stored object counts as the owner only if its UID, kind and name match the reference. A namespaced owner must
+        also be in the namespace of the dependent, `stored`.
         """
         group, _, version = owner["apiVersion"].rpartition("/")
         kind = self._table.by_kind(group, version, owner["kind"])

@@ -1,4 +1,4 @@
-"""Report the APIService that metrics-server or a similar adapter registers as available."""
+"""Mark the `v1beta1.metrics.k8s.io` APIService as available when a client such as metrics-server registers it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ _AVAILABLE = {"type": "Available", "status": "True", "reason": "Passed", "messag
 
 
 class MetricsApiServiceController(Controller):
-    """Replaces the initial NotForwarded condition, because the built-in Metrics API needs no forwarding."""
+    """Sets the Available condition of the metrics APIService to True if its reason is NotForwarded.
+
+    kube32-sim serves the Metrics API itself, so requests do not need to be forwarded to the registered Service.
+    """
 
     name = "horizontalpodautoscaling"
     watches = (API_SERVICES,)

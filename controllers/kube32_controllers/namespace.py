@@ -95,7 +95,10 @@ _CONTENT_DELETED = ("False", "ContentDeleted", "All content successfully deleted
 
 
 def _describe_deletion_failure(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
-    """Return the condition for a failed deletion. `Patch` fills in the `{error}` placeholder."""
+    """Return the (status, reason, message) of the condition that reports a failed deletion.
+
+    The message contains an `{error}` placeholder, which is filled in when the failure patch is applied.
+    """
     return "True", "ContentDeletionFailed", f"Failed to delete all resource types, {len(content)} remaining: {{error}}"
 
 
@@ -129,7 +132,10 @@ def _build_condition(
 
 
 class NamespaceController(SweepingController):
-    """Empties terminating namespaces. Run it with `source` as its lister and without an interval."""
+    """Deletes the objects in each terminating namespace, and then finalizes the namespace.
+
+    The controller's runner must use the `source` attribute as its lister and must have no interval.
+    """
 
     name = "namespace"
     watches: tuple[Resource, ...] = ()
@@ -160,7 +166,7 @@ class NamespaceController(SweepingController):
                 yield stored.name
 
     def keys_for_event(self, event: Event) -> Iterable[str]:
-        """Return the terminating namespace that a store event affects, if any."""
+        """Return a tuple with the name of the terminating namespace to reconcile after a store event, or ()."""
         stored = event.stored
         if stored.group_resource == NAMESPACE_RESOURCE:
             return (stored.name,) if stored.deleting and event.type != "DELETED" else ()

@@ -70,14 +70,14 @@ def _build_force_deletion(pod: JsonObject, reason: str, message: str, trigger: O
 
 
 def gc_unscheduled_terminating(pod: JsonObject | None) -> ReconcileResult:
-    """Force-delete a terminating pod that has no node."""
+    """Return a result that force-deletes the pod if it is terminating, unscheduled and not yet force-deleted."""
     if pod is None or not is_terminating(pod) or _is_force_deleted(pod) or pod["spec"].get("nodeName"):
         return ReconcileResult()
     return ReconcileResult((_build_force_deletion(pod, "NeverBound", "the pod was terminating and had no node"),))
 
 
 def gc_terminated(excess: Iterable[JsonObject], threshold: int) -> ReconcileResult:
-    """Force-delete the given finished pods, citing `threshold` as the cause."""
+    """Return a result that force-deletes the pods in `excess`. `threshold` is used only in the cause's message."""
     reason = f"the pod has finished, and the cluster has more than {threshold} finished pods"
     return ReconcileResult(tuple(_build_force_deletion(pod, "TooManyEnded", reason) for pod in excess))
 
@@ -125,7 +125,7 @@ class PodGarbageCollector(Controller):
             yield f"pod/{namespace}/{name}"
 
     def _iter_excess_pods(self, lister: Lister) -> Iterable[JsonObject]:
-        """Yield the finished pods that must be deleted to meet the threshold, without decoding the others."""
+        """Yield the finished pods in excess of the threshold, choosing evicted pods first and then the oldest."""
         finished = [key for key in self._finished if lister.exists(PODS, *key)]
         for key in nsmallest(max(0, len(finished) - self._terminated_threshold), finished, self._finished.__getitem__):
             if pod := lister.get(PODS, *key):

@@ -93,7 +93,10 @@ class ReplicaSetController(AdoptingController):
         return Cause(self.component, reason, message, build_object_ref(self.kind, owner))
 
     def _list_related_pods(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
-        """Return the active pods of all ReplicaSets that have the same controller as `owner`."""
+        """Return the active pods of all ReplicaSets that have the same controller as `owner`.
+
+        The pods of `owner` itself are included. Return [] if `owner` has no controller.
+        """
         parent = get_controller_of(owner)
         siblings = lister.owned(self.resource, parent["uid"]) if parent else ()
         return _filter_active(pod for sibling in siblings for pod in self.list_controlled(sibling, lister))
@@ -180,7 +183,7 @@ def _filter_active(pods: Iterable[JsonObject]) -> list[JsonObject]:
 
 
 def _compute_replacement_backoff(pods: Iterable[JsonObject], now: float) -> tuple[int, float | None]:
-    """Return the number of finished pods whose replacement is backing off, and when the backoff ends.
+    """Return how many replacements for finished pods must be delayed, and the Unix time at which the delay ends.
 
     Return (0, None) if there is no backoff. Kubernetes relies on its client's rate limit instead, but without a
     backoff, a kubelet that rejects every pod would stall a virtual clock.

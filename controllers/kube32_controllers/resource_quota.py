@@ -36,7 +36,10 @@ def group_limits_by_resource(quota: JsonObject) -> dict[GroupResource, list[str]
 
 
 def reconcile_quota(quota: JsonObject, objects: Mapping[GroupResource, Sequence[JsonObject]]) -> ReconcileResult:
-    """Compute a quota's status update from the namespace's objects. `objects` omits unserved types."""
+    """Return a result that updates a ResourceQuota's status, or an empty result if the status is up to date.
+
+    `objects` holds the namespace's objects by group-resource. No usage is reported for types that it omits.
+    """
     used: dict[str, str] = {}
     for group_resource, names in group_limits_by_resource(quota).items():
         if group_resource in objects:
@@ -52,7 +55,7 @@ def reconcile_quota(quota: JsonObject, objects: Mapping[GroupResource, Sequence[
 class ResourceQuotaController(SweepingController):
     """Keeps `status.hard` and `status.used` of each ResourceQuota up to date.
 
-    Run this controller with `source` as its lister and without an interval.
+    The controller's runner must use the `source` attribute as its lister and must have no interval.
     """
 
     name = "resourcequota"

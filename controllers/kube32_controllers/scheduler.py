@@ -36,7 +36,7 @@ from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE, D
 COMPONENT = "default-scheduler"
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
 FAST_RETRIES, MAX_BACKOFF = 30, 10.0
-"""Retry an unschedulable pod every interval this many times, then at kube-scheduler's maximum backoff."""
+"""After `FAST_RETRIES` failed attempts, the periodic retries of a pod are at least `MAX_BACKOFF` seconds apart."""
 IDLE_RETRY_PERIOD = 300.0  # seconds until an event-driven scheduler retries a pod although nothing has changed
 RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing changes
 MAX_FAILURES_PER_PASS = 500  # reporting an unschedulable pod costs two writes
@@ -62,7 +62,10 @@ def build_failed_scheduling_event(pod: JsonObject, message: str) -> Emit:
 
 
 def build_creation_events(pod: JsonObject) -> list[Emit]:
-    """Return the events for the result of `bind_on_create`, using the pod's final name."""
+    """Return the Scheduled or FailedScheduling event for a new pod's PodScheduled condition, as a list.
+
+    The list is empty if the pod was neither bound nor marked unschedulable.
+    """
     condition = get_scheduled_condition(pod)
     if condition.get("status") == "True" and pod["spec"].get("nodeName"):
         return [build_scheduled_event(pod, pod["spec"]["nodeName"])]
@@ -92,7 +95,8 @@ def build_bind_actions(
 ) -> tuple[Action, ...]:
     """Return the actions that bind a pod, first clearing any status reason and message from an eviction.
 
-    `placement` holds the scoring details that `why` reports. With `reset`, PodScheduled replaces all conditions.
+    `placement` holds the scoring details that the `why` command reports. If `reset` is true, the pod's existing
+    conditions are cleared too, so that only PodScheduled remains after the binding.
     """
     metadata, status = pod["metadata"], pod.get("status") or {}
     namespace, name = metadata["namespace"], metadata["name"]
@@ -114,7 +118,10 @@ def build_bind_actions(
 
 
 def build_unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
-    """Return a FailedScheduling event, preceded by a status update if the condition has changed."""
+    """Return the actions that mark a pod as unschedulable and emit a FailedScheduling event.
+
+    The status update is omitted if the pod's PodScheduled condition is already up to date.
+    """
     event = build_failed_scheduling_event(pod, message)
     old = get_scheduled_condition(pod)
     new = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
@@ -168,9 +175,10 @@ class Scheduler(SweepingController):
         return needs_scheduling(pod, self.cache.model.schedules_all_pods)
 
     def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
-        """Schedule a new pod in place, and return the events to record after it is stored.
+        """Try to schedule a pod that is being created, and return the events to record after it is stored.
 
-        The caller must store the pod before its next `await`, because only that write adds the binding to the cache.
+        `pod` is modified in place, unless this scheduler does not handle it. The caller must store the pod before its
+        next `await`, because only that write adds the binding to the cache.
         """
         if not self.handles(pod):
             return []
@@ -193,7 +201,10 @@ class Scheduler(SweepingController):
         return self.framework.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node]
 
     def node_results(self, pod: JsonObject) -> dict[str, str]:
-        """Return each node's reason for rejecting a pod, or "" if it fits, sorted by node name."""
+        """Return a dict that maps each node name, in sorted order, to the reason why the pod does not fit on that node.
+
+        The reason is "" if the pod fits.
+        """
         info = self.cache.waiting.get(get_pod_key(pod)) or self.cache.read_pod(pod)
         return dict(sorted(self.framework.explain(info, self.cache.table.nodes.values()).items()))
 
@@ -292,7 +303,11 @@ class Scheduler(SweepingController):
         return ReconcileResult(self._handle_failure(pod, decision, lister, format_rfc3339(now)), requeue_at)
 
     def _reserve_volumes(self, namespace: str, decision: Decision) -> Iterator[Action]:
-        """Reserve a volume for each unbound claim, or request one on the selected node."""
+        """Yield a patch for each unbound PersistentVolumeClaim in a scheduling decision.
+
+        If a volume was chosen, the patch reserves it for the claim. Otherwise, the patch annotates the claim with the
+        selected node, so that a volume is provisioned there.
+        """
         for name, volume in decision.volumes:
             if volume:
                 claim = self.cache.objects("PersistentVolumeClaim", namespace)[name]
@@ -330,7 +345,10 @@ def _plan_nomination(pod: JsonObject, decision: Decision, now: str) -> tuple[Act
 
 
 def _plan_preemption(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tuple[Action, ...]:
-    """Return the actions that preempt a victim. A victim that is only nominated loses its nomination."""
+    """Return the actions that delete the pod `victim` to make room for `preemptor` on `node`.
+
+    If the victim is not bound to a node, the actions only clear its `status.nominatedNodeName`.
+    """
     metadata, status = victim["metadata"], victim.get("status") or {}
     if not victim["spec"].get("nodeName"):
         return (_build_status_update(victim, _with_nomination(status, "")),)

@@ -14,7 +14,7 @@ DEFAULT_ACCOUNT = "default"
 
 
 def reconcile_service_account(namespace: JsonObject | None, account: JsonObject | None) -> ReconcileResult:
-    """Create the default ServiceAccount if it is missing from an active namespace."""
+    """Return a result that creates the default ServiceAccount if it is missing from an active namespace."""
     if namespace is None or account is not None or "deletionTimestamp" in namespace["metadata"]:
         return ReconcileResult()
     name = namespace["metadata"]["name"]
@@ -48,9 +48,9 @@ NAME_ANNOTATION, UID_ANNOTATION = "kubernetes.io/service-account.name", "kuberne
 def reconcile_token(
     secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey = PROCESS_SIGNING_KEY
 ) -> ReconcileResult:
-    """Populate a token Secret, or delete it if its ServiceAccount no longer exists.
+    """Return a result that populates a token Secret, or deletes the Secret if its ServiceAccount no longer exists.
 
-    The token does not expire, and is valid as long as the Secret exists.
+    The generated token has no expiry time.
     """
     if secret is None or secret.get("type") != TOKEN_SECRET_TYPE or "deletionTimestamp" in secret["metadata"]:
         return ReconcileResult()
@@ -79,7 +79,10 @@ def _get_account_name(secret: JsonObject) -> str:
 
 
 class ServiceAccountTokenController(Controller):
-    """Populates token Secrets with a token signed by `key` and, if given, the PEM certificate `ca`."""
+    """Populates ServiceAccount token Secrets, and deletes those whose ServiceAccount no longer exists.
+
+    Tokens are signed with `key`. If the PEM certificate `ca` is given, it is stored in each Secret as `ca.crt`.
+    """
 
     name = "serviceaccount-token"
     watches = (SECRETS, SERVICE_ACCOUNTS)

@@ -19,7 +19,7 @@ MAX_LOAD = 1.2  # highest allowed traffic per endpoint, relative to an even dist
 
 
 class HintsUnavailableError(Exception):
-    """The endpoints cannot be allocated to zones. The message is upstream's."""
+    """Raised when endpoints cannot be allocated to zones. The messages match those of Kubernetes."""
 
 
 def is_topology_aware(service: JsonObject) -> bool:
@@ -60,7 +60,10 @@ def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[JsonObject
 
 
 def _sum_cpu_by_zone(nodes: Iterable[JsonObject]) -> Counter[str]:
-    """Sum the ready worker nodes' allocatable CPU by zone. The result is empty if one of them has no zone or CPU."""
+    """Return the total allocatable CPU of the ready worker nodes in each zone, in nanocores.
+
+    The result is empty if any ready worker node lacks a zone label or allocatable CPU.
+    """
     totals = Counter[str]()
     for node in nodes:
         labels = get_labels(node)

@@ -55,7 +55,10 @@ class PodsByClaim:
         self._pod_names: dict[tuple[str, str], set[str]] = {}  # by namespace and claim name
 
     def observe(self, pod: JsonObject, lister: Lister) -> None:
-        """Update the entries for the claims of `pod`, which may have been deleted or replaced since."""
+        """Update the index after a pod was created, changed or deleted.
+
+        `pod` may be outdated, so each of its claims is checked against the current pod in `lister`.
+        """
         namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
         if not (claims := set(iter_pod_claim_names(pod))):
             return
@@ -82,9 +85,11 @@ def _is_shut_down(pod: JsonObject) -> bool:
 
 
 def _uses_claim(pod: JsonObject, claim: JsonObject) -> bool:
-    """Return whether the pod names the claim, or owns it as an ephemeral volume and has not shut down.
+    """Return whether the pod uses a PersistentVolumeClaim.
 
-    A pod in foreground deletion waits for its ephemeral claims, so they must not wait for the pod's removal.
+    A claim that a `persistentVolumeClaim` volume names always counts as used. The claim of an ephemeral volume counts
+    only if the pod owns it and has not shut down. Otherwise, a pod in foreground deletion and its claim would wait for
+    each other forever.
     """
     name, volumes = claim["metadata"]["name"], pod["spec"].get("volumes") or ()
     named = any(volume.get("persistentVolumeClaim", {}).get("claimName") == name for volume in volumes)
@@ -92,7 +97,7 @@ def _uses_claim(pod: JsonObject, claim: JsonObject) -> bool:
 
 
 def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
-    """Remove a terminating claim's protection finalizer, unless a scheduled pod uses the claim."""
+    """Return a result that removes a terminating claim's protection finalizer if no scheduled pod uses the claim."""
     if claim is None or not _is_deletion_candidate(CLAIMS, claim):
         return ReconcileResult()
     used = any(pod["spec"].get("nodeName") and _uses_claim(pod, claim) for pod in pods)
@@ -100,7 +105,7 @@ def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> Rec
 
 
 def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
-    """Remove a terminating PersistentVolume's protection finalizer, unless the volume is Bound."""
+    """Return a result that removes a terminating volume's protection finalizer if the volume is not Bound."""
     if volume is None or not _is_deletion_candidate(VOLUMES, volume):
         return ReconcileResult()
     used = (volume.get("status") or {}).get("phase") == "Bound"
@@ -116,7 +121,7 @@ def list_attributes_class_names(obj: JsonObject) -> list[str]:
 
 
 def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
-    """Remove a terminating VolumeAttributesClass's protection finalizer, unless the class is in use.
+    """Return a result that removes the protection finalizer of a terminating, unused VolumeAttributesClass.
 
     `users` holds the claims and volumes that may refer to the class.
     """

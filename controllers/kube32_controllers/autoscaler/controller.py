@@ -58,7 +58,10 @@ _METRIC_ERROR_MSG = "the HPA was unable to compute the replica count: {}"
 
 
 class ScalingError(Exception):
-    """An evaluation cannot continue. The arguments are the type, reason and detail of the condition to report."""
+    """Raised when an autoscaler cannot be evaluated.
+
+    The arguments are the type, reason and message detail of the status condition to set to False.
+    """
 
 
 @dataclass(slots=True)

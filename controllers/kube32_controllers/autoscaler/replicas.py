@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apis.core.pod.state import is_terminating
 
 PodUsage = Callable[[JsonObject], Mapping[str, Mapping[str, int]]]
-"""Returns the nanocores and bytes that each running container of a pod uses."""
+"""A function that returns a pod's usage by container name and resource, with CPU in nanocores and memory in bytes."""
 
 CPU_INITIALIZATION_PERIOD, INITIAL_READINESS_DELAY, METRIC_WINDOW = 300, 30, 15
 _NANOS_PER_MILLI = 10**6
@@ -27,7 +27,11 @@ class MetricError(Exception):
 
 
 class Proposal(NamedTuple):
-    """A metric's replica count, its description for events, and its entry in `status.currentMetrics`."""
+    """The result of evaluating one autoscaler metric.
+
+    `replicas` is the replica count that the metric proposes, `description` names the metric in events, and `status` is
+    the metric's entry in `status.currentMetrics`.
+    """
 
     replicas: int
     description: str
@@ -132,7 +136,7 @@ class ReplicaCalculator:
         return usage, unready, missing
 
     def _is_starting(self, pod: JsonObject) -> bool:
-        """Return whether the pod's CPU sample may include its startup."""
+        """Return whether to ignore the pod's CPU sample because the pod may still be starting up."""
         ready = next((condition for condition in get_conditions(pod) if condition["type"] == "Ready"), {})
         if not ready.get("lastTransitionTime") or not pod["status"].get("startTime"):
             return True

@@ -82,7 +82,10 @@ class CronJobController(Controller):
 
 
 def _plan_status_update(cron_job: JsonObject, jobs: Sequence[JsonObject], due: float | None) -> list[Action]:
-    """Return the actions that record started, finished and deleted Jobs, if there are any."""
+    """Return the status patch and events that record a CronJob's started, finished and deleted Jobs.
+
+    Return [] if the status is already up to date.
+    """
     status, by_uid = cron_job.get("status", {}), {job["metadata"]["uid"]: job for job in jobs}
     references = {reference.get("uid"): reference for reference in status.get("active", ())}
     scheduled = status.get("lastScheduleTime")

@@ -153,7 +153,11 @@ class _DaemonSetSync:
             self._to_delete.append((pod, "Finished"))
 
     def _roll_out(self) -> None:
-        """Replace all unavailable outdated pods, and as many available ones as the strategy allows."""
+        """Queue the pod creations and deletions for the next step of a rolling update.
+
+        Outdated pods that are unavailable are replaced without a limit. Those that are available are replaced only as
+        far as maxSurge or maxUnavailable allows.
+        """
         in_progress, broken, candidates = 0, list[JsonObject](), list[JsonObject]()
         for node in self._desired:
             pods = [pod for pod in self._pods[node] if not is_terminating(pod)]

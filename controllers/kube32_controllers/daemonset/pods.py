@@ -47,9 +47,10 @@ def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str,
 
 
 def build_revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str, str]:
-    """Return the revision hash label and, if the DaemonSet has one, the template generation label.
+    """Return the labels that identify the pods of a DaemonSet's current template.
 
-    A pod that matches either label is up to date.
+    These are the revision hash and, if the DaemonSet is annotated with it, the template generation. A pod that matches
+    either label is up to date.
     """
     generation = get_annotations(daemonset).get("deprecated.daemonset.template.generation")
     return {HASH_LABEL: revision_hash} | ({"pod-template-generation": generation} if generation else {})

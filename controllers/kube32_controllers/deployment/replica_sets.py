@@ -33,18 +33,18 @@ def sum_status_field(counter: str, *objects: JsonObject) -> int:
 
 
 def parse_int_annotation(obj: JsonObject, key: str) -> int | None:
-    """Parse an annotation as a number. Return None if it is missing or malformed."""
+    """Parse an annotation as a non-negative integer. Return None if it is missing or malformed."""
     text = get_annotations(obj).get(key, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else None
 
 
 def get_revision(replica_set: JsonObject) -> int:
-    """Return a ReplicaSet's revision, or 0 if it has none."""
+    """Return the revision annotation of a ReplicaSet or Deployment as an integer, or 0 if it is missing or invalid."""
     return parse_int_annotation(replica_set, REVISION) or 0
 
 
 def is_scaled_to_zero(replica_set: JsonObject) -> bool:
-    """Return whether a ReplicaSet wants no pods, and its up-to-date status reports no active ones."""
+    """Return whether a ReplicaSet's status is up to date and both `spec.replicas` and `status.replicas` are 0."""
     observed = sum_status_field("observedGeneration", replica_set) >= replica_set["metadata"].get("generation", 0)
     return bool(observed and not sum_desired_replicas(replica_set) and not sum_status_field("replicas", replica_set))
 
@@ -95,7 +95,7 @@ def compute_current_hash(deployment: JsonObject) -> str:
 
 
 def build_size_annotations(deployment: JsonObject) -> dict[str, str]:
-    """Return the annotations that record the Deployment's size when it scales a ReplicaSet."""
+    """Return the ReplicaSet annotations that record the Deployment's desired and maximum replica counts."""
     return {
         DESIRED_REPLICAS: str(sum_desired_replicas(deployment)),
         MAX_REPLICAS: str(compute_max_total_replicas(deployment)),

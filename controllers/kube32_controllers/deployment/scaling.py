@@ -25,7 +25,7 @@ Sizes = dict[str, int]  # replicas by ReplicaSet name
 
 
 def was_scaled(deployment: JsonObject, replica_sets: Sequence[JsonObject]) -> bool:
-    """Return whether `spec.replicas` has changed since an active ReplicaSet was last scaled."""
+    """Return whether the Deployment's `spec.replicas` differs from the value annotated on any active ReplicaSet."""
     sizes = {parse_int_annotation(item, DESIRED_REPLICAS) for item in replica_sets if sum_desired_replicas(item)}
     return bool(sizes - {None, sum_desired_replicas(deployment)})
 
@@ -37,7 +37,10 @@ def waits_for_old_pods(deployment: JsonObject, old: Sequence[JsonObject]) -> boo
 
 
 def compute_new_replica_set_size(deployment: JsonObject, size: int, old: Sequence[JsonObject]) -> int:
-    """Return the size to which maxSurge allows the new ReplicaSet to grow."""
+    """Return the next replica count of the new ReplicaSet, whose current count is `size`.
+
+    The count grows as far as maxSurge allows, but never exceeds the Deployment's `spec.replicas`.
+    """
     return min(
         sum_desired_replicas(deployment), max(size, compute_max_total_replicas(deployment) - sum_desired_replicas(*old))
     )

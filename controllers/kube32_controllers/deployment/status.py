@@ -69,7 +69,7 @@ class StatusBuilder:
             self.set_progressing("Unknown", "DeploymentResumed", "Deployment is resumed")
 
     def count_replicas(self, new: JsonObject | None, replica_sets: Sequence[JsonObject]) -> None:
-        """Set the counters and the Available condition."""
+        """Set the replica counts, `observedGeneration` and the Available condition in the status being built."""
         for counter in ("replicas", "readyReplicas", "availableReplicas", "terminatingReplicas"):
             self._status[counter] = sum_status_field(counter, *replica_sets)
         available = self._status["availableReplicas"]

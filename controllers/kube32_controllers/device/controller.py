@@ -60,7 +60,7 @@ class _DriverResult:
 
 
 class DeviceController(Controller):
-    """Reconciles Devices."""
+    """Maintains the driver pod, Service and status of each Device."""
 
     name = "device"
     watches = (DEVICES, PODS, SERVICES, NODES)

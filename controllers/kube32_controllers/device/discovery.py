@@ -22,7 +22,10 @@ _LABEL_VALUE = re.compile(r"bus-([01])(?:\.mux-(7[0-7])\.([0-7]))?")
 
 
 class DetectedChip(NamedTuple):
-    """A chip that has a driver. `i2c` has the format of a Device's `spec.i2c`."""
+    """An I2C chip that a node has detected and for which a driver exists.
+
+    `i2c` is the chip's location, in the format of a Device's `spec.i2c`.
+    """
 
     driver: str
     name: str

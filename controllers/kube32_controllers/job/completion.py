@@ -35,7 +35,11 @@ def find_true_condition(status: JsonObject, kind: str) -> JsonObject | None:
 
 @dataclass(frozen=True, slots=True)
 class JobCounts:
-    """Totals of a Job's finished pods. `uncounted_*` lists the UIDs that its status does not count yet."""
+    """The numbers of a Job's succeeded and failed pods.
+
+    The totals include the pods whose UIDs are in `uncounted_succeeded` and `uncounted_failed`, which the Job's status
+    does not count yet. For an Indexed Job, `succeeded` is the number of completed indexes.
+    """
 
     succeeded: int
     failed: int
@@ -78,7 +82,7 @@ def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonO
 
 
 def _merge_uids(recorded: Sequence[str], pods: Iterable[JsonObject]) -> tuple[str, ...]:
-    """Append the pods' UIDs to the recorded ones, without duplicates."""
+    """Return the UIDs in `recorded` followed by the UIDs of `pods`, without duplicates."""
     return tuple(dict.fromkeys([*recorded, *(pod["metadata"]["uid"] for pod in pods)]))
 
 
@@ -94,7 +98,7 @@ class JobOutcome:
 def determine_outcome(
     job: JsonObject, observed: JobPods, counts: JobCounts, pods: Sequence[JsonObject], now: float
 ) -> JobOutcome | None:
-    """Return the Job's outcome, or None if it is still open.
+    """Return the Job's outcome, or None if the Job has neither succeeded nor failed yet.
 
     An outcome recorded in the conditions is final. Failure takes precedence over success.
     """
@@ -141,7 +145,10 @@ def _find_failure_reason(
 
 
 def _has_too_many_restarts(spec: JsonObject, pods: Iterable[JsonObject]) -> bool:
-    """Return whether the container restarts of unfinished OnFailure pods have reached backoffLimit."""
+    """Return whether the pods' total container restarts have reached the Job's backoffLimit.
+
+    A limit of 0 is treated as 1. The result is always false unless the restart policy is OnFailure.
+    """
     if spec["template"]["spec"].get("restartPolicy") != "OnFailure":
         return False
     restarts = sum(
@@ -154,7 +161,10 @@ def _has_too_many_restarts(spec: JsonObject, pods: Iterable[JsonObject]) -> bool
 
 
 def compute_active_deadline(job: JsonObject, status: JsonObject) -> float | None:
-    """Return the time when activeDeadlineSeconds expires, or None if no deadline is running."""
+    """Return the Unix time at which the Job's activeDeadlineSeconds expires.
+
+    Return None if the Job has no deadline, is suspended or has not started.
+    """
     seconds = job["spec"].get("activeDeadlineSeconds")
     if seconds is None or job["spec"].get("suspend") or not status.get("startTime"):
         return None

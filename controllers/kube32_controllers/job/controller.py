@@ -77,7 +77,7 @@ CONTROLLER_NAME = "kubernetes.io/job-controller"
 
 
 def is_managed(job: JsonObject) -> bool:
-    """Return whether `managedBy` leaves the Job to the built-in controller."""
+    """Return whether the Job's `spec.managedBy` is unset or names the built-in Job controller."""
     return bool(job["spec"].get("managedBy", CONTROLLER_NAME) == CONTROLLER_NAME)
 
 
@@ -148,7 +148,10 @@ def find_finished_condition(job: JsonObject) -> JsonObject | None:
 
 
 def _reconcile_finished(job: JsonObject, pods: Sequence[JsonObject], now: float) -> ReconcileResult:
-    """Remove the tracking finalizers of a finished Job's pods, and delete the Job when its TTL expires."""
+    """Return the actions that remove the pods' tracking finalizers and delete a finished Job whose TTL has expired.
+
+    If the TTL is still running, the result requests a requeue at its expiry.
+    """
     actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in pods if has_tracking_finalizer(pod)]
     seconds = job["spec"].get("ttlSecondsAfterFinished")
     condition = find_finished_condition(job)
@@ -171,7 +174,10 @@ def _reconcile_finished(job: JsonObject, pods: Sequence[JsonObject], now: float)
 def _delete_active_pods(
     job: JsonObject, reference: JsonObject, observed: JobPods, outcome: JobOutcome
 ) -> Iterator[Action]:
-    """Delete the active pods once the outcome is known. They count as failed unless the Job succeeded."""
+    """Yield the actions that delete up to `BURST` active pods of a Job whose outcome is known.
+
+    The deleted pods count as failed unless the Job succeeded. Yield nothing if the Job itself is being deleted.
+    """
     if "deletionTimestamp" in job["metadata"]:
         return
     result = "has already succeeded" if outcome.kind == "SuccessCriteriaMet" else f"has failed ({outcome.reason})"
@@ -234,7 +240,7 @@ def _build_pods(
 def _compute_desired_active_count(job: JsonObject, counts: JobCounts, active: int) -> int:
     """Return how many pods should be active: the parallelism, capped at the remaining completions.
 
-    A Job without `spec.completions` keeps its current number of active pods once any pod has succeeded.
+    For a Job without `spec.completions`, return the parallelism until a pod has succeeded, and `active` afterwards.
     """
     parallelism: int = job["spec"].get("parallelism", 1)
     if "completions" not in job["spec"]:  # A work queue starts no more pods after its first success.
@@ -246,7 +252,10 @@ def _compute_desired_active_count(job: JsonObject, counts: JobCounts, active: in
 def _find_first_pending_indexes(
     job: JsonObject, existing: Sequence[JsonObject], number: int, done: IndexSet
 ) -> list[int]:
-    """Return the completion indexes for new pods, or -1 for each if the Job is not Indexed."""
+    """Return up to `number` of the lowest completion indexes that are neither in `done` nor used by `existing` pods.
+
+    If the Job is not Indexed, return a list that contains -1 `number` times.
+    """
     if not is_indexed(job):
         return [-1] * number
     unavailable = done | to_index_set(map(get_completion_index, existing))

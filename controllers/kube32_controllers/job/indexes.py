@@ -1,6 +1,6 @@
 """Represent the completion indexes of Indexed Jobs as intervals.
 
-The input comes from clients, so it may be unsorted or as large as `0-999999999`.
+Index lists come from clients, so they may be unsorted or contain ranges as large as `0-999999999`.
 """
 
 from __future__ import annotations

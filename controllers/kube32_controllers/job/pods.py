@@ -34,8 +34,8 @@ INDEX_ENV_VAR = "JOB_COMPLETION_INDEX"
 class JobPods:
     """A Job's pods, grouped by state.
 
-    `succeeded` and `failed` contain only pods that still have the tracking finalizer. A terminating pod counts as
-    failed immediately unless podReplacementPolicy is Failed and the Job is not failing.
+    `succeeded` and `failed` contain only pods that still have the tracking finalizer. A pod can be in both
+    `terminating` and `failed`, because by default a deleted pod counts as failed before it has exited.
     """
 
     active: list[JsonObject] = field(default_factory=list)
@@ -49,7 +49,11 @@ class JobPods:
 
 
 def classify_pods(job: JsonObject, pods: Iterable[JsonObject], *, failing: bool = False) -> JobPods:
-    """Group a Job's pods by how they count toward its status. Set `failing` if its FailureTarget condition is true."""
+    """Group a Job's pods into active, succeeded, failed and terminating pods.
+
+    Pass `failing=True` if the Job's FailureTarget condition is true. Terminating pods then count as failed regardless
+    of podReplacementPolicy.
+    """
     observed = JobPods()
     wait_for_exit = only_replace_failed_pods(job) and not failing
     for pod in pods:
@@ -101,7 +105,10 @@ def plan_orphan_cleanup(pods: Iterable[JsonObject], cause: Cause | None = None) 
 def plan_uncounted_deletions(
     pods: Iterable[JsonObject], reference: JsonObject, cause: Cause | None = None
 ) -> Iterator[Action]:
-    """Delete up to `BURST` pods without counting them as failed."""
+    """Yield the actions that delete up to `BURST` pods of a Job.
+
+    Each pod's tracking finalizer is removed first, so that the pod does not count as failed.
+    """
     for pod in islice(pods, BURST):
         if has_tracking_finalizer(pod):
             yield build_remove_finalizer_patch(pod)

@@ -16,7 +16,10 @@ IGNORED_COUNT_ANNOTATION = "batch.kubernetes.io/job-index-ignored-failure-count"
 
 
 def match_pod_failure_policy(job: JsonObject, pod: JsonObject) -> tuple[str, str]:
-    """Return the (action, message) of the first matching podFailurePolicy rule, or ("Count", "")."""
+    """Return the (action, message) of the first podFailurePolicy rule that matches a failed pod.
+
+    Return ("Count", "") if no rule matches or the pod's phase is not Failed.
+    """
     if pod.get("status", {}).get("phase") != "Failed":
         return "Count", ""
     for position, rule in enumerate(job["spec"].get("podFailurePolicy", {}).get("rules") or ()):
@@ -165,7 +168,11 @@ def _get_phase(pod: JsonObject) -> str:
 
 
 def get_finish_time(pod: JsonObject) -> float:
-    """Return the time when the pod's last container exited, or else when the pod was deleted or created."""
+    """Return the Unix time of the pod's most recent container exit.
+
+    If no container has terminated, return the time at which deletion was requested for a terminating pod, and the
+    creation time for any other pod.
+    """
     metadata, fallback = pod["metadata"], get_creation_time(pod)
     if is_terminating(pod):
         fallback = parse_time(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)

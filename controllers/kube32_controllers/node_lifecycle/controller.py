@@ -198,7 +198,8 @@ def _build_desired_taints(node: JsonObject, execute: bool, now: float) -> dict[s
 def _get_toleration_start(taint: JsonObject | None, due: float, now: float) -> float:
     """Return the time from which tolerationSeconds count, or infinity if there is no taint.
 
-    timeAdded is truncated to seconds, so prefer the exact time `due` if it falls in the same second.
+    This is the taint's timeAdded, or `now` if that is missing. Because timeAdded is truncated to seconds, `due` (the
+    exact time for which the taint was scheduled) is returned instead if it falls in the same second.
     """
     if taint is None:
         return inf
@@ -209,7 +210,10 @@ def _get_toleration_start(taint: JsonObject | None, due: float, now: float) -> f
 
 
 def _plan_pod_actions(observed: NodeObservation, added: float, now: float) -> tuple[tuple[Action, ...], float]:
-    """Return the actions for an unreachable node's pods in eviction order, and the next eviction time."""
+    """Return the actions for the evictions that are due on an unreachable node, and the time of the next eviction.
+
+    Tolerations are counted from the Unix time `added`. The returned time is infinity if no eviction is pending.
+    """
     actions: list[Action] = []
     next_eviction = inf
     name = observed.node["metadata"]["name"]
@@ -292,7 +296,10 @@ class NodeLifecycleController(Controller):
         return (name,) if self._needs_reconcile(name) else ()
 
     def _observe_lease(self, name: str, lease: JsonObject | None) -> None:
-        """Record when a Lease's renewTime changes. Keep the last renewal if the Lease or its time is removed."""
+        """Record the duration of a node's Lease and, if its renewTime has changed, a new renewal.
+
+        The previous renewal is retained if the Lease was deleted or has no renewTime.
+        """
         if lease is None:
             return
         spec = lease.get("spec") or {}
@@ -306,7 +313,11 @@ class NodeLifecycleController(Controller):
             )
 
     def _get_renewal_time(self, reported: float | None) -> float:
-        """Return the reported renewal time if it is plausible, and otherwise the current time."""
+        """Return the Unix time to record for a Lease renewal.
+
+        This is `reported` if it lies within the past controller interval plus one second, and otherwise the current
+        time.
+        """
         now = self._now()
         return reported if reported is not None and now - self._timeouts.interval - 1.0 <= reported <= now else now
 
@@ -401,7 +412,7 @@ class NodeLifecycleController(Controller):
         return reconcile_node(observed, self._timeouts.eviction, now)
 
     def _get_last_heartbeat(self, health: _NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
-        """Return the last time that the node was known to be alive.
+        """Return the Unix time from which the node's lease duration is counted, usually its last Lease renewal.
 
         After the controller starts or stalls, or the clock is set back, a node gets a full lease duration because
         renewals may have been missed. A stall does not extend the lease of an in-process node that has failed. A node

@@ -45,9 +45,10 @@ def tolerates(toleration: JsonObject, taint_key: str, value: str, effect: str = 
 
 
 def compute_tolerated_seconds(pod: JsonObject, key: str = UNREACHABLE, value: str = "") -> float:
-    """Return how long the pod tolerates a NoExecute taint: 0 without a toleration, or infinity without a limit.
+    """Return the number of seconds for which the pod tolerates the NoExecute taint with the given key and value.
 
-    As in Kubernetes, the first matching toleration applies.
+    The first matching toleration applies. Return 0 if none matches, and infinity if the matching toleration has no
+    tolerationSeconds.
     """
     for toleration in (pod.get("spec") or {}).get("tolerations") or ():
         if tolerates(toleration, key, value):
@@ -100,7 +101,10 @@ def build_evicted_pod(pod: JsonObject, reason: str, message: str, now: str) -> J
 
 
 def build_eviction_actions(pod: JsonObject, node: str, reason: str, now: float) -> tuple[Action, ...]:
-    """Return the actions that unbind a pod from an unreachable node, or force-delete it if it is terminating."""
+    """Return the actions that evict a pod from an unreachable node by unbinding the pod.
+
+    A terminating pod is force-deleted instead, unless its grace period is already zero.
+    """
     metadata = pod["metadata"]
     namespace, name, uid = metadata["namespace"], metadata["name"], metadata["uid"]
     node_ref = ObjectRef("Node", "", node)

@@ -71,7 +71,10 @@ _MANAGED_TAINTS = {
 
 
 def _scale_period(seconds: float, timeouts: NodeTimeouts) -> float:
-    """Scale down one of upstream's periods if the not-ready timeout is shorter than its default."""
+    """Return `seconds` multiplied by the ratio of the not-ready timeout to `DEFAULT_GRACE_PERIOD`.
+
+    The ratio is capped at 1, so the result never exceeds `seconds`.
+    """
     return seconds * min(1.0, timeouts.not_ready / DEFAULT_GRACE_PERIOD)
 
 

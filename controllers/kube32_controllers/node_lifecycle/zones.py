@@ -13,9 +13,10 @@ LARGE_ZONE_SIZE, LARGE_ZONE_SLOWDOWN = 50, 10
 
 
 class ZoneRateLimiter:
-    """Allows one taint per zone every `interval` seconds, and fewer or none in an unhealthy zone.
+    """Allows at most one node per zone to be tainted NoExecute every `interval` seconds.
 
-    If most but not all nodes of a zone fail, a network partition is more likely than independent failures.
+    If at least three nodes and 55% of a zone have failed while others are still ready, a network partition is likely.
+    Tainting then stops in a zone of up to 50 nodes, and is ten times slower in a larger zone.
     """
 
     def __init__(self, interval: float) -> None:

@@ -46,7 +46,10 @@ def get_claim_templates(owner: JsonObject) -> dict[str, JsonObject]:
 
 
 def build_stateful_pod(owner: JsonObject, template: JsonObject, ordinal: int, revision: str) -> JsonObject:
-    """Build an unnamed pod with its stable hostname and its own volume claims."""
+    """Build the StatefulSet pod for an ordinal, with its stable hostname and volumes that refer to its claims.
+
+    `metadata.name` is left for the caller to set.
+    """
     name, reference = format_pod_name(owner, ordinal), object_reference("apps/v1", "StatefulSet", owner)
     labels = {REVISION_LABEL: revision, **build_identity_labels(owner, ordinal)}
     pod = build_pod_from_template(template, reference, f"{reference['name']}-", labels)

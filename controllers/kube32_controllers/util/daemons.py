@@ -34,7 +34,10 @@ def compute_max_unavailable(spec: JsonObject, desired: int) -> int:
 
 
 class NodeTracker:
-    """The last seen labels, and optionally taints, of each node. Other node changes do not affect DaemonSets."""
+    """Caches node labels in order to detect the node changes that affect DaemonSets.
+
+    If `taints` is true, the nodes' taints are tracked too.
+    """
 
     def __init__(self, *, taints: bool = False) -> None:
         self._taints = taints
@@ -45,7 +48,10 @@ class NodeTracker:
         return [node for name, node in self._seen.items() if lister.exists(NODES, "", name)]
 
     def affected_keys(self, node: JsonObject, lister: Lister) -> list[str]:
-        """Return the keys of all DaemonSets if the node was added, deleted or changed since the last call."""
+        """Refresh the cached copy of a node, and return the keys of the DaemonSets to reconcile.
+
+        Return the keys of all DaemonSets if the node was added or deleted or a tracked field changed, and [] otherwise.
+        """
         name = node["metadata"]["name"]
         before = self._seen.pop(name, None)
         if (latest := lister.get(NODES, "", name)) is not None:

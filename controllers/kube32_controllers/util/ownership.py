@@ -13,7 +13,7 @@ from kube32_sim.client import PODS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch
 
 MIN_AGE = 1.0
-"""Minimum age in seconds at which a dependent may be released or replaced.
+"""Age in seconds below which controllers may postpone releasing or replacing a dependent.
 
 If admission alters every dependent so that it no longer matches, immediate replacement would stall a virtual clock.
 """
@@ -89,7 +89,10 @@ class AdoptingController(Controller):
     def find_ownership_changes(
         self, owner: JsonObject, controlled: Iterable[JsonObject], lister: Lister
     ) -> tuple[list[JsonObject], list[JsonObject]]:
-        """Return the orphans that match the owner's selector, and the controlled dependents that do not."""
+        """Return the orphans that match the owner's selector, and the controlled dependents that do not.
+
+        Both lists are empty if the owner is being deleted.
+        """
         if "deletionTimestamp" in owner["metadata"]:
             return [], []
         matches, namespace = self._get_selector(owner).matches, owner["metadata"]["namespace"]

@@ -23,7 +23,10 @@ BURST = 500
 Each created or deleted pod requeues its owner, which then continues with the rest.
 """
 PENDING_THRESHOLD, THROTTLE_SECONDS = 10 * BURST, 50.0
-"""With this many unscheduled pods, an owner waits this long between bursts. The delay grows quadratically."""
+"""A workload with `PENDING_THRESHOLD` unscheduled pods waits `THROTTLE_SECONDS` between bursts of pod creations.
+
+Above the threshold, the delay grows with the square of the number of unscheduled pods.
+"""
 
 
 @lru_cache(maxsize=1024)
@@ -78,9 +81,9 @@ def _is_owned_by(pod: JsonObject, kind: str, namespace: str, name: str, uid: str
 
 
 def get_owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, lister: Lister) -> str | None:
-    """Return the reconcile key of a pod's owner, or None if it has no owner of the given kind.
+    """Return the reconcile key of a pod's controller, or None unless that controller has the given group and kind.
 
-    The key is `namespace/name` if the owner exists, and `namespace/name/uid` if it was deleted.
+    The key is `namespace/name` if the controller exists, and `namespace/name/uid` if it was deleted.
     """
     owner = get_controller_ref(obj)
     if owner is None or owner.get("kind") != kind or owner["apiVersion"].partition("/")[0] != group:
@@ -90,7 +93,10 @@ def get_owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, li
 
 
 def get_object_key(obj: JsonObject, resource: Resource, lister: Lister) -> str:
-    """Return an object's own reconcile key, in the format of `get_owner_key`."""
+    """Return an object's reconcile key.
+
+    The key is `namespace/name` if the object still exists, and `namespace/name/uid` if it was deleted.
+    """
     metadata = obj["metadata"]
     return _build_reconcile_key(lister, resource, metadata["namespace"], metadata["name"], metadata["uid"])
 
@@ -156,7 +162,11 @@ def find_earliest_after(now: float, times: Iterable[float | None]) -> float | No
 
 
 def compute_available_time(pod: JsonObject, min_ready_seconds: int) -> float | None:
-    """Return the Unix time from which a pod is available, or None if it is not ready."""
+    """Return the Unix time from which a pod is available, or None if it is not ready.
+
+    For a ready pod, return 0 if `min_ready_seconds` is 0. Otherwise, the time is counted from the Ready condition's
+    lastTransitionTime, and is None if that field is missing.
+    """
     condition = ready_condition(pod)
     if condition is None:
         return None
@@ -180,7 +190,10 @@ def sort_newest_first(pods: Iterable[JsonObject]) -> list[JsonObject]:
 
 
 def resolve_int_or_percent(value: int | str, total: int, *, up: bool) -> int:
-    """Resolve a value such as `3`, `"3"` or `"25%"` against a total, rounding up or down."""
+    """Convert a value such as `3`, `"3"` or `"25%"` to an integer.
+
+    A percentage is taken of `total`, and is rounded up if `up` is true and down otherwise.
+    """
     if isinstance(value, str):
         number = parse_clamped(value.removesuffix("%"))
         if value.endswith("%"):
@@ -190,9 +203,9 @@ def resolve_int_or_percent(value: int | str, total: int, *, up: bool) -> int:
 
 
 def compute_creation_budget(active: Sequence[JsonObject], now: float) -> tuple[int, float | None]:
-    """Return how many pods may be created now and, if none, the time to retry.
+    """Return (`BURST`, None) if a workload may create pods now, or (0, retry time) if it must wait.
 
-    Creation slows down as unscheduled pods accumulate, to limit memory and CPU use.
+    To limit memory and CPU use, creation is throttled once `PENDING_THRESHOLD` of the `active` pods are unscheduled.
     """
     waiting = [pod for pod in active if not pod["spec"].get("nodeName")]
     if len(waiting) < PENDING_THRESHOLD:

@@ -90,7 +90,10 @@ class PersistentVolumeBinder(Controller):
         return ReconcileResult(tuple(actions))
 
     def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
-        """Return the node for which to bind a WaitForFirstConsumer claim, or None to wait for the scheduler."""
+        """Return None, which leaves the choice of a node for a WaitForFirstConsumer claim to the scheduler.
+
+        A subclass can override this method to return the node of a pod that uses the claim.
+        """
         return None
 
 

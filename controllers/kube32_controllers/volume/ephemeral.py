@@ -24,7 +24,7 @@ CONFLICT_RETRY_PERIOD = 10.0  # seconds between checks of an unrelated claim tha
 
 
 class EphemeralVolumeController(Controller):
-    """Reconciles the pods that have ephemeral volumes."""
+    """Creates a PersistentVolumeClaim for each generic ephemeral volume of a pod."""
 
     name = "ephemeral-volume"
     watches = (PODS, CLAIMS)

@@ -1,6 +1,7 @@
-"""Run one pod per matching node, pinned by a hostname selector that holds the node's name.
+"""Run one DaemonSet pod on each matching node, as kube32 does.
 
-A finished pod still occupies its node, so only a template change or a deletion replaces it.
+Each pod is pinned to its node by a `kubernetes.io/hostname` node selector. A finished pod is replaced only if it is
+deleted or the template changes.
 """
 
 from __future__ import annotations

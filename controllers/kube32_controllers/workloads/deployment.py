@@ -81,7 +81,7 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
 
 
 def _build_scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:
-    """Explain why missing pods are created or surplus pods are deleted."""
+    """Return the `Cause` that explains why a Deployment is creating missing pods or deleting surplus pods."""
     owner, desired = build_object_ref("Deployment", deployment), deployment["spec"].get("replicas", 1)
     status = deployment.get("status", {})
     message = f"Deployment {owner.name} wants {pluralize(desired, 'pod')} and has {active}"
