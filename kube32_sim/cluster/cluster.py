@@ -256,7 +256,7 @@ class Cluster:
         return virtual_resources
 
     async def _bootstrap(self) -> None:
-        """Create the default objects. A fork inherits them and only updates the server address."""
+        """Create the default objects or, in a fork that has inherited them, only update the server address."""
         options = self.options
         if self._fork_state is not None:
             await update_server_address(
@@ -378,7 +378,10 @@ class Cluster:
         return StrictFilter(self.registry, documents)
 
     def _build_authorizer(self) -> Authorizer:
-        """Build the authorizer. Without `--authorization-mode`, static tokens and certificates grant full access."""
+        """Build the authorizer that `--authorization-mode` selects.
+
+        If that option is not set, users with a static token or a client certificate have full access.
+        """
         options = self.options
         allow_all = not options.authorization_mode
         superusers = [user.name for user in (self._users_by_token or {}).values()] if allow_all else []

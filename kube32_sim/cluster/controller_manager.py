@@ -255,7 +255,10 @@ class ControllerManager:
     def _create_runner(
         self, controller: Controller, interval: float | None = None, source: Informer | None = None
     ) -> ControllerRunner:
-        """Create a runner that writes as the controller's user. Without `interval`, it reacts to events at once."""
+        """Create a runner that writes as the controller's user.
+
+        If `interval` is None, the runner reconciles as soon as an event arrives instead of periodically.
+        """
         name, is_scheduler = controller.name, controller is self._scheduler
         field_manager = SCHEDULER if is_scheduler else CONTROLLER_MANAGER
         client = self._client.with_identity(field_manager, build_controller_user(name), shared_results=True)

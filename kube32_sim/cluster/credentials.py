@@ -27,10 +27,10 @@ async def ensure_signing_key(store: Store, config: StoreConfig) -> SigningKey:
 
 
 async def ensure_ca(store: Store, now: float) -> CertificateAuthority:
-    """Load or create the certificate authority. `now` must be real time, which clients validate against.
+    """Load the certificate authority from the store, or create it.
 
-    The CA certificate is renewed before it expires. The key stays the same, so clients can use the previous certificate
-    until it expires.
+    A CA certificate that would expire before a new server certificate is reissued with the same key. `now` must be real
+    Unix time, because clients validate certificates against their own clocks.
     """
     from kube32_sim.apiserver.server import certificate_authority
 

@@ -1,4 +1,4 @@
-"""Import and start a controller only when the cluster contains an object that needs it."""
+"""Defer importing and starting a controller until the cluster contains an object that needs it."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ class ApiRules:
         extra_namespaces: Initial namespaces in addition to upstream's.
         warn_about_boards: Warn about writes that real kube32 would reject or partly ignore.
         strict: Serve only kube32's API, with a board's limits, no Service addresses and no namespace checks.
-        skip_simulated_webhooks: Skip, with a warning, admission webhooks that only ready simulated pods back.
+        skip_simulated_webhooks: Skip an admission webhook, with a warning, if its backends are ready simulated pods.
         system_config_maps: Publish kube-apiserver's ConfigMaps in kube-system.
         service_accounts: Run ServiceAccount admission.
     """

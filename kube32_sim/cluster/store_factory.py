@@ -68,7 +68,10 @@ def resolve_stored_profile(options: ServeOptions, private: Mapping[str, bytes]) 
 
 
 async def ensure_profile(store: Store, options: ServeOptions) -> str:
-    """Return the profile of a store, and record it if the store has none yet. Raise StoreError on a conflict."""
+    """Return the name of a store's profile, recording it first if the store has none yet.
+
+    Raises StoreError if `--profile` or `--strict` conflicts with the store's profile.
+    """
 
     def choose_profile() -> bytes:
         has_objects = any(map(store.count, store.group_resources()))

@@ -53,14 +53,14 @@ class Stoppable(Protocol):
 
 
 class ExclusiveRunner(Protocol):
-    """A callable that runs `work` while no replica runs controllers."""
+    """A callable that runs `work`, pausing the leader's controllers if leader election is enabled."""
 
     async def __call__(self, work: Callable[[], Awaitable[T]]) -> T: ...
 
 
 @dataclass(frozen=True, slots=True)
 class SimApiDependencies:
-    """The components that the `sim.kube32.io` resources use. `scheduler` is None if it is disabled."""
+    """The components that the `sim.kube32.io` resources use. `scheduler` is None if scheduling is disabled."""
 
     options: ServeOptions
     registry: Registry

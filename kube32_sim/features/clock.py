@@ -25,7 +25,10 @@ DURATION_FIELD = "spec.duration"
 
 
 class ClockResource:
-    """The virtual resource for the Clock singleton. `persist` stores the new time before an advance responds."""
+    """The virtual resource for the Clock singleton.
+
+    After each advance, `persist` is called with the new Unix time before the response is sent.
+    """
 
     def __init__(
         self, clock: Clock, ids: IdGenerator, persist: Callable[[float], Awaitable[None]], profile: str, scheduler: str

@@ -193,7 +193,11 @@ class ClusterOperations:
         await self._client.delete(target.resource, target.namespace, target.name, options=options)
 
     async def events(self, reference: str = "", namespace: str | None = DEFAULT_NAMESPACE) -> Objects:
-        """Return the events for an object, a resource type or (by default) the whole namespace, oldest first."""
+        """Return the events in a namespace, sorted by their last occurrence, oldest first.
+
+        `reference` limits the result to events about one object or resource type. All namespaces are searched if
+        `namespace` is None or the type is cluster-scoped.
+        """
         target = parse_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
         await self._wait_until_idle()
         target_namespace = "" if target is not None and not target.resource_type.namespaced else namespace or ""

@@ -91,7 +91,10 @@ class _StatusCondition:
 
 
 class _JsonPathCondition:
-    """A wait condition that requires a JSONPath result to equal `value`, or to be non-empty if it is None."""
+    """A wait condition that requires a JSONPath expression to select a single result equal to `value`.
+
+    If `value` is None, any result other than null or an empty string satisfies the condition.
+    """
 
     def __init__(self, text: str, path: str, value: str | None) -> None:
         self.text, self._path, self._value = text, JSONPath(path), value
@@ -107,7 +110,10 @@ class _JsonPathCondition:
 
 
 class _PredicateCondition:
-    """A user-supplied predicate. LookupError and TypeError count as false, since fields may not exist yet."""
+    """A wait condition that calls a user-supplied predicate with the object.
+
+    If the predicate raises LookupError or TypeError, the condition is not met, because a field may not exist yet.
+    """
 
     def __init__(self, predicate: Callable[[JsonObject], object]) -> None:
         self._predicate, self.text = predicate, getattr(predicate, "__name__", repr(predicate))
@@ -378,7 +384,7 @@ class ConditionWaiter:
         return lines
 
     def _is_event_for(self, event: JsonObject, obj: JsonObject) -> bool:
-        """Match an event to an object by kind and name, because node events do not carry the node's UID."""
+        """Return whether an event refers to the object by kind and name. Node events do not carry the node's UID."""
         involved = event.get("involvedObject") or {}
         return (involved.get("kind"), involved.get("name")) == (
             self._target.resource_type.kind,

@@ -195,7 +195,7 @@ class NodeChange:
     Attributes:
         before, after: The status as kubectl prints it, such as `Ready,SchedulingDisabled`, or `gone`.
         fault: The node's fault annotation in the second state.
-        at: RFC 3339 time of the last readiness transition, or "".
+        at: RFC 3339 time of the last readiness transition, or "" if it is unknown or the status did not change.
     """
 
     name: str
@@ -240,7 +240,7 @@ def _get_fault(node: JsonObject | None) -> str:
 
 
 _IGNORED_KINDS = frozenset((("coordination.k8s.io", "Lease"), ("", "Event"), ("events.k8s.io", "Event")))
-"""Leases change with every heartbeat, and events are compared separately."""
+"""Kinds that `diff_objects` skips. Leases change with every heartbeat, and Events are compared separately."""
 _IGNORED_METADATA = frozenset(("resourceVersion", "managedFields", "generation"))
 _APISERVER_SERVICE_KINDS = frozenset((("", "Endpoints"), ("discovery.k8s.io", "EndpointSlice"), ("", "Service")))
 """Kinds whose `default/kubernetes` object holds the API server's own address."""
@@ -324,7 +324,10 @@ def _iter_differing_paths(first: Any, second: Any, path: str) -> Iterator[str]:
 
 
 def diff_events(first: ClusterSnapshot, second: ClusterSnapshot) -> tuple[Counter[str], Counter[str]]:
-    """Return two counters by reason: events found only in the first state, and only in the second."""
+    """Count, by reason, the event occurrences that only one of the two states contains.
+
+    Return one counter for `first` and one for `second`.
+    """
     old_counts, new_counts = _count_events(first), _count_events(second)
     return _subtract_counts(old_counts, new_counts), _subtract_counts(new_counts, old_counts)
 
@@ -395,7 +398,10 @@ class Comparison:
         return sum(self.events[1][reason] for reason in reasons)
 
     def format_offset(self, at: str) -> str:
-        """Format a timestamp as a duration since `diverged_at`. Return "" if it is unknown or earlier."""
+        """Format the time from `diverged_at` to the RFC 3339 timestamp `at` as a duration.
+
+        Return "" if either time is unknown or if `at` is before `diverged_at`.
+        """
         if not at or self.diverged_at is None:
             return ""
         offset = parse_time(at) - self.diverged_at

@@ -192,7 +192,7 @@ async def _apply_fault(
 
 
 def _inject_error(effect: Effect, context: RequestContext) -> None:
-    """Raise the injected error. For a watch, a 410 is delivered in the stream instead."""
+    """Raise the error that `effect` specifies, or arrange for a watch to receive a 410 inside its stream."""
     if effect.reset:
         reset_connection(context.request)
         raise ConnectionResetError("injected connection reset")

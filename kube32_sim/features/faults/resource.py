@@ -148,7 +148,7 @@ class ActiveScenario:
 
 
 def _create_rule_rng(seed: int, name: str, purpose: str) -> IdGenerator:
-    """Create a deterministic generator for one rule, so that rules do not affect each other."""
+    """Create a seeded random number generator for one rule and purpose, independent of all other generators."""
     return IdGenerator(int.from_bytes(hashlib.sha256(f"{seed}/{name}/{purpose}".encode()).digest()[:8]))
 
 

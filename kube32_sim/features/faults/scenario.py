@@ -366,6 +366,6 @@ def format_error(error: ApiError) -> str:
 
 
 def parse_spec(spec: JsonObject) -> tuple[Scenario, list[FieldError]]:
-    """Parse a decoded spec into a scenario and its field errors. The scenario is valid only if there are none."""
+    """Parse a decoded spec, and return the scenario and any field errors that make it invalid."""
     parser = _ScenarioParser()
     return parser.parse_scenario(spec), parser.errors

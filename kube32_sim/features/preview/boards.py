@@ -102,7 +102,10 @@ class KubeletAdmission:
         return cls(nodes.get, lambda name: pods.get(name, ()))
 
     def _get_ledger(self, name: str) -> ResourceLedger | None:
-        """Return a node's ledger, or None if its type is unknown. The first call adds the existing pods."""
+        """Return a node's resource ledger, or None if the node or its type is unknown.
+
+        The first call for a node creates the ledger and adds the node's existing pods to it.
+        """
         if name not in self._ledgers:
             self._ledgers[name] = None
             if (node := self._get_node(name)) is not None and (node_type := _find_node_type(node)) is not None:

@@ -55,7 +55,10 @@ class StopReason:
 
     @property
     def limiting_factor(self) -> tuple[str, int]:
-        """The most common limiting factor and the number of nodes that it affects."""
+        """The most common limiting factor and the number of nodes that it affects.
+
+        For a rejection by a kubelet or by admission, this is the error message and 1.
+        """
         if self.rejection:
             return self.rejection, 1
         counts = self.shortages or self.reasons
@@ -164,7 +167,10 @@ class CapacityPlanner:
         self.bounded = True
 
     def estimate(self, *, mix: bool) -> CapacityEstimate:
-        """Compute the estimate, leaving all complete rounds placed in the simulation."""
+        """Compute the capacity estimate, leaving all complete rounds placed in the simulation.
+
+        With `mix`, also report how many of each template's requested replicas fit.
+        """
         fits: tuple[int, ...] = ()
         bound_pods: list[BoundPod] = []
         if mix:
@@ -191,7 +197,10 @@ class CapacityPlanner:
         )
 
     def _place_candidates(self) -> tuple[list[BoundPod], tuple[int, ...]]:
-        """Place the requested pods of each template until one fails. Return the pods and the count per template."""
+        """Place each template's requested pods, moving to the next template as soon as a pod does not fit.
+
+        Return the placed pods and the number placed for each template.
+        """
         bound_pods, fits = list[BoundPod](), []
         quotas = QuotaLedger(self.state)
         for template in self.templates:

@@ -140,7 +140,10 @@ def _with_node_name(pod: JsonObject, node: str) -> JsonObject:
 def _propose_changes(
     state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
 ) -> Iterator[tuple[int | None, Iterator[Change]]]:
-    """Yield the candidate changes by category, each with the number to report (None for all)."""
+    """Yield a `(limit, changes)` pair for each category of unverified changes.
+
+    `limit` is the maximum number of changes to report from the category, or None to report all of them.
+    """
     yield None, propose_pod_changes(simulation, pod)
     fixes = list(propose_node_fixes(state, simulation, pod))
     for kind in ("uncordon", "ready"):
@@ -199,7 +202,10 @@ class ChangeVerifier:
         return tuple(replace(change, nodes=tuple(nodes), victims=victims) for change in changes)
 
     def find_change_pair(self) -> tuple[Change, ...]:
-        """Return the smallest verified pair of changes, or an empty tuple."""
+        """Return two changes that together let the pod run, or an empty tuple if no such pair is found.
+
+        Only the `_MAX_ATTEMPTS` least disruptive pairs are tried, in that order.
+        """
         pairs = sorted(
             self._iter_candidate_pairs(),
             key=lambda pair: (*(change.sort_key[0] for change in pair), sum(change.reduction for change in pair)),

@@ -232,7 +232,7 @@ class TranslationCache(Translator):
 def _decode_changed(
     stored: Iterable[StoredObject], previous: dict[str, tuple[int, JsonObject]]
 ) -> dict[str, tuple[int, JsonObject]]:
-    """Decode objects by key, reusing the instance from `previous` if its revision is unchanged."""
+    """Map each object's key to its revision and decoded form, reusing the unchanged entries of `previous`."""
     decoded = {}
     for entry in stored:
         cached = previous.get(entry.key)

@@ -30,7 +30,10 @@ _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 
 @dataclass(frozen=True, slots=True)
 class DomainFailure:
-    """The outcome of losing one node or zone. Of the `moved` pods, the `stranded` ones find no new node."""
+    """The outcome of losing one node or zone.
+
+    `moved` is the number of pods that need a new node. `stranded` lists, as `namespace/name`, those that find none.
+    """
 
     domain: str
     nodes: tuple[str, ...]
@@ -170,7 +173,7 @@ class NodeFailureAnalyzer:
         self._capacity_check = CapacityPrecheck(simulation, bound_pods)
 
     def remove_pods(self, bound_pods: Sequence[BoundPod]) -> None:
-        """Remove new pods. They must be the most recently placed ones."""
+        """Remove pods from the simulation. They must be the most recently placed of the new pods."""
         for bound_pod in reversed(bound_pods):
             self._simulation.remove(bound_pod)
             self._new_pods[bound_pod.node].pop()

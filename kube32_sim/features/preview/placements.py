@@ -29,7 +29,7 @@ class CandidatePod:
         source: The originating file and object, for messages.
         volume_paths: The field path of each volume in the owner, if not all come from the pod template.
         after_deleting: Existing pods that controllers delete between the previous pod's placement and this one's.
-        denied: The quota error that prevents the pod's creation, or "".
+        denied: The ResourceQuota or Pod Security error that prevents the pod's creation, or "".
     """
 
     obj: JsonObject
@@ -60,9 +60,9 @@ class WorkloadUpdate:
 
 @dataclass(frozen=True, slots=True)
 class WorkloadOutcome:
-    """The pods that a workload update keeps, deletes and places.
+    """The existing pods that a workload update keeps and deletes, and the number of new pods that it places.
 
-    `stuck` is true if outdated pods remain because their replacements cannot run.
+    `stuck` is true if outdated pods remain when the rollout can make no more progress.
     """
 
     name: str
@@ -81,7 +81,7 @@ class ClusterState:
         replaced: Pods that were removed from `pods` because candidate pods replace them.
         namespaces: The names of all namespaces, or None if unknown.
         board_types: The user-defined types from `--board-file`.
-        objects: The objects of `state.OTHER_KINDS`, by kind.
+        objects: The objects of each kind in `kinds.OTHER_KINDS`, by kind.
         server_profile, server_scheduler: The settings of the simulator that the state was read from, if any.
         updates: The existing workloads among the manifests. `rollout.plan_changes` turns them into `outcomes`.
     """
@@ -178,7 +178,10 @@ class Placement:
 
 
 def limit_results(placement: Placement, limit: int) -> Placement:
-    """Keep the `limit` best node results, starting with the selected node. A limit of 0 keeps all."""
+    """Return the placement with only its `limit` best node results, ranking the selected node first.
+
+    The placement is returned unchanged if `limit` is 0 or is not exceeded.
+    """
     if not 0 < limit < len(placement.node_results):
         return placement
 

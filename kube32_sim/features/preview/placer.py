@@ -103,7 +103,10 @@ class Placer:
         return not self.simulation.is_upstream or get_controller_ref(self._objects[victim]) is not None
 
     def finalize(self, placements: Sequence[Placement]) -> Sequence[Placement]:
-        """Update the placements of pods that a later pod preempted."""
+        """Return the placements, updated for the pods that a later pod preempted.
+
+        `placements` must contain the result of every `place` call, in order.
+        """
         return [self._finalize(placement, pod) for placement, pod in zip(placements, self._placed, strict=True)]
 
     def _finalize(self, placement: Placement, pod: Pod) -> Placement:

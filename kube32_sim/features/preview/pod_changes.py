@@ -39,7 +39,7 @@ _SEARCH_LIMIT = 2**50
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change to a pod or the cluster that makes the pod fit.
+    """A proposed change to a pod or the cluster that is intended to make the pod fit.
 
     Attributes:
         target: The changed object, such as `pod/default/web` or `node/esp32-node-04`.
@@ -49,7 +49,7 @@ class Change:
         edit: Returns the changed state and pod without modifying its arguments.
         reduction: The fraction of a request that is removed, from 0 to 1.
         nodes: The nodes on which the pod then fits.
-        victims: `namespace/name` of the pods that it would preempt.
+        victims: `namespace/name` of the pods that would be preempted after the change.
     """
 
     kind: str
@@ -137,7 +137,10 @@ def _get_nanos_per_unit(resource: str) -> int:
 
 
 def list_container_requests(pod: JsonObject, *, defaults: bool) -> list[ContainerRequest]:
-    """Return a pod's positive requests. With `defaults`, add the default memory request if none is set."""
+    """Return the positive resource requests of a pod's containers and init containers.
+
+    With `defaults`, the default memory request is added for the first container if no container specifies memory.
+    """
     requests, has_memory = list[ContainerRequest](), False
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(pod["spec"].get(kind) or ()):

@@ -102,7 +102,10 @@ def abbreviate_names(names: Sequence[str]) -> str:
 
 
 def _format_details(placement: Placement) -> str:
-    """Format a pod's node results and victims, marking the selected node with `*`. Return "" if it has none."""
+    """Format a pod's node results and victims, marking the selected node with `*`.
+
+    Return "" if the placement has neither node results nor victims.
+    """
     if not placement.node_results and not placement.victims:
         return ""
     pod = placement.pod

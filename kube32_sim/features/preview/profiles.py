@@ -236,7 +236,7 @@ def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iter
 
 
 def _find_pod_per_topology(new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod]) -> dict[str, str]:
-    """Map each topology that affects the placement to one pod whose affinity terms use it."""
+    """Map each topology that affects placement to the description of one pod whose affinity terms use it."""
     users: dict[str, str] = {}
     for pod in new:
         for term in pod.translation.terms:

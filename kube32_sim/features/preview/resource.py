@@ -100,7 +100,7 @@ class PreviewResource:
         return {**envelope, "metadata": echoed, "spec": {**spec, "profile": preview_request.profile}, "status": status}
 
     def _preview_live(self, request: _PreviewRequest) -> JsonObject | None:
-        """Return the status computed on the live scheduler cache, or None if that cannot serve the request."""
+        """Compute the preview's status on the live scheduler cache, or return None if a worker thread is needed."""
         store, scheduler = self._registry.store, self._scheduler
         if scheduler is None or not request.profile == self._scheduler_profile == DEFAULT_PROFILE:
             return None
@@ -115,7 +115,11 @@ class PreviewResource:
             return _build_status(Placer(simulation), pods, state, request)
 
     async def _preview_offloaded(self, request: _PreviewRequest) -> JsonObject:
-        """Compute the status in a worker thread. Cache Kestrel translations for `CACHE_TTL`, unless they are large."""
+        """Compute the preview's status in a worker thread.
+
+        Kestrel translations are cached for `CACHE_TTL` seconds if the cluster has at most `MAX_CACHED_OBJECTS` nodes
+        and pods in total.
+        """
         captured = CapturedState(self._registry.store)
         if request.profile != kestrel.PLUGINS.name:
             return await offload(self._compute_status, request, captured, None)

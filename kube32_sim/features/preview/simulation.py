@@ -40,12 +40,14 @@ class BoundPod(NamedTuple):
 
 
 class SchedulingSimulation:
-    """Hypothetical scheduling on a framework. `cache.transaction()` also rolls back kubelet admission.
+    """A simulation that adds and removes hypothetical pods in a scheduler framework's cache.
+
+    A `cache.transaction()` rolls back `add` and `remove`, including their effect on kubelet admission.
 
     Args:
         framework: Holds the initial state.
         admission: Predicts kubelet admission.
-        warnings: Parts of the initial state that the simulation ignores.
+        warnings: Messages about the parts of the initial state that the simulation ignores.
         list_existing: Lists the initially bound pods, oldest first. Called on demand.
         pod_limits: Pod counts by node above which a preview warns.
         reports: The Nodes whose scores depend on their latest report, which changes when an existing pod is deleted.
@@ -160,7 +162,7 @@ class SchedulingSimulation:
         )
 
     def can_run(self, obj: JsonObject) -> bool:
-        """Return whether a pod could run on any node, with preemption if the plugin set has it."""
+        """Return whether at least one node could run a pod, allowing preemption if the plugin set supports it."""
         spec = self.spec(obj)
         best = self.framework.select_node(spec)
         if best is None:

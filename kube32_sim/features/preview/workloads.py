@@ -133,7 +133,7 @@ def expand_manifests(
 
 
 def _collect_creation_order_warnings(pods: Iterable[CandidatePod]) -> Iterator[str]:
-    """Warn if several controllers create the pods, because they run in no fixed order."""
+    """Yield a warning if the pods belong to several workload kinds, whose controllers run in no fixed order."""
     kinds = list(dict.fromkeys(pod.owner.partition("/")[0] for pod in pods if pod.owner))
     if len(kinds) > 1:
         yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
@@ -233,7 +233,10 @@ def _collect_manifests(
 def _remove_replaced_pods(
     state: ClusterState, workloads: Iterable[_Workload], upstream: bool
 ) -> tuple[ClusterState, list[str]]:
-    """Remove the workloads' existing pods from the state. Return the new state and warnings."""
+    """Return a copy of the state with the workloads' existing pods moved to `replaced`, and a list of warnings.
+
+    The copy's `updates` describe the workloads that already exist.
+    """
     by_key: dict[_ObjectKey, list[JsonObject]] = defaultdict(list)
     replica_sets = state.index("ReplicaSet") if state.pods else {}
     for pod in state.pods:

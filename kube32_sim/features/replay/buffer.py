@@ -39,7 +39,7 @@ class _Line(NamedTuple):
 
 
 class _Cursor:
-    """The number of the last line that a recording has read, and the time of its last poll."""
+    """A recording's position in the buffer, consisting of the last line number read and the last poll time."""
 
     __slots__ = ("after", "polled_at")
 

@@ -51,7 +51,7 @@ class Recording:
 
 
 def read_recording(file: str) -> Recording:
-    """Read a recording or an audit log. Raise CommandError with one line per problem."""
+    """Read a recording or an audit log. Raise CommandError if the file is unreadable or invalid."""
     filename = "stdin" if file == STDIO else file
     parser = _RecordingParser(filename)
     for number, line in enumerate(read_file(file).split(b"\n"), 1):

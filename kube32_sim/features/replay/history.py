@@ -130,7 +130,7 @@ def compute_pod_identity(pod: JsonObject) -> str:
 
 
 def _get_placement_state(pod: JsonObject) -> tuple[str, str]:
-    """Return a pod's step type and node. Both are "" while the pod awaits a scheduling attempt."""
+    """Return a pod's step type and node name, or two empty strings if the pod awaits a scheduling attempt."""
     status = pod.get("status") or {}
     if status.get("phase") in _TERMINAL_PHASES:
         return GONE, ""

@@ -85,7 +85,10 @@ def _get_profile(header: JsonObject) -> str:
 
 
 def read_snapshot(files: Sequence[str]) -> SnapshotContents:
-    """Read objects from files (`-` is stdin). Raises CommandError with one line for each problem."""
+    """Read the objects in snapshot files, where `-` means stdin.
+
+    Raises CommandError if a file cannot be read or parsed. The message lists up to `MAX_ERRORS` problems.
+    """
     if list(files).count(STDIO) > 1:
         raise CommandError("standard input can be read only once; specify - at most once")
     parser = _SnapshotParser()

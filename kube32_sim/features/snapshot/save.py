@@ -23,7 +23,7 @@ _SIM_VERSION_SUFFIX = "+kube32-sim"
 _REQUIRED_VERBS = frozenset(("list", "watch"))  # resources without watch are computed, not stored
 _ALIASED_RESOURCES = frozenset((("events.k8s.io", "events"),))  # also served by another group
 _COMPUTED_RESOURCES = (Resource("", "v1", "endpoints"), Resource("discovery.k8s.io", "v1", "endpointslices"))
-"""The simulator refreshes these on read, which creates new revisions."""
+"""Resources that the simulator may recompute when they are read, which creates new revisions."""
 
 
 class RestClient(Protocol):

@@ -35,7 +35,7 @@ IGNORED_FIELDS: Mapping[GroupResource, Mapping[str, Any]] = {
     },
     ("batch", "jobs"): {**_JOB_FIELDS, "template": {"spec": {**_POD_FIELDS, "nodeName": None}}},
 }
-"""A tree of the fields under `spec` for each resource. The leaves are None."""
+"""The fields under `spec` that kube32 ignores, by resource, as nested dicts whose leaves are None."""
 
 _NEUTRAL_VALUES = {
     "completionMode": "NonIndexed",
@@ -47,7 +47,7 @@ _NEUTRAL_VALUES = {
     "suspend": False,
     "type": "RollingUpdate",
 }
-"""Values that request what kube32 does anyway."""
+"""Field values that need no warning, because they match kube32's fixed behavior."""
 _DEFAULTS = {
     "maxSurge": "25%",
     "maxUnavailable": "25%",
@@ -56,7 +56,7 @@ _DEFAULTS = {
     "progressDeadlineSeconds": 600,
     "revisionHistoryLimit": 10,
 }
-"""Values that the server adds. A client that sends back an object which it has read did not choose them."""
+"""Server-side defaults, which cause no warning when a client sends back an object that it has read."""
 _COUNTED_RESOURCES = ("memory", "esp32.io/", "esp.io/")
 _MAX_LISTED = 5
 

@@ -64,7 +64,10 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes) -> li
 
 
 def _find_wasm_config_errors(blobs: BlobStore, result: bytes, dry_run: bool) -> Iterator[str]:
-    """Describe the invalid probes and module annotations of a stored pod or workload, which kube32 accepts."""
+    """Yield warnings about a pod's or workload's invalid probes and Wasm module annotations.
+
+    `result` is the response body of the write. These mistakes are not errors, because kube32 accepts them.
+    """
     has_wasm_probe = b'"wasm://' in result and b'Probe"' in result
     if not result.startswith(b"{") or not (has_wasm_probe or b'"kube32.io/wasm-s' in result):
         return

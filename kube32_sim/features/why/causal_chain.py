@@ -35,7 +35,10 @@ def format_client(entry: JournalEntry) -> str:
 
 
 def describe_write(entry: JournalEntry, predecessor: JournalEntry | None) -> Description:
-    """Return a write's actor, reason and message. `predecessor` is the deletion of a replaced pod."""
+    """Return a write's actor, reason and message.
+
+    If the write creates a pod that replaces another, `predecessor` is the entry for the old pod's deletion.
+    """
     actor = get_actor(entry)
     if entry.action == CREATED:
         return actor, *_describe_create(entry, predecessor)
@@ -121,7 +124,7 @@ def format_placement(placement: Placement) -> str:
 
 
 def format_score(placement: Placement) -> str:
-    """Describe the selected node's score and how it compares with the runner-up. Return "" if it is unknown."""
+    """Describe the selected node's score and how it compares with the runner-up, or return "" without a score."""
     score, runner_up = placement.score, placement.runner_up
     if score is None:
         return ""

@@ -127,7 +127,8 @@ class ExplanationResource:
     def explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Return the Explanation with its status filled in.
 
-        Raises ApiError 422 if the pod name is missing, 403 if the user may not get the pod, and 404 if it is unknown.
+        Raises ApiError 422 if the pod name is missing, 403 if the user may not get the pod, and 404 if the pod is not
+        found in the store, the journal or any Event.
         """
         target = self._parse_pod_ref(obj)
         pod_read = Attributes("get", "", "v1", "pods", "", target.namespace, target.name)
@@ -168,7 +169,10 @@ class ExplanationResource:
         return ObjectRef("Pod", pod.get("namespace") or "default", name, uid)
 
     def _find_pod(self, user: User, target: ObjectRef, index: JournalIndex) -> tuple[ObjectRef, StoredObject | None]:
-        """Resolve a pod's UID, and return its reference and its stored object (None if deleted)."""
+        """Return a pod's reference with its UID filled in, and the stored pod or None if it was deleted.
+
+        Raises ApiError 404 if the pod is not found in the store, the journal or any Event.
+        """
         stored = self._registry.store.get(PODS, f"{target.namespace}/{target.name}")
         if stored is not None and target.uid in ("", stored.uid):
             return target._replace(uid=stored.uid), stored

@@ -40,8 +40,8 @@ class _TemplateRef:
 class WorkloadConverter:
     """Converter for the workloads of one import. Call `observe` for every object before `convert`.
 
-    With `keep_replica_sets`, pods stay with their ReplicaSets. If one is missing, its pods are labeled so that the
-    Deployment's next ReplicaSet adopts them.
+    With `keep_replica_sets`, pods stay with their ReplicaSets. If a pod's ReplicaSet is missing from the snapshot, the
+    pod is labeled so that its Deployment's next ReplicaSet adopts it.
     """
 
     def __init__(self, *, keep_replica_sets: bool = False) -> None:
@@ -130,7 +130,7 @@ class WorkloadConverter:
 
 
 def index_external_board_pods(objects: Sequence[ValidatedObject]) -> dict[str, list[bytes]]:
-    """Group the encoded pods of non-simulated boards by node name. Pods are decoded only if there is such a board."""
+    """Map the node name of each real board in a snapshot to the JSON of the pods that are bound to it."""
     nodes = (orjson.loads(item.raw) for item in objects if item.resource_type.group_resource == NODES)
     pods = {
         node["metadata"]["name"]: list[bytes]()

@@ -134,7 +134,7 @@ class SnapshotResource:
     """Handler of the `snapshots` resource.
 
     Args:
-        run_exclusive: Runs the import while the controllers are stopped, so that they never see partial state.
+        run_exclusive: Runs the import, pausing the leader's controllers if leader election is enabled.
         computed: Resources that the server derives from others, which are not imported.
         simulated_nodes: Names of the nodes that already have a simulated kubelet.
         profile: The server's profile. Snapshots of another profile are rejected.

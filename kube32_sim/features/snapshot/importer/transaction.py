@@ -146,7 +146,7 @@ class ImportTransaction:
         self._uids: dict[str, str] = {}  # UID in the snapshot -> UID in this cluster
         self._snapshot_uids: set[str] = set()
         self._to_replace: dict[tuple[GroupResource, str], str] = {}
-        """Existing objects to replace with an object that has a different UID, mapped to their current UID."""
+        """The current UID, by resource and key, of each existing object whose replacement has a different UID."""
         self._dangling: Counter[str] = Counter()
         self._skipped: Counter[str] = Counter()  # concurrently written objects, by kind
         self._result = ImportResult()
@@ -238,7 +238,7 @@ class ImportTransaction:
         return [obj for obj in objects if obj.resource_type.group_resource in served]
 
     def _register_uid(self, validated: ValidatedObject) -> None:
-        """Record an object's UID, and assign a new one if another object in the cluster has it."""
+        """Record an imported object's UID, and map it to a new UID if it collides with another stored object's."""
         uid = validated.uid
         if not uid:
             return
@@ -355,7 +355,7 @@ class ImportTransaction:
         return True
 
     def _map_uid(self, validated: ValidatedObject, uid: str) -> None:
-        """Redirect references to an imported object to the existing object with `uid`."""
+        """Make owner references that name the imported object point to the existing object with `uid` instead."""
         if validated.uid:
             self._uids[validated.uid] = uid
 
