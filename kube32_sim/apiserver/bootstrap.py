@@ -234,7 +234,7 @@ class Bootstrapper:
 
 
 def _handle_write_error(resource: Resource, name: str, error: ApiError) -> None:
-    """Log a failed write so that startup can continue. Re-raise it if the store is unavailable."""
+    """Log a failed write so that startup can continue, but raise `error` if it is a StoreUnavailableError."""
     if isinstance(error, StoreUnavailableError):
         raise error
     log.warning("failed to bootstrap %s %s: %s", resource.plural, name, error)
@@ -307,7 +307,10 @@ async def bootstrap(
 
 
 async def ensure_config_maps(client: LocalClient, store: Store, ca: str, now: str) -> None:
-    """Create the ConfigMaps that kube-apiserver publishes in kube-system. `ca` is empty without TLS."""
+    """Create the ConfigMaps that kube-apiserver publishes in kube-system, unless they already exist.
+
+    `ca` is the CA certificate to publish, or an empty string without TLS. `now` is an RFC 3339 timestamp.
+    """
     authentication = {
         "client-ca-file": ca,
         "requestheader-client-ca-file": ca,
@@ -410,8 +413,8 @@ async def _ensure_flow_control(client: LocalClient, store: Store) -> None:
 async def ensure_endpoints(store: Store, ids: IdGenerator, now: str, host: str, port: int) -> None:
     """Create or update the Endpoints and EndpointSlice of the `kubernetes` Service.
 
-    They are written directly to the store, because the API rejects loopback addresses, and rejects all writes if
-    endpoints are computed.
+    Both are written directly to the store. The API would reject a loopback address, and it treats these two resources
+    as read-only when they are computed from Services and Pods.
     """
     address = get_advertise_address(host)
     for group_resource, obj in (

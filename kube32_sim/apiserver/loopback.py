@@ -91,7 +91,10 @@ class LocalClient(HeartbeatClient):
     def with_identity(
         self, field_manager: str, user: User | None = None, *, strict: bool = False, shared_results: bool = False
     ) -> LocalClient:
-        """Return a client with a different field manager and, optionally, user. See `WriteRequest` for `strict`."""
+        """Return a client with a different field manager and, if `user` is given, a different user.
+
+        `strict` (see `WriteRequest`) and `shared_results` are not inherited from this client.
+        """
         return LocalClient(
             self._registry,
             self._broadcaster,

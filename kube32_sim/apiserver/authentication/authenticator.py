@@ -110,7 +110,7 @@ def select_kubeconfig_token(tokens: Mapping[bytes, User], options: ServeOptions)
 
 
 def _parse_record(record: Sequence[str], number: int) -> tuple[bytes, User]:
-    """Convert a line's fields to a token and a user, or raise MalformedLineError."""
+    """Convert the fields of line `number` to a token and a user, or raise MalformedLineError."""
     token, name, uid, *rest = [*map(str.strip, record), "", ""]
     if len(record) < 3 or not token or not name:
         raise MalformedLineError(f'line {number}: expected token,user,uid[,"group1,group2"]')

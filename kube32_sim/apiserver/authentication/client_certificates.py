@@ -44,7 +44,7 @@ def _request_client_certificates(context: ssl.SSLContext, ca_file: Path) -> None
 
 
 class _CertificateIdentity(NamedTuple):
-    """A certificate's user and validity period, in Unix seconds."""
+    """A certificate's user (None without a common name) and the start and end of its validity in Unix seconds."""
 
     user: User | None
     not_before: float

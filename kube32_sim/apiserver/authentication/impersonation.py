@@ -39,7 +39,11 @@ def _is_impersonation_header(name: str) -> bool:
 
 
 class ImpersonatedUser(NamedTuple):
-    """The identity to impersonate. `account` is a ServiceAccount's (namespace, name), and `node` is a node's name."""
+    """The identity that a request asks to impersonate.
+
+    `account` is the (namespace, name) if the user is a ServiceAccount, otherwise None. `node` is the node name if the
+    user is a node, otherwise an empty string.
+    """
 
     user: User
     account: tuple[str, str] | None
@@ -53,7 +57,10 @@ class ImpersonatedUser(NamedTuple):
 def impersonate(
     user: User, headers: CIMultiDictProxy[str], authorizer: Authorizer, request_attributes: Attributes
 ) -> User:
-    """Return the user that the headers impersonate, or raise a 403 ApiError if `user` is not allowed to."""
+    """Return the user that the headers impersonate.
+
+    Raise a 400 ApiError if Impersonate-User is missing, or a 403 if `user` may not impersonate that identity.
+    """
     target = _parse_headers(headers)
     groups: Sequence[str] = target.user.groups
     try:

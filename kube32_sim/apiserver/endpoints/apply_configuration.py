@@ -55,7 +55,11 @@ class ApplyConfiguration:
     """A parsed apply body. `value` omits apiVersion and kind, and `warnings` reports duplicate keys."""
 
     def __init__(self, data: bytes, resource_type: ResourceType, field_validation: str) -> None:
-        """Parse `data`. Raise a 400 ApiError for invalid YAML, the wrong kind, or duplicate keys in Strict mode."""
+        """Parse the body of a server-side apply request.
+
+        Raise a 400 ApiError if the body is not a valid YAML or JSON object, or has the wrong apiVersion or kind.
+        Duplicate keys are also an error if `field_validation` is Strict.
+        """
         try:
             value, duplicates = _parse(data)
         except errors.ApiError as error:

@@ -1,7 +1,7 @@
 """Handle requests from kube32's kubelet that Kubernetes would reject or interpret differently.
 
-This module applies only to resource types that set `lenient` or `upload_subresource`. Object writes still go through
-admission and validation.
+The special cases for writes apply only to resource types that set `lenient` or `upload_subresource`. Object writes
+still go through admission and validation.
 """
 
 from __future__ import annotations
@@ -85,8 +85,8 @@ async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
 async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> WriteResult:
     """Create an object, applying kube32's special cases for Events and Leases.
 
-    An unnamed Event gets a name derived from its content. A node Lease that already exists is replaced instead of
-    causing a conflict.
+    An Event without a name or generateName is named after its content, and repeating it increments the existing Event's
+    count. A node Lease that already exists is replaced instead of causing a conflict.
     """
     metadata = obj["metadata"]
     if request.resource_type.kind == "Event" and not metadata.get("name") and not metadata.get("generateName"):

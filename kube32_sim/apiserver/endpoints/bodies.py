@@ -102,7 +102,11 @@ def decode_untyped(data: bytes, media: str, expected: tuple[str, str] = ("v1", "
 
 @dataclass(slots=True)
 class _ParsedBody:
-    """A parsed body. `may_have_duplicates` applies to JSON, and `duplicate_keys` to YAML."""
+    """A request body that has been parsed, but not yet decoded against a schema.
+
+    For JSON, `may_have_duplicates` is true if a key might be repeated. For YAML, `duplicate_keys` holds a message for
+    each repeated key.
+    """
 
     data: bytes
     value: JsonObject
@@ -196,9 +200,10 @@ def _summarize_body(data: bytes) -> str:
 
 
 def _check_type(body: _ParsedBody, resource_type: ResourceType) -> None:
-    """Reject a body whose kind or apiVersion conflicts with the request path.
+    """Check a body's apiVersion and kind against the request path, raising an ApiError on a mismatch.
 
-    Built-in resources may omit both fields, but custom resources must set them.
+    Built-in resources may omit both fields, and an Eviction may use another API version. Custom resources must set both
+    fields, but only their apiVersion is compared here.
     """
     if resource_type.unstructured:
         _require_type_meta(body, resource_type)

@@ -43,7 +43,10 @@ def build_version_info() -> JsonObject:
 
 
 def list_sorted_group_versions(table: ResourceTable) -> dict[str, list[str]]:
-    """Map each group to its versions, preferred first. Built-in groups sort by priority, then others by name."""
+    """Map each API group to its versions, with the preferred version first.
+
+    The built-in groups come first, in priority order. The other groups follow in alphabetical order.
+    """
     groups = table.groups()
     builtin = [group for group in GROUP_ORDER if group in groups]
     others = sorted(group for group in groups if group not in GROUP_ORDER)
@@ -179,7 +182,8 @@ def build_aggregated_discovery(table: ResourceTable, *, core: bool, read_only: G
 def _build_response_kind(resource_type: ResourceType, kind: str, group: str, version: str) -> JsonObject:
     """Build the `responseKind` field of an aggregated discovery entry.
 
-    As in upstream, an empty group and version default to those of the resource only for custom resources.
+    If `group` is empty, a custom resource reports its own group and version. As in upstream, a built-in resource leaves
+    them empty.
     """
     if resource_type.unstructured and not group:
         group, version = resource_type.group, resource_type.version

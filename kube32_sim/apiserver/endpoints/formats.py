@@ -1,7 +1,8 @@
 """Encode stored objects as plain JSON, Tables or PartialObjectMetadata, for responses and watch events.
 
 Every stored revision carries its JSON, so the plain format mostly concatenates bytes. Table rows are cached in
-`StoredObject.table_row`. Except for watches, conversion to other encodings happens in `responses.encode_response`.
+`StoredObject.table_row`. Every format produces JSON, which `responses.encode_response`, `list_stream` or `WatchEncoder`
+then converts to the encoding that the client requested.
 """
 
 from __future__ import annotations
@@ -153,7 +154,7 @@ class JsonFormat:
 
 
 class MetadataFormat:
-    """Response format for PartialObjectMetadata in meta.k8s.io `version` v1 or v1beta1."""
+    """Response format for PartialObjectMetadata. `version` is the meta.k8s.io version, `v1` or `v1beta1`."""
 
     first_differs = False
     items_key = "items"
@@ -313,7 +314,10 @@ class WatchEncoder:
 
 
 class PerStreamWatchEncoder(WatchEncoder):
-    """Unshared encoder for formats whose first event differs, such as a Table with its column definitions."""
+    """Encoder for formats whose first watch event differs from the rest, so that streams cannot share output.
+
+    For example, only the first Table event includes the column definitions.
+    """
 
     def __init__(
         self, resource_type: ResourceType, response_format: ResponseFormat, chunked: bool, protobuf: bool = False

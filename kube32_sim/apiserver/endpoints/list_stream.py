@@ -1,8 +1,9 @@
 """Stream large list responses in chunks, yielding to the event loop between them.
 
-Items are immutable bytes from one revision, so concurrent writes cannot affect a response. Allocating a single 22 MB
-buffer would cost several times as much as sending it. Plain JSON is sent with a Content-Length; all other formats are
-encoded on the fly and use chunked transfer encoding.
+Items are immutable bytes from one revision, so concurrent writes cannot affect a response. Joining them into one large
+buffer would cost several times as much as sending them. Compact, uncompressed JSON lists of up to `MAX_EAGER_ITEMS`
+complete objects are sent with a Content-Length. Other large lists are encoded on the fly and use chunked transfer
+encoding.
 """
 
 from __future__ import annotations

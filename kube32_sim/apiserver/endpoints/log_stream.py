@@ -21,7 +21,11 @@ EXIT_GRACE_SECONDS = 1.0  # real time, because a board reports an exit just befo
 
 
 class LogStream:
-    """A response that sends a container's log and stays open until the container exits or the pod is deleted."""
+    """A response that sends a container's log and then streams new lines.
+
+    The stream ends when the container exits, the pod is deleted, `limitBytes` is reached, or the client falls too far
+    behind.
+    """
 
     def __init__(
         self,

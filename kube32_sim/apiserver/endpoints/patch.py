@@ -38,7 +38,10 @@ def select_patch_type(content_type: str, resource_type: ResourceType) -> str:
 
 
 def _drop_nulls_in_lists(value: Any, *, in_list: bool = False) -> Any:
-    """Return a merge patch without the null fields inside its lists, which upstream drops despite RFC 7396."""
+    """Return a copy of a merge patch in which objects inside lists have no null fields.
+
+    Upstream drops these fields, although RFC 7396 would preserve them.
+    """
     if isinstance(value, list):
         return [_drop_nulls_in_lists(item, in_list=True) for item in value]
     if isinstance(value, dict):
@@ -60,9 +63,9 @@ class Patcher:
     def apply(self, current: JsonObject, field_validation: str, subresource: str = "") -> tuple[JsonObject, list[str]]:
         """Return a patched and decoded copy of `current`, and any warnings. Raise ApiError on failure.
 
-        The result omits apiVersion and kind, but the patch can refer to them. Untouched managedFields are shared with
-        `current` instead of being decoded again. For the `status` subresource, so are untouched top-level fields other
-        than metadata and status.
+        The result omits apiVersion and kind, but the patch can refer to them. If the patch does not touch
+        managedFields, the result shares them with `current`. For the `status` subresource, the result also shares the
+        untouched top-level fields other than metadata and status.
         """
         resource_type = self._resource_type
         patch, parse_errors = self._parse(field_validation)

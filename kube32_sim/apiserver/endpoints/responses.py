@@ -1,6 +1,7 @@
 """Build HTTP responses: headers, warnings, body encoding and compression.
 
-Handlers always produce JSON. As the last step, `encode_response` converts it to the response's Content-Type.
+Handlers serialize API objects as JSON. Unless the response is streamed, `encode_response` then converts that JSON to
+the response's Content-Type.
 """
 
 from __future__ import annotations
@@ -212,7 +213,11 @@ def accepts_gzip(request: web.BaseRequest) -> bool:
 
 
 async def encode_response(request: web.BaseRequest, response: web.Response) -> None:
-    """Convert a response body to its Content-Type, and gzip it if it is large and the client accepts that."""
+    """Convert a response's JSON body in place to the encoding that its Content-Type names.
+
+    Bodies with a Content-Type other than JSON, YAML or protobuf are not converted. Any large body is compressed if the
+    client accepts gzip.
+    """
     body = response.body
     if not isinstance(body, bytes) or not body:
         return

@@ -104,10 +104,10 @@ class ResourceHandler:
         return Kube32Handler(self._registry)
 
     async def wait_for_durable_response(self, context: RequestContext, response: web.StreamResponse) -> bool:
-        """Wait until all state that a response exposes is durable.
+        """Wait until all state that a response exposes is durable, and return whether the response can be sent.
 
-        Return False if a read saw rolled-back data and must be retried. For a write, raise StoreUnavailableError
-        instead.
+        If that state was rolled back, return False for a read, which must be retried, and raise StoreUnavailableError
+        for a write. If the response has already been streamed, return True immediately.
         """
         if response.prepared:
             return True

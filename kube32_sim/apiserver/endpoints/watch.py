@@ -1,8 +1,8 @@
 """Serve watches over HTTP.
 
 A stream registers with the broadcaster, sends the current state or the events since a revision, and then goes live.
-Live events are written directly to the transport, with no task or queue in between. A client whose backlog grows too
-large is disconnected so that it cannot affect others.
+Live events are written directly to the transport, unless they must wait for a conversion webhook. A client whose
+backlog grows too large is disconnected so that it cannot affect others.
 """
 
 from __future__ import annotations
@@ -107,13 +107,13 @@ class StreamTracker:
             )
 
     def next_timeout(self) -> float:
-        """Return a default watch timeout in seconds, between one and two times the minimum, as in upstream."""
+        """Return a default watch timeout in seconds: one to two times `min_request_timeout`, as in upstream."""
         self._started_count += 1
         return self._limits.min_request_timeout * (1.0 + self._started_count * TIMEOUT_JITTER_STEP % 1.0)
 
     @property
     def max_backlog_bytes(self) -> int:
-        """The maximum number of unread bytes per client."""
+        """The maximum number of unread bytes that one watch may accumulate before it is disconnected."""
         return self._limits.max_watch_backlog_bytes
 
     def record_backlog(self, stream: WatchStream, unread: int) -> None:
@@ -351,7 +351,7 @@ class WatchStream:
             self._deliver(self._encoder.join([self._encode_bookmark(self._broadcaster.position)]))
 
     def _schedule_bookmark(self, remaining: float) -> None:
-        """Schedule the next periodic bookmark. The last one is due in `remaining` seconds."""
+        """Schedule the next periodic bookmark, if `remaining` (the seconds until the final one) is positive."""
         if remaining > 0:
             delay = min(self._bookmark_seconds, remaining)
             self._call_later(delay, partial(self._on_bookmark_timer, remaining - delay))

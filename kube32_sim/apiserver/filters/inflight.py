@@ -33,7 +33,10 @@ class ConcurrencyLimiter:
     """Limiter for concurrent requests. Requests over the limit wait in a bounded FIFO queue."""
 
     def __init__(self, maximum: int, wait_seconds: float, option: str) -> None:
-        """Admit `maximum` requests, as set by the flag `option`. Others wait for up to `wait_seconds`."""
+        """Allow `maximum` concurrent requests, and let further requests wait for up to `wait_seconds`.
+
+        `option` is the name of the flag that sets the limit, for use in error messages.
+        """
         self.free = maximum
         self._timeout = wait_seconds
         self._limit = maximum
@@ -45,7 +48,10 @@ class ConcurrencyLimiter:
         return self._limit - self.free
 
     async def wait(self) -> None:
-        """Wait for a seat to be released. Raise a 429 ApiError if the queue is full or the wait times out."""
+        """Wait until another request releases its seat, and take over that seat.
+
+        Raise a 429 ApiError if the queue is full or the wait times out.
+        """
         if len(self._queue) >= QUEUE_LENGTH_PER_SEAT * self._limit:
             raise self._build_rejection_error()
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()

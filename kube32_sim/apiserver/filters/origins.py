@@ -1,8 +1,8 @@
 """Protect against DNS rebinding and cross-site requests by checking Host, Origin and Sec-Fetch-Site.
 
-Any page open in a local browser can send requests to this server, but it cannot forge these headers. Host is checked
-only if the server listens on loopback or requires no credentials. Otherwise any name is accepted, as in upstream,
-because a page has no token.
+Any page open in a local browser can send requests to this server, but the page cannot forge these headers. Host is
+checked only if the server listens on loopback or requires no credentials. Otherwise any Host is accepted, as in
+upstream, because a malicious page has no token with which to authenticate.
 """
 
 from __future__ import annotations
@@ -23,7 +23,11 @@ _MAX_ECHO_LENGTH = 253
 
 
 class OriginFilter:
-    """Filter for cross-site browser requests. `allowed` adds hostnames, and `any_host` disables the Host check."""
+    """Filter that rejects cross-site browser requests and unexpected Host headers.
+
+    `host` is the server's listen address. `allowed` lists additional names to accept in the Host and Origin headers.
+    `any_host` disables the Host check.
+    """
 
     def __init__(self, host: str, allowed: Collection[str] = (), *, any_host: bool = False) -> None:
         self._any_host = any_host

@@ -141,7 +141,10 @@ class DynamicAdmissionRunner:
 
 
 async def retry_on_conflict(request: WriteRequest, write: Callable[[], Awaitable[StoredObject]]) -> StoredObject:
-    """Call `write` until it stops raising ObjectChangedError. Raise a 409 ApiError after MAX_ATTEMPTS."""
+    """Call `write` and return its result, retrying whenever it raises ObjectChangedError.
+
+    Raise a 409 ApiError if all MAX_ATTEMPTS calls raise that error.
+    """
     for _ in range(MAX_ATTEMPTS):
         try:
             return await write()

@@ -26,7 +26,11 @@ async def create_binding(registry: Registry, request: WriteRequest, binding: Jso
 
 
 async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -> JsonObject:
-    """Assign a pod to the binding's target node. Raise a 409 ApiError if the pod cannot be bound."""
+    """Assign a pod to the Binding's target node and return a success Status.
+
+    Raise an ApiError with status 400 or 422 for an invalid Binding, 404 for a missing pod, or 409 if the pod cannot be
+    bound, for example because it already has a node.
+    """
     metadata = binding.get("metadata") or {}
     if metadata.get("name", "") != request.name:
         raise errors.bad_request("name in URL does not match name in Binding object")

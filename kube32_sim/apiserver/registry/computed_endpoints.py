@@ -106,7 +106,10 @@ class ComputedEndpoints:
             store.subscribe(self._on_endpoints_changed, COMPUTED_RESOURCES)
 
     def _mark_stored_dirty(self) -> None:
-        """Mark objects from a previous run for recomputation, because their Services may have been deleted."""
+        """Mark the stored EndpointSlices that this class manages, and orphaned Endpoints, for recomputation.
+
+        Their Services may have been deleted since a previous server run computed them.
+        """
         for stored in self._store.list(SLICES):
             key = f"{stored.namespace}/{stored.labels.get(SERVICE_LABEL, '')}"
             if stored.labels.get(MANAGED_BY) == MANAGER:

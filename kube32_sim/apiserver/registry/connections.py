@@ -107,7 +107,7 @@ async def _check_service(registry: Registry, request: WriteRequest, port: str) -
 
 
 def _split_proxy_target(request: WriteRequest) -> tuple[str, str]:
-    """Return the name and port from `name`, `name:port` or `scheme:name:port`."""
+    """Return the name and port in `name`, `name:port` or `scheme:name:port`. A missing port is an empty string."""
     parts = request.name.split(":")
     scheme, name = (parts[0], parts[1]) if len(parts) == 3 else ("", parts[0])
     if len(parts) > 3 or not name or scheme not in ("", "http", "https"):

@@ -105,7 +105,7 @@ class CRDController:
     async def resume(self, stored: StoredObject) -> None:
         """Finish establishing or deleting a CRD.
 
-        API errors are only logged, so that a webhook that denies the write cannot prevent startup.
+        API errors are logged rather than raised, so that an admission webhook cannot prevent startup.
         """
         try:
             if stored.deleting and is_condition_true(stored.object(), "Established"):
@@ -367,7 +367,7 @@ class CRDController:
             await self._write_status(stored, lambda current: build_terminating_status(current, *condition, now))
 
     async def _try_remove_finalizer(self, name: str) -> None:
-        """Remove the cleanup finalizer in the background, logging API errors."""
+        """Remove a CRD's cleanup finalizer, logging an ApiError instead of raising it."""
         try:
             await self._remove_finalizer(name)
         except errors.ApiError as error:

@@ -57,8 +57,8 @@ def plan_deletion(
 ) -> tuple[JsonObject, bool]:
     """Return an object's state after a DELETE, and whether to remove it from the store now.
 
-    If the DELETE does not modify the object, the returned state is `current` itself.
-    If `finalize` is false, finalizers and the propagation policy have no effect.
+    `current` is not modified. It is returned as is if the object can be removed without first being marked for
+    deletion. If `finalize` is false, finalizers and the propagation policy have no effect.
     """
     strategy = resource_type.strategy
     old: dict[str, Any] = current["metadata"]

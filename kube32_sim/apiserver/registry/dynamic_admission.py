@@ -70,7 +70,10 @@ class DynamicAdmission:
         self._plugins: tuple[PolicyDispatcher | WebhookDispatcher, ...] = ()
 
     def register(self, *policies: PolicyDispatcher, webhooks: WebhookDispatcher | None = None) -> None:
-        """Add dispatchers. Policies run in registration order, and webhooks run after all policies."""
+        """Append policy dispatchers, and replace the webhook dispatcher if `webhooks` is given.
+
+        In each admission phase, the policies run in registration order, followed by the webhooks.
+        """
         self.policies = (*self.policies, *policies)
         self.webhooks = webhooks or self.webhooks
         self._plugins = (*self.policies, *([self.webhooks] if self.webhooks is not None else []))
@@ -211,7 +214,7 @@ class AdmissionAttempt:
 
 
 def _revert_invalid_managed_fields(obj: JsonObject, before: object) -> Sequence[str]:
-    """Restore the previous managedFields and return a warning if a mutation has corrupted them."""
+    """If a mutation corrupted the managedFields of `obj`, reset them to `before`. Return any warnings."""
     after = get_managed_fields(obj)
     if not after or after == before or entries.decode_managed_fields(after):
         return ()

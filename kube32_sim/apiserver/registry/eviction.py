@@ -141,7 +141,11 @@ def _allows_unhealthy_eviction(budget: JsonObject) -> bool:
 
 
 def _check_and_decrement(budget: JsonObject, pod_name: str, now: str) -> JsonObject:
-    """Record one disruption in a budget and return the budget, or raise a 429 if it allows none."""
+    """Record a pod's disruption in a PodDisruptionBudget's status in place, and return the budget.
+
+    Raise a 429 ApiError if the budget allows no disruption or its status is out of date, or a 403 if it already lists
+    too many disrupted pods.
+    """
     status = budget.setdefault("status", {})
     name = budget["metadata"]["name"]
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):

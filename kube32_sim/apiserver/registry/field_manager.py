@@ -225,7 +225,10 @@ def _get_shared_empty_object(key: str) -> JsonObject:
 
 @lru_cache(maxsize=FIELD_SET_CACHE_SIZE)
 def _compute_field_set_for_value(key: str, name: str, raw: bytes) -> FieldSet | None:
-    """Return the fields that a new object sets under one top-level field, or None if it sets none."""
+    """Return the fields that a new object sets under its top-level field `name`, or None if it sets none.
+
+    `key` identifies the object's schema definition, and `raw` is the field's value as JSON.
+    """
     empty = _get_shared_empty_object(key)
     before = {name: empty[name]} if name in empty else {}
     changed, _ = compare_values(get_definition_shape(key), before, {name: orjson.loads(raw)})
@@ -285,7 +288,7 @@ def _compute_new_object_field_set(resource_type: ResourceType, obj: JsonObject) 
 
 
 def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
-    """Restore the old managedFields if a write changes nothing but their timestamps."""
+    """Give `obj` the managedFields of `old` if the write changes only the timestamps of those entries."""
     for name, value in obj.items():
         if name != "metadata" and value is not old.get(name) and value != old.get(name):
             return
@@ -357,7 +360,10 @@ class FieldManager:
         )
 
     def update(self, writer: ManagerInfo, obj: JsonObject, old: JsonObject) -> None:
-        """Set the managedFields of an updated object in place, based on how it differs from `old`."""
+        """Set the managedFields of an updated object in place, based on how it differs from `old`.
+
+        The object is left without managedFields if the client resets them, or if neither object has any.
+        """
         submitted = obj["metadata"].pop("managedFields", None)
         stored_entries = old["metadata"].get("managedFields")
         resource_type, owners = writer.resource_type, None

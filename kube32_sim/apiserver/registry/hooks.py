@@ -128,7 +128,7 @@ class WriteHooks:
         self._sync_range(event.stored, deleted=event.type == "DELETED" or event.stored.deleting)
 
     def _sync_range(self, stored: StoredObject, *, deleted: bool) -> None:
-        """Add a ServiceCIDR's ranges to the allocator, or remove them if it is being deleted."""
+        """Add a ServiceCIDR's ranges to the allocator, or remove them if `deleted` is true."""
         for cidr in stored.object()["spec"].get("cidrs") or ():
             (self._allocators.drop_range if deleted else self._allocators.add_range)(stored.name, cidr)
 

@@ -13,7 +13,10 @@ MAX_NAME_ATTEMPTS = 8  # attempts to generate an unused name, as upstream
 
 
 def generate_name(base: str, ids: IdGenerator, alphabet: str = ALPHABET) -> str:
-    """Return `base` truncated to 58 characters, followed by five characters from `alphabet`, if it has any."""
+    """Return the first 58 characters of `base`, followed by five random characters from `alphabet`.
+
+    If `alphabet` is empty, no suffix is added.
+    """
     return base[: 63 - 5] + (ids.suffix(5, alphabet) if alphabet else "")
 
 
@@ -41,7 +44,10 @@ def check_name(metadata: JsonObject, url_name: str) -> None:
 
 
 def ensure_namespace_matches(request: WriteRequest, metadata: JsonObject) -> None:
-    """Set the object's namespace from the URL, raising a 400 if the body specifies a different one."""
+    """Set the object's namespace from the URL, raising a 400 if the body specifies a different one.
+
+    For a cluster-scoped resource, remove the namespace from `metadata` instead.
+    """
     namespace = metadata.get("namespace", "")
     if not request.resource_type.namespaced:
         metadata.pop("namespace", None)
@@ -82,7 +88,7 @@ def build_precondition_error(request: WriteRequest, field: str, expected: str, a
 def ensure_no_resource_version(request: WriteRequest, metadata: JsonObject) -> None:
     """Remove a new object's resourceVersion, and raise a 400 if it was a nonzero uint64.
 
-    Dry runs are left unchanged, because upstream performs this check in the storage layer.
+    Do nothing in a dry run, because upstream performs this check only when it stores the object.
     """
     if not request.dry_run and parse_revision(metadata.pop("resourceVersion", "")):
         raise errors.bad_request("resourceVersion should not be set on objects to be created")
@@ -134,7 +140,7 @@ def is_board_lease(request: WriteRequest) -> bool:
 
 
 def build_already_exists_error(request: WriteRequest, obj: JsonObject, store: Store) -> errors.ApiError:
-    """Build the 409 for a name collision, including that of a generated name."""
+    """Build the 409 ApiError for a new object whose explicit or generated name is already in use."""
     resource_type = request.resource_type
     build_error = errors.generate_name_conflict if obj["metadata"].get("generateName") else errors.already_exists
     error = build_error(resource_type.group, resource_type.plural, request.name)

@@ -60,7 +60,7 @@ class BlobStore:
         return b"" if stored is None else b64decode(stored.copy().get("data", ""))
 
     async def write(self, name: str, data: bytes = b"", **status: str | int) -> None:
-        """Create or replace a Blob."""
+        """Create a Blob, or replace its data and status. If `data` is empty, an existing Blob retains its data."""
         content = {**({"data": b64encode(data).decode()} if data else {}), "status": status}
         metadata = {"name": name, "uid": self._ids.uid(), "creationTimestamp": self._clock.timestamp()}
         try:

@@ -68,7 +68,11 @@ def _find_exact_match_fields(fields: FieldSelector) -> dict[str, str]:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """One page of a list. `remaining` counts the objects after it, and is None if filtered or on the last page."""
+    """One page of a list.
+
+    `remaining` is the number of objects after this page. It is None on the last page, and for lists with a label or
+    field selector.
+    """
 
     items: Sequence[StoredObject]
     revision: int
@@ -216,10 +220,11 @@ def _filter_by_label(candidates: Iterable[StoredObject], key: str, value: str) -
 
 
 def _scan_by_label(store: Store, resource_type: ResourceType, selection: Selection) -> list[StoredObject] | None:
-    """List the current objects that match a label equality selector, or return None if a scan would not help.
+    """Return the selected objects in key order by scanning for a label, or None if that shortcut does not apply.
 
-    Scanning unordered and sorting the matches takes half as long as iterating in key order. It does not help if an
-    index applies or the namespace holds less than half of the objects.
+    Scanning unordered and sorting the matches takes half as long as iterating in key order. The shortcut requires an
+    equality in the label selector. It is not used if an index applies or the selected namespace holds less than half of
+    the objects.
     """
     label = _find_exact_match_label(selection)
     if label is None or selection.name or selection.exact is not None:

@@ -1,4 +1,4 @@
-"""Hold the logs that kube32 kubelets upload. They are in memory only, like those of a board without storage."""
+"""Store the logs that kube32 kubelets upload. The logs are held in memory and are lost when the server exits."""
 
 from __future__ import annotations
 
@@ -17,7 +17,11 @@ _MAX_UNIX_MS = 253_402_300_799_999  # the end of the year 9999
 
 
 class LogLine(NamedTuple):
-    """A line including its newline. `time` is for `--since`, and `stamp` is the prefix for `--timestamps`."""
+    """One line of a container's log.
+
+    `text` includes the trailing newline. `time` is the Unix time in seconds that `--since` filters on, and `stamp` is
+    the prefix that `--timestamps` adds.
+    """
 
     text: bytes
     time: float

@@ -36,7 +36,11 @@ class ContainerRun:
 
 @dataclass(frozen=True, slots=True)
 class ContainerLog:
-    """A container's log. `run` is the run to follow, or None if it has terminated or the byte limit is reached."""
+    """The result of reading a container's log.
+
+    `run` is the container run that a client can follow. It is None if the container is not running, the previous log
+    was requested, or the byte limit has been reached. `uploaded` is true if the log came from a board.
+    """
 
     body: bytes
     run: ContainerRun | None
@@ -86,9 +90,10 @@ def get_current_run(pod: JsonObject, container: str) -> ContainerRun | None:
 
 
 def resolve_container(pod: JsonObject, pod_name: str, requested: str) -> str:
-    """Return the name of the requested container, which may be omitted if the pod has only one.
+    """Return the name of the container that a request targets.
 
-    Raises a 400 if the name is unknown or required. Clients resolve the default-container annotation themselves.
+    `requested` may be empty if `spec.containers` has exactly one entry. Otherwise, raise a 400 ApiError unless it names
+    one of the pod's containers. Clients resolve the default-container annotation themselves.
     """
     spec = pod["spec"]
     names: list[str] = [container["name"] for key in CONTAINER_FIELDS for container in spec.get(key) or ()]

@@ -81,7 +81,7 @@ async def still_exists(store: Store, group_resource: GroupResource, key: str) ->
 
 
 async def ensure_deleted(store: Store, stored: StoredObject) -> StoredObject:
-    """Delete an object and return its last state, tolerating a concurrent deletion."""
+    """Delete an object and return its last state, or return `stored` if it was already deleted or recreated."""
 
     def check_uid(current: StoredObject) -> None:
         if current.uid != stored.uid:
@@ -558,7 +558,10 @@ class Registry:
         return await self._admission_runner.admit_post(request, operation, obj, body)
 
     def deletion_warnings(self, resource_type: ResourceType, options: DeleteOptions) -> Sequence[str]:
-        """Return a warning if the deletion orphans dependents only because no propagation policy was given."""
+        """Return the resource type's warning about orphaned dependents, or an empty sequence.
+
+        The warning applies only if the request has no propagation policy and deletions do not cascade by default.
+        """
         suppressed = options.propagation or self._cascade_by_default or not resource_type.strategy.orphan_warning
         return () if suppressed else (resource_type.strategy.orphan_warning,)
 

@@ -20,11 +20,14 @@ _UPLOAD_FIELDS = {"cpu_nanocores": "cpu", "memory_bytes": "memory", "psram_bytes
 
 Usage = Mapping[str, int]  # nanocores or bytes by resource name
 UsageSource = Callable[[Store, GroupResource, JsonObject], Mapping[str, Usage]]
-"""Returns the simulated usage of a pod by container name, or of a node by its name. Empty if there is none."""
+"""Function that returns simulated usage, keyed by container name for a pod and by node name for a node.
+
+The mapping is empty if the object has no simulated usage.
+"""
 
 
 class _Sample(NamedTuple):
-    """An uploaded measurement. `uid` is empty if the node or pod did not exist at the time."""
+    """An uploaded measurement of a node or pod. `uid` is empty if that object did not exist at upload time."""
 
     uid: str
     expires: float
@@ -61,7 +64,11 @@ class ResourceMetrics:
                 put_and_evict_oldest(self._samples[resource], key, sample, MAX_SAMPLES[resource])
 
     def list(self, resource: GroupResource, namespace: str, name: str) -> Iterator[JsonObject]:
-        """Yield the metrics of nodes or pods in key order. The caller must still filter by namespace and name."""
+        """Yield the metrics of nodes or pods in key order.
+
+        Objects with uploaded samples are included regardless of `namespace` and `name`, so the caller must still filter
+        the result.
+        """
         samples, now = self._samples[resource], self._clock.timestamp()
         existing = (stored.key for stored in self._store.list(resource, namespace) if name in ("", stored.name))
         for key in sorted({*samples, *existing}):

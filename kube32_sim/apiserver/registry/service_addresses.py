@@ -107,7 +107,7 @@ class IPAddressManager:
         await self._delete_orphans([stored.name for stored in self._store.list(IP_ADDRESSES)])
 
     def release(self, names: Iterable[str]) -> None:
-        """Delete IPAddress objects in the background, after the write that released them has finished."""
+        """Start a background task that deletes the named IPAddress objects if they are allocator-managed and unused."""
         self._clock.spawn(self._release(tuple(sorted(names))), "release IP addresses")
 
     async def _release(self, names: Iterable[str]) -> None:

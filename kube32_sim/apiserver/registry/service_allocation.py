@@ -57,7 +57,10 @@ class Allocator:
         return next(self.iter_free(lambda _: False), None)
 
     def iter_free(self, is_excluded: Callable[[int], bool]) -> Iterator[int]:
-        """Yield free numbers for which `is_excluded` is false, making at most one pass over the range."""
+        """Yield free numbers for which `is_excluded` is false, without allocating them.
+
+        If the allocator has a source of randomness, a number can be yielded again unless the caller excludes it.
+        """
         sequential = self._iter_sequential_candidates()
         while True:
             candidates = chain(self._iter_random_candidates(), sequential)
@@ -177,7 +180,7 @@ class ServiceAllocators:
         return next((ip_range for ip_range in same_family if address in ip_range.network), None)
 
     def observe(self, new: JsonObject | None, old: JsonObject | None) -> None:
-        """Update the allocations after a Service write. `old` is None for a create, and `new` for a delete."""
+        """Update the allocations after a Service write. `old` is None on create, and `new` is None on delete."""
         before, after = self._get_allocations(old), self._get_allocations(new)
         for text in before[0] - after[0]:
             self.set_allocated(text, taken=False)
@@ -435,7 +438,10 @@ def _init_node_ports(
 def _update_node_ports(
     spec: JsonObject, old_ports: set[int], taken: dict[int, str], free: Iterator[int], allocators: ServiceAllocators
 ) -> list[FieldError]:
-    """Allocate node ports on update. The Service may reuse one of its own node ports for another protocol."""
+    """Assign node ports to an updated Service and return any field errors.
+
+    The Service may reuse any of `old_ports`, the node ports that it had before the update.
+    """
     reserved: set[int] = set()
     for index, port in enumerate(spec.get("ports") or ()):
         number = port.get("nodePort", 0)

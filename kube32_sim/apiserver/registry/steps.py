@@ -52,9 +52,10 @@ class UpdateMode:
 
 
 class WritePipeline:
-    """Defaulting, built-in admission and validation for all resource types.
+    """The defaulting, built-in admission and validation steps for writes to stored resources.
 
-    Each step modifies the object in place, returns any warnings, and raises ApiError to reject the write.
+    Steps may modify the object in place, and raise ApiError to reject the write. Warnings are either returned or passed
+    to `WriteRequest.warn`.
     """
 
     def __init__(
@@ -207,7 +208,7 @@ class WritePipeline:
         return warnings
 
     def check_size(self, obj: JsonObject, old: JsonObject | None = None) -> None:
-        """Raise a 413 if an object exceeds the size limit, unless it is an update that does not grow it."""
+        """Raise a 413 if `obj` exceeds the size limit, unless it is no larger than its previous version `old`."""
         size, maximum = len(orjson.dumps(obj)), self._config.max_object_bytes
         if size > maximum and (old is None or size > len(orjson.dumps(old))):
             option = format_flag_name("max_object_bytes")
@@ -262,6 +263,9 @@ def _preserve_system_fields(metadata: JsonObject, old: JsonObject) -> None:
 
 
 def _is_status_only_update(obj: JsonObject, old: JsonObject) -> bool:
-    """Return whether everything but metadata and status is shared with `old`, and so is already defaulted."""
+    """Return whether `obj` shares all top-level fields except metadata and status with `old`.
+
+    Fields are compared by identity. Shared fields already have their defaults.
+    """
     names = obj.keys() | old.keys()
     return all(obj.get(name) is old.get(name) for name in names if name not in ("metadata", "status"))

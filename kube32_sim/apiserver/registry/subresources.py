@@ -158,9 +158,10 @@ def _strip_scale_type_meta(resource_type: ResourceType, obj: JsonObject) -> Json
 
 
 async def unbind(registry: Registry, request: WriteRequest, pod: JsonObject) -> JsonObject:
-    """Replace a pod's spec and status with their unbound form, or raise a 409 if the pod has changed.
+    """Replace the stored pod's spec and status with those of `pod`, which the caller has already unbound.
 
-    Only in-process clients can call this: no resource type lists `unbind` as a subresource.
+    Return the updated pod, or raise a 409 ApiError if the resourceVersion of `pod` is out of date. Only in-process
+    clients can call this, because no resource type lists `unbind` as a subresource.
     """
     resource_type = request.resource_type
 

@@ -83,7 +83,11 @@ class BearerTokenAuthenticator:
         return "service account token has expired" if self._now() >= claims.get("exp", float("inf")) else ""
 
     def _check_revoked(self, claims: JsonObject, token: str) -> str:
-        """Return an error message if the ServiceAccount or bound object was deleted or replaced, otherwise ""."""
+        """Return the reason why a ServiceAccount token is revoked, or an empty string if it is not.
+
+        A token is revoked if its ServiceAccount or bound object was deleted or recreated. A legacy token is also
+        revoked once its Secret no longer contains it.
+        """
         details = service_account_tokens.get_private_claims(claims)
         namespace, account = details["namespace"], details["serviceaccount"]
         obj = self._cluster.get(("", "serviceaccounts"), namespace, account["name"])

@@ -11,7 +11,10 @@ from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 
 
 class UploadReader:
-    """Typed access to the fields of a JSON object. A wrong or missing value raises a 400 that names the field."""
+    """Reader that checks the types of the fields of an uploaded JSON object.
+
+    An invalid value, or a missing field that has no default, raises a 400 ApiError that names the field.
+    """
 
     def __init__(self, value: Any, source: str, path: str = "") -> None:
         self._source, self._prefix = source, f"{path}." if path else ""

@@ -68,7 +68,10 @@ class UpdatableResource(VirtualResource, Protocol):
 
 
 ObjectSource = Callable[[str, str], Iterable[JsonObject]]
-"""Returns a virtual resource's objects, given a namespace and name. It may omit objects that do not match."""
+"""Function that takes a namespace and a name and returns a virtual resource's objects.
+
+The arguments are only hints: the result must include all matching objects, but may include others.
+"""
 
 PostHandler = Callable[[WriteRequest, JsonObject], Awaitable[JsonObject]]
 """Takes a POST request and its body. Returns the response with apiVersion and kind, or raises ApiError."""

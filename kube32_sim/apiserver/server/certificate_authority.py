@@ -74,7 +74,7 @@ def outlives_server_certificate(certificate: bytes, now: float) -> bool:
 
 
 def has_key_usage(certificate: bytes) -> bool:
-    """Return whether a CA certificate has the key usage extension, which earlier versions omitted."""
+    """Return whether a CA certificate has the key usage extension, which older simulator releases omitted."""
     extensions = x509.load_pem_x509_certificate(certificate).extensions
     return any(isinstance(extension.value, x509.KeyUsage) for extension in extensions)
 

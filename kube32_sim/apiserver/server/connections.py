@@ -93,7 +93,7 @@ class Connection(web.RequestHandler):
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
-        """Parse incoming data, enforcing the header limits. The usual case, one whole request, must stay fast."""
+        """Parse incoming data, enforce the header size limit, and start the timeout for incomplete headers."""
         if self._header_bytes + len(data) > self._max_header_bytes and self._is_between_requests():
             end = data.find(b"\r\n\r\n")
             if end < 0 or self._header_bytes + end > self._max_header_bytes:

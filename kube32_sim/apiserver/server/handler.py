@@ -91,11 +91,11 @@ class RequestFilter(Protocol):
         """Return the handler for a non-resource request."""
 
     async def handle(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
-        """Wrap the handling of a resource request, inside the in-flight limits and the request timeout."""
+        """Handle a resource request by calling `handler`. The in-flight limits and request timeout cover this call."""
 
 
 class _RequestInfoHolder:
-    """Holder that passes a request's parsed path to the metrics, once the path is known to be served."""
+    """Holder that passes a request's RequestInfo to the metrics recorder. `info` stays None until routing succeeds."""
 
     __slots__ = ("info",)
 

@@ -1,7 +1,8 @@
 """Accept TLS connections, log failed handshakes and send a helpful error to plain HTTP clients.
 
-The event loop's TLS server drops both silently and does not expose the peer. This module therefore takes over each
-accepted socket, peeks at its first bytes and hands it back with `connect_accepted_socket`.
+The event loop's TLS server silently closes connections whose handshake fails, and does not expose their peer address.
+This module therefore takes over each accepted socket, peeks at its first bytes and hands it back with
+`connect_accepted_socket`.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ log = logging.getLogger(__name__)
 HANDSHAKE_TIMEOUT = 60.0  # seconds to start the handshake, and again to finish it
 _HTTP_REQUEST_LINE = re.compile(rb"(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE|CONNECT|PRI) ")
 PLAIN_HTTP_RESPONSE = b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
-"""The response that Go's net/http sends."""
+"""The response to a plain HTTP request on the TLS port, identical to the one that Go's net/http sends."""
 _MAX_DRAIN_BYTES = 1 << 16  # closing with unread data would reset the connection and lose the response
 _UNTRUSTED_CERT_ALERTS = ("UNKNOWN_CA", "BAD_CERTIFICATE", "CERTIFICATE_UNKNOWN")
 
@@ -131,7 +132,7 @@ def _reject_plain_http(sock: socket.socket) -> None:
 
 
 def _format_handshake_error(error: ssl.SSLError) -> str:
-    """Describe a handshake error without including any text supplied by the client."""
+    """Describe a TLS handshake error without including any text supplied by the client."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"the client certificate is invalid: {error.verify_message} (--client-ca-file)"
     reason = error.reason or "the connection was closed"

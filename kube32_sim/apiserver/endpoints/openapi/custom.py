@@ -1,9 +1,9 @@
 """Convert CRD schemas to OpenAPI definitions, as apiextensions-apiserver does.
 
 Non-structural keywords are removed, the standard object fields are added, and `x-kubernetes-int-or-string` and
-`x-kubernetes-embedded-resource` are expanded. The v2 form also drops combinators, `nullable` and defaults. Because
-kubectl treats a v2 property list as exhaustive, schemas that allow null or unknown fields lose their properties and
-type.
+`x-kubernetes-embedded-resource` are expanded. The v2 form also drops combinators, `nullable` and defaults. In v2,
+object schemas that allow null or unknown fields lose their properties too, because kubectl would otherwise reject valid
+objects.
 """
 
 from __future__ import annotations
@@ -73,7 +73,10 @@ GroupVersionKind = tuple[str, str, str]
 
 
 def get_published_versions(crd: JsonObject) -> dict[GroupVersionKind, PublishedVersion]:
-    """Return the served versions of a CRD, or nothing if it has an Established condition that is not True."""
+    """Return the served versions of a CRD, keyed by (group, version, kind).
+
+    The result is empty if the CRD has an Established condition whose status is not True.
+    """
     versions = () if _is_rejected(crd) else _iter_served_versions(crd["spec"])
     return {(published.group, published.version, published.kind): published for published in versions}
 
@@ -209,7 +212,7 @@ def _to_structural(schema: Any, depth: int) -> JsonObject:
 
 
 def _unfold_int_or_string(schema: JsonObject) -> None:
-    """Expand `x-kubernetes-int-or-string` into an anyOf, unless the schema already has it."""
+    """Add an anyOf of integer and string to a schema in place, unless the schema already has that anyOf."""
     if any(part.get("anyOf") == _INT_OR_STRING_SCHEMAS for part in (schema, *schema.get("allOf", ()))):
         return
     if "anyOf" in schema:
@@ -244,7 +247,10 @@ def _to_v2(schema: JsonObject) -> JsonObject:
 
 
 def _filter_required(schema: JsonObject, properties: Mapping[str, JsonObject]) -> list[str]:
-    """Return the required fields that are not nullable. kubectl would reject null for a required field."""
+    """Return the required fields that are not nullable, because kubectl rejects null for a required field.
+
+    The result is empty if the schema's additionalProperties are nullable.
+    """
     extra = schema.get("additionalProperties")
     if isinstance(extra, dict) and extra.get("nullable"):
         return []

@@ -62,7 +62,10 @@ class CRDSource(Protocol):
     """Interface for reading the stored CustomResourceDefinitions."""
 
     def all(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
-        """Map a key that identifies each CRD's revision to a function that loads the CRD. This must be cheap."""
+        """Return a loader function for each CRD, under a key that changes whenever the CRD does.
+
+        This method runs for every OpenAPI request, so it must be cheap.
+        """
         ...
 
 

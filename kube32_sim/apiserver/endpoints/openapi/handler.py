@@ -1,6 +1,7 @@
 """Route OpenAPI requests and negotiate their encoding.
 
-v3 is served only as JSON, which kubectl reads. Clients that accept only protobuf get a 406.
+The v2 document is served as JSON or protobuf. The v3 documents are served only as JSON, so a request for one of them
+that accepts only protobuf gets a 406.
 """
 
 from __future__ import annotations

@@ -238,7 +238,10 @@ class _Route:
 
 
 class OperationBuilder:
-    """Builder of path items for one OpenAPI version. `list_keys` maps custom definitions to their list types."""
+    """Builder of path items for one OpenAPI version.
+
+    `list_keys` maps the definition key of each custom kind to the definition key of its list kind.
+    """
 
     def __init__(self, openapi_version: OpenAPIVersion, list_keys: Mapping[str, str] | None = None) -> None:
         self.openapi_version = openapi_version

@@ -274,7 +274,7 @@ class _SchemaConverter:
 
 
 def _add_enum(converted: JsonObject, struct: GoStruct, name: str) -> None:
-    """Add the enum values of a field or its items to the schema and its description."""
+    """Add the allowed values of an enum field, or of a list of enums, to the field's schema and description."""
     values = get_field_enum(struct.group, struct.name, name)
     if values is not None:
         converted["enum"] = values
@@ -291,9 +291,10 @@ def _add_enum(converted: JsonObject, struct: GoStruct, name: str) -> None:
 def collect_definitions(
     roots: Iterable[str], openapi_version: OpenAPIVersion, custom: Mapping[str, JsonObject]
 ) -> dict[str, JsonObject]:
-    """Return the root definitions and all that they refer to, sorted by key. Unknown keys are skipped.
+    """Return the definitions named in `roots` and all those that they reference, directly or indirectly.
 
-    `custom` holds definitions that are already converted. They take precedence over built-in ones.
+    The result is sorted by key, and unknown keys are skipped. `custom` holds definitions that are already in OpenAPI
+    form, which take precedence over built-in ones.
     """
     builtin = get_all_definitions()
     collected: dict[str, JsonObject] = {}
