@@ -66,7 +66,11 @@ def get_effective_names(crd: JsonObject) -> JsonObject:
 
 
 def compute_status(crd: JsonObject, taken: UsedNames, now: str) -> JsonObject:
-    """Return the desired status of a CRD. `taken` holds the names used by the other CRDs in its group."""
+    """Return a CRD's status with updated accepted names and conditions.
+
+    `taken` holds the names used by the other CRDs in its group. `now` is the timestamp for conditions that change
+    status.
+    """
     status = crd.get("status") or {}
     accepted, conflict = _accept_names(crd["spec"]["names"], status.get("acceptedNames") or {}, taken)
     if conflict is None:
@@ -112,7 +116,10 @@ def _list_unaccepted_names(field: str, requested: JsonObject, accepted: JsonObje
 
 
 def _build_approval_conditions(crd: JsonObject) -> list[tuple[str, str, str, str]]:
-    """Return the API approval condition, which applies only to groups under k8s.io and kubernetes.io."""
+    """Return the API approval condition as a list of at most one `(type, status, reason, message)` tuple.
+
+    The list is empty unless the CRD is in a k8s.io or kubernetes.io group and has the approval annotation.
+    """
     group: str = crd["spec"]["group"]
     if not any(group == domain or group.endswith(f".{domain}") for domain in _PROTECTED_DOMAINS):
         return []
@@ -126,7 +133,10 @@ def _build_approval_conditions(crd: JsonObject) -> list[tuple[str, str, str, str
 def with_condition(
     conditions: list[JsonObject], kind: str, status: str, reason: str, message: str, now: str
 ) -> list[JsonObject]:
-    """Return `conditions` with one condition set, updating lastTransitionTime only if its status changes."""
+    """Return a copy of `conditions` in which the condition of type `kind` is added or replaced.
+
+    Its lastTransitionTime is set to `now` if the condition is new or its status changes.
+    """
     updated = {"type": kind, "status": status, "lastTransitionTime": now, "reason": reason, "message": message}
     old = next((condition for condition in conditions if condition["type"] == kind), None)
     if old is None:

@@ -158,7 +158,10 @@ class CustomResourceStrategy(Strategy):
         super().prepare_create(obj, context)
 
     def spec_of(self, obj: JsonObject) -> JsonObject:
-        """Return this version's fields except the metadata and, if it is a subresource, the status."""
+        """Return the object as seen in this version, without its metadata.
+
+        The status is omitted too if this version has a status subresource.
+        """
         excluded = ("metadata", "status") if self._version.has_status else ("metadata",)
         return {key: value for key, value in self._version.from_storage(obj).items() if key not in excluded}
 
@@ -197,7 +200,10 @@ _SUBRESOURCE_VERBS = ("get", "patch", "update")
 
 
 def build_resource_types(crd: JsonObject, custom_type: CustomType) -> list[ResourceType]:
-    """Build the resource types of an accepted CRD. The storage version comes first, even if it is not served."""
+    """Build a resource type for a CRD's storage version, followed by one for each other served version.
+
+    This also sets `versions` and `first_stored` on `custom_type`.
+    """
     spec = crd["spec"]
     entries = sorted(spec["versions"], key=lambda version: not version.get("storage"))
     stored = CustomVersion(custom_type, spec, entries[0], None)

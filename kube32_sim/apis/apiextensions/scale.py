@@ -15,7 +15,10 @@ from kube32_sim.apimachinery.util.integers import MAX_INT32
 
 
 class ScalePaths(NamedTuple):
-    """The paths of the spec replicas, status replicas and label selector. An unset path is empty."""
+    """The paths of the spec replicas, status replicas and label selector in a custom resource.
+
+    Each path is a tuple of field names, which is empty if the CRD does not set that path.
+    """
 
     replicas: tuple[str, ...]
     status: tuple[str, ...]

@@ -115,7 +115,8 @@ class CustomVersion:
     def to_storage(self, obj: JsonObject) -> JsonObject:
         """Convert a defaulted object to the storage version. As upstream, fields unknown to that version are lost.
 
-        The storage version's defaults are applied here, whereas upstream applies them on every read.
+        The storage version's defaults are applied here, whereas upstream applies them on every read. If the CRD has a
+        conversion webhook, `obj` is returned unchanged, and the registry converts it.
         """
         if self.as_stored or self._stored is None:
             # Server-side apply keeps nulls, and validation accepts them in fields without a type.

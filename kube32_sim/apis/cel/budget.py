@@ -41,9 +41,10 @@ CURRENT_BUDGET: ContextVar[Budget] = ContextVar("cel_budget")
 
 
 def charge_work(elements: int = 0, characters: int = 0, *, visits: int = 0) -> None:
-    """Charge the running expression for data that it is about to build, or raise `LimitExceededError`.
+    """Deduct the work of an upcoming operation from the current budget.
 
-    `visits` is the number of existing values that it is about to examine, which counts only toward the total limit.
+    `elements` and `characters` measure the data to be built, and `visits` counts the existing values to be examined.
+    Raise `LimitExceededError` if the data exceeds `OPERATION_WORK_LIMIT` or the budget has too little work left.
     """
     budget, units = CURRENT_BUDGET.get(), elements + characters // CHARACTERS_PER_UNIT
     if units > OPERATION_WORK_LIMIT:

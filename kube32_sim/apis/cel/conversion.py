@@ -137,9 +137,10 @@ def has_unordered_list(schema: JsonObject) -> bool:
 
 
 def align_lists(schema: JsonObject, new: Any, old: Any) -> Any:
-    """Return `old` with its set and map lists reordered to match `new`, if they have the same items.
+    """Return `old` with its `set` and `map` lists in the order of the corresponding lists in `new`.
 
-    Kubernetes ignores order when comparing such lists. Reordering gives `self.list == oldSelf.list` the same result.
+    A list is reordered only if both versions have the same items (`set`) or the same keys (`map`). This makes
+    `self.list == oldSelf.list` ignore order, as it does in Kubernetes.
     """
     if isinstance(new, dict) and isinstance(old, dict):
         properties, values = schema.get("properties") or {}, schema.get("additionalProperties")

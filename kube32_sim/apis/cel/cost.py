@@ -123,7 +123,10 @@ class CostContext:
         return self._root.resolve_path(self.path(expr)) if self._root else None
 
     def type(self, expr: Expr) -> Type:
-        """Return the checked type, or the schema type if the checker inferred `dyn` (as for nested lists)."""
+        """Return the type that the checker inferred for an expression.
+
+        If that type or one of its parameters is `dyn`, as for nested lists, the schema's type is used when it is known.
+        """
         checked = self._tree.type_of(expr)
         if checked != DYN and DYN not in checked.params:
             return checked

@@ -189,7 +189,7 @@ def _estimate_contains_cidr_cost(target: Operand, args: list[Operand]) -> CallCo
 
 
 def _estimate_equal_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
-    """Estimate the cost of `==` for the types of the Kubernetes CEL library. Return None for other types."""
+    """Estimate the cost of `==` between two values of the same Kubernetes library type. Otherwise return None."""
     left, right = args
     if left.type != right.type or left.type == DYN:
         return None

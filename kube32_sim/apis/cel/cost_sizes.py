@@ -304,12 +304,18 @@ class CostBudget:
         self.total = 0
 
     def add_rule(self, field: str, cost: int, self_type: SizedType, cardinality: Cardinality) -> list[FieldError]:
-        """Add the cost of the rule at `field`, multiplied by how often it can run, and return any error."""
+        """Add the cost of the rule at `field`, multiplied by how often the rule can run, to the total.
+
+        Return a list of field errors, which is empty unless that product violates the per-expression limit.
+        """
         times = self_type.cardinality if cardinality.maximum is None else cardinality.maximum
         return self._record_cost(field, "estimated rule cost", saturating_multiply(cost, times))
 
     def add_message_expression(self, field: str, cost: int) -> list[FieldError]:
-        """Add the cost of the messageExpression at `field`, counted once, and return any error."""
+        """Add the cost of the messageExpression at `field` to the total, counting it only once.
+
+        Return a list of field errors, which is empty unless the cost violates the per-expression limit.
+        """
         return self._record_cost(field, "estimated messageExpression cost", cost)
 
     def _record_cost(self, field: str, subject: str, cost: int) -> list[FieldError]:

@@ -58,7 +58,10 @@ class _Frame:
         self.cost = self.reported = 0
 
     def check_cost(self) -> None:
-        """Enforce the cost limit, and report the cost since the last check as work for the current step."""
+        """Raise `LimitExceededError` if the cost exceeds the per-expression limit.
+
+        Otherwise, pass the cost incurred since the last check to `report_work`.
+        """
         if self.cost > EXPRESSION_COST_LIMIT:
             raise LimitExceededError
         report_work(self.cost - self.reported)
@@ -240,7 +243,7 @@ def _is_constant(expr: Expr | str) -> bool:
 
 
 def _fold_constant(expr: Expr, node: Evaluator) -> Evaluator:
-    """Return `node`, or a node without cost that returns its precomputed value if `expr` is constant."""
+    """If `expr` is constant, return a cost-free evaluator for its precomputed value. Otherwise return `node`."""
     if not _is_constant(expr):
         return node
     value = node(_Frame({}))

@@ -28,7 +28,7 @@ def needs_literal_check(source: str) -> bool:
 
 
 def check_literals(tree: Tree, source: str) -> None:
-    """Raise `CompileError` for mixed-type lists and maps and for invalid string literals."""
+    """Raise `CompileError` for a mixed-type list or map literal, or an invalid duration, timestamp or regex literal."""
     errors = [*_find_mixed_types(tree), *_find_invalid_literals(tree)]
     if errors:
         positions = _decode_positions(tree)

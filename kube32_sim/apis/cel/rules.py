@@ -154,7 +154,10 @@ def _compile_rule(rule: JsonObject, schema: JsonObject) -> CompiledRule:
 
 @lru_cache(maxsize=4096)
 def _compile_program(source: str, optional: bool) -> tuple[Program | None, str, bool]:
-    """Compile a rule and return `(program, error message, uses oldSelf)`."""
+    """Compile an expression and return `(program, error message, uses oldSelf)`.
+
+    The program is None if compilation fails. `optional` declares `oldSelf` as a CEL optional.
+    """
     environment = _OPTIONAL_OLD_SELF_ENV if optional else _DEFAULT_ENV
     try:
         program = environment.compile(source)
@@ -197,8 +200,8 @@ class SchemaRules:
     ) -> list[FieldError]:
         """Evaluate the rules on an object and return the field errors.
 
-        `obj` and `old` must be pruned, defaulted and in this version. Errors in unchanged values only go to `warn`
-        (ratcheting), except for those of transition rules.
+        `obj` and `old` must be pruned, defaulted and in this version. If an unchanged value violates a rule that does
+        not use `oldSelf`, the message is passed to `warn` instead of being returned (ratcheting).
         """
         root = self._compile()
         if root is None:
@@ -247,7 +250,7 @@ class _Correlation(NamedTuple):
 
     @property
     def should_ratchet(self) -> bool:
-        """Whether errors at this node are ignored because its value is unchanged."""
+        """Whether the node's value is unchanged. A node with no old counterpart uses its nearest matched ancestor."""
         pair = self.current or self.nearest
         return pair is not None and pair.equal
 

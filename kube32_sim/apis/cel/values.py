@@ -137,7 +137,7 @@ def contains(values: list[Any], target: Any) -> bool:
 
 
 def iter_scalars(value: Any) -> Iterator[Any]:
-    """Yield the keys and the values, other than lists and maps, at any depth of a value."""
+    """Yield every scalar in a value, including map keys, by descending into its lists and maps."""
     pending = [value]
     while pending:
         item = pending.pop()

@@ -80,9 +80,9 @@ def _is_strict(context: WriteContext) -> bool:
 
 
 def _validate_legacy_event(event: JsonObject, context: WriteContext) -> list[FieldError]:
-    """Validate the Event rules that core/v1 and events.k8s.io share.
+    """Validate an Event with the rules that core/v1 and events.k8s.io share.
 
-    Events with an `eventTime` must also identify their reporter.
+    An Event with an `eventTime` must also have a reporting controller, a reporting instance, an action and a reason.
     """
     namespace = event["metadata"].get("namespace", "")
     object_namespace = (event.get("involvedObject") or {}).get("namespace", "")
@@ -97,7 +97,11 @@ def _validate_legacy_event(event: JsonObject, context: WriteContext) -> list[Fie
 def _validate_involved_object_namespace(
     object_namespace: str, namespace: str, default_namespaces: tuple[str, ...], must_match: bool
 ) -> list[FieldError]:
-    """Validate an event's namespace. Events for cluster-scoped objects must be in `default_namespaces`."""
+    """Validate an Event's `namespace` against the namespace of its involved object.
+
+    If the object is cluster-scoped, the Event must be in one of `default_namespaces`. Otherwise, the two namespaces
+    must be equal if `must_match` is true.
+    """
     valid = (not must_match or object_namespace == namespace) if object_namespace else namespace in default_namespaces
     return [] if valid else [invalid_value("involvedObject.namespace", object_namespace, _MISMATCH_MSG)]
 

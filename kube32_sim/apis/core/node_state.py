@@ -1,4 +1,4 @@
-"""Identify node types, and detect kube32 boards, which subtract running pods from their allocatable."""
+"""Identify node types, and detect kube32 boards, whose `status.allocatable` excludes the resources of running pods."""
 
 from __future__ import annotations
 
@@ -34,9 +34,10 @@ def get_node_type_name(node: JsonObject) -> str:
 
 
 def reports_free_resources(node: JsonObject) -> bool:
-    """Return whether the node is a kube32 board, which subtracts running pods from `status.allocatable`.
+    """Return whether a node's labels or resources identify it as a kube32 board.
 
-    Keep `reportsFree` in the web page's `objects.js` in sync with this function.
+    A board reports only its free resources in `status.allocatable`, unlike a regular node. Keep `reportsFree` in the
+    web page's `objects.js` in sync with this function.
     """
     labels, status = node["metadata"].get("labels") or {}, node.get("status") or {}
     if any(label in labels for label in _BOARD_LABELS) or labels.get("kubernetes.io/arch") == "xtensa":

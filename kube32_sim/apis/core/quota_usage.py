@@ -128,7 +128,10 @@ def _iter_service_usage(service: JsonObject) -> Iterator[tuple[str, Quantity]]:
 
 
 def _iter_claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
-    """Yield a claim's usage. Its size is the larger of the requested and allocated storage, in whole bytes."""
+    """Yield `(quota resource name, amount)` for a claim's storage and for its storage class's claim count.
+
+    The storage amount is the larger of the requested and allocated sizes, rounded up to whole bytes.
+    """
     spec, name = claim["spec"], get_storage_class(claim)
     class_prefix = f"{name}{_STORAGE_CLASS_SUFFIX}" if name else ""
     if class_prefix:

@@ -277,7 +277,7 @@ def validate_quota_scopes_update(new: JsonObject, old: JsonObject) -> list[Field
 
 
 def get_quota_warnings(spec: JsonObject) -> list[str]:
-    """Warn about each resource whose quota for requests exceeds its quota for limits."""
+    """Return a warning if the quota for CPU, memory or ephemeral storage requests exceeds the quota for its limits."""
     hard, warnings = spec.get("hard") or {}, []
     for name in _COMPUTE_RESOURCES:
         request, limit = f"requests.{name}", f"limits.{name}"

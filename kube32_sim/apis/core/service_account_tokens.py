@@ -107,9 +107,9 @@ def read_unverified_issuer(token: str) -> str:
 
 
 def verify_token(token: str, key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject | None:
-    """Return the claims of a token signed with `key`, or None if the token is invalid.
+    """Return a token's claims, or None if it is malformed, has an unknown issuer or was not signed with `key`.
 
-    The caller checks the audience and the expiry, which depends on the cluster's clock.
+    The caller must check the audience, and must check the expiry against the cluster's clock.
     """
     if read_unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
         return None
@@ -143,7 +143,7 @@ def build_jwks(key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject:
 
 
 def build_openid_configuration(address: str) -> JsonObject:
-    """Return the OpenID provider configuration of the server at `host:port`."""
+    """Return the OpenID provider configuration. `address` is the server's `host:port`."""
     return {
         "issuer": ISSUER,
         "jwks_uri": f"https://{address}{JWKS_PATH}",

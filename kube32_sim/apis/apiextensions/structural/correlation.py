@@ -57,7 +57,7 @@ class CorrelatedObject:
 
     @property
     def equal(self) -> bool:
-        """Whether the value is unchanged. A field without a schema counts as changed."""
+        """Whether the new value equals the old one. An object that has a field without a schema counts as changed."""
         if self._equal is None:
             self._equal = self._values_equal()
         return self._equal

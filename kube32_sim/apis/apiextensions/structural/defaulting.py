@@ -123,6 +123,6 @@ def _should_default_null(schema: JsonObject) -> bool:
 
 
 def build_defaulter(schema: JsonObject) -> Defaulter | None:
-    """Compile a schema's defaulter, or return None if it would do nothing."""
+    """Compile a schema's defaulter, or return None if the schema describes no fields and its items need no defaults."""
     defaulter = Defaulter(schema)
     return None if defaulter.is_noop else defaulter

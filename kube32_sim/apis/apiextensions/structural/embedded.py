@@ -30,7 +30,10 @@ def is_embedded(schema: JsonObject) -> bool:
 
 
 def coerce_metadata(value: Any, path: str) -> list[str]:
-    """Decode embedded metadata in place and return its unknown fields. May raise `MalformedMetadataError`."""
+    """Decode an embedded resource's metadata in place, and return the paths of the unknown fields that were dropped.
+
+    Raise `MalformedMetadataError` if the apiVersion, kind or metadata cannot be decoded.
+    """
     if not isinstance(value, dict):
         return []
     for name in ("apiVersion", "kind"):

@@ -1,6 +1,6 @@
-"""Check quickly whether a value matches a schema. The `validation` module explains why one does not.
+"""Check quickly whether a value matches a schema, leaving error messages to the `validation` module.
 
-A schema compiles to a dict from Python type to predicate, in which None accepts every value of that type.
+A schema compiles to a dict that maps each Python type to a predicate, or to None if all values of that type are valid.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ _HOST_ESCAPES = re.compile("%(?!25)[0-7]")
 
 
 def is_request_uri(text: str) -> bool:
-    """Return whether `text` is an absolute URI or an absolute path."""
+    """Return whether `text` is an absolute URI, an absolute path or `*`."""
     if not text or any(ord(char) < 0x20 or ord(char) == 0x7F for char in text):
         return False
     if text == "*":

@@ -115,7 +115,7 @@ def _is_invalid_repeat(minimum: int, maximum: int) -> bool:
 
 
 def _get_group_name_prefix(text: str) -> str:
-    """Return `text` up to and including the `>` that would end a group name."""
+    """Return `text` up to and including its first `>`, which would end a group name, or all of it if it has none."""
     head, angle, _ = text.partition(">")
     return head + angle
 

@@ -106,7 +106,7 @@ class Pruner:
         return pruned
 
     def _get_child(self, name: str) -> Pruner:
-        """Return a property's pruner. Additional properties share one, cached under the empty name."""
+        """Return the pruner for the field `name`. All fields that are not listed in `properties` share one pruner."""
         if name in self._properties:
             child = self._children[name] = Pruner(self._properties[name], keep_nulls=self._keep_nulls)
             return child

@@ -1,8 +1,8 @@
-"""Validate a value against a structural schema and report every field error.
+"""Validate a value against a structural schema and report its field errors, up to a limit.
 
-Messages follow go-openapi. All applicable checks run, even after a type error. If no alternative of anyOf or oneOf
-matches, the errors of the closest one are reported. On update, errors in unchanged values are ignored (ratcheting),
-except inside combinators such as anyOf.
+Messages follow go-openapi. A type error does not stop the other checks. If no alternative of anyOf or oneOf matches,
+the errors of the closest one are reported. On update, errors in unchanged values are ignored (ratcheting). Errors from
+a combinator such as anyOf are ignored only if the whole value that it applies to is unchanged.
 """
 
 from __future__ import annotations
@@ -169,9 +169,10 @@ def has_number_constraints(schema: JsonObject) -> bool:
 
 
 def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaViolation]:
-    """Check a number's format range, multipleOf, minimum and maximum.
+    """Check a number against the range of its format and against multipleOf, minimum and maximum.
 
-    As upstream, limits are truncated when compared with an integer, and a limit outside the type's range is reported.
+    As upstream, a constraint that does not fit the schema's type and format is itself reported as a violation.
+    Otherwise, a fractional constraint is truncated before it is applied to an integer value.
     """
     types, format_name = get_allowed_types(schema), get_known_format(schema)
     kind = next((item for item in ("integer", "number") if item in types), "")

@@ -1,4 +1,4 @@
-"""Compare and format JSON values as Go does, and test enum membership."""
+"""Copy, normalize and compare JSON values as Go does, and read types, subschemas and enums from schemas."""
 
 from __future__ import annotations
 
@@ -35,9 +35,10 @@ def copy_normalized(value: Any) -> Any:
 
 
 def normalize_float(value: float, schema: JsonObject | None) -> float:
-    """Convert a whole float to an int, as a round trip through Go does, unless the schema is non-numeric.
+    """Convert a whole float to an int, because Go clients cannot decode `1.0` into an integer field.
 
-    Go clients cannot decode `1.0` into an integer field.
+    The value is returned unchanged if it is fractional, if its magnitude is 2**53 or more, or if `schema` declares a
+    non-numeric type.
     """
     types = get_allowed_types(schema or {})
     return int(value) if is_integral(value) and (not types or not _NUMERIC_FORMATS.keys().isdisjoint(types)) else value
@@ -56,7 +57,7 @@ def deep_equal(left: Any, right: Any) -> bool:
 
 
 def to_go_json(value: Any) -> Any:
-    """Sort map keys and convert whole floats to integers, to match Go's JSON output."""
+    """Return a copy of a value with sorted map keys, and with whole floats below 1e21 as integers, as Go prints it."""
     if isinstance(value, dict):
         return {name: to_go_json(value[name]) for name in sorted(value)}
     if isinstance(value, float) and abs(value) < 1e21 and value == int(value):

@@ -311,7 +311,7 @@ def validate_crd_status(obj: JsonObject) -> list[FieldError]:
 
 
 def _validate_non_spec_fields(obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
-    """Validate the status, the approval annotation and `preserveUnknownFields`."""
+    """Validate a CRD's status and approval annotation, and reject newly enabling `spec.preserveUnknownFields`."""
     spec, errors = obj["spec"], validate_crd_status(obj)
     errors += _validate_stored_versions((obj.get("status") or {}).get("storedVersions"), spec.get("versions") or [])
     errors += validate_approval(obj, old)
@@ -371,7 +371,11 @@ def _validate_group(group: str) -> list[FieldError]:
 def _validate_schemas_present(
     internal: InternalSpec, ratchet: RatchetOptions, preserve_unknown: bool
 ) -> list[FieldError]:
-    """Require a schema for every version, or only for served versions if the old CRD already lacked one."""
+    """Report the CRD versions that have no schema.
+
+    If the old CRD already had such a version, only served versions need a schema, and none do if `preserve_unknown` is
+    true.
+    """
     if _get_openapi_schema(internal.validation) is not None:
         return []
     missing = [

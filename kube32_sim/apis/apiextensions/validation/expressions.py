@@ -47,7 +47,10 @@ class _CompilationResult(NamedTuple):
 
 
 def check_schema_rules(schema: JsonObject, path: str, old_schema: JsonObject | None = None) -> list[FieldError]:
-    """Validate all CEL rules of a schema. If it equals `old_schema`, the per-rule cost limit is waived."""
+    """Check that a schema's CEL rules compile, stay within the cost limits and accept the schema's defaults.
+
+    The per-expression cost limit is waived if `schema` equals `old_schema`.
+    """
     budget = CostBudget(per_expression=old_schema is None or old_schema != schema)
     nodes = list(_walk_nodes(_SchemaNode(schema, path, Cardinality(), "", True)))
     errors = [error for node in nodes if node.schema.get(RULES) for error in _check_node(node, budget)]

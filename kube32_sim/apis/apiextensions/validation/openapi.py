@@ -75,7 +75,11 @@ def is_non_atomic_set(schema: JsonObject) -> bool:
 
 
 def _validate_atomic_items(items: JsonObject, path: str) -> list[FieldError]:
-    """Report non-atomic set items. As upstream, the error quotes the list type even for the map type field."""
+    """Return the field error for a set whose items are not atomic.
+
+    As upstream, the reported value is the items' `x-kubernetes-list-type`, even if the error's path ends in
+    `x-kubernetes-map-type`.
+    """
     key = LIST_TYPE if items["type"] == "array" else MAP_TYPE
     return [invalid_value(f"{path}.{key}", items.get(LIST_TYPE, "null"), _ATOMIC_MSG)]
 
@@ -114,7 +118,10 @@ def _validate_keys(items: JsonObject, path: str, keys: list[str]) -> list[FieldE
 
 
 def validate_list_keys(schema: JsonObject, path: str) -> list[FieldError]:
-    """Check that set and map items are not nullable, and that map keys always have a value."""
+    """Check that the items of a `set` or `map` list are not nullable.
+
+    Each key field of a `map` list must also be non-nullable, and must be required or have a default.
+    """
     items, kind = schema.get("items"), schema.get(LIST_TYPE)
     if not isinstance(items, dict) or kind not in ("set", "map"):
         return []

@@ -96,7 +96,10 @@ def _unescape(match: re.Match[str]) -> str:
 
 
 def _resolve_step(schema: JsonObject | None, name: str) -> tuple[bool, JsonObject | None]:
-    """Return whether `name` is a declared property rather than a map key, and its schema."""
+    """Look up `name` in a schema and return `(is a declared property, schema of the value)`.
+
+    The first element is false for a map key. Raise `PathError` if the schema does not allow the name.
+    """
     properties = (schema or {}).get("properties")
     if properties:
         if name not in properties:

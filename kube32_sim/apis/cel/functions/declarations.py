@@ -43,7 +43,7 @@ def method(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callab
 
 
 def builtin(name: str, args: tuple[str, ...], impl: Callable[..., Any]) -> Overload:
-    """Return the implementation of an overload that needs no declaration, because the type checker already has one."""
+    """Create an `Overload` that is used only at run time, for a function that needs no type checker declaration."""
     return Overload(name, "", args, "dyn", impl)
 
 

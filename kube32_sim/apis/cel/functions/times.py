@@ -81,7 +81,7 @@ def _parse_zone(name: str) -> tzinfo:
 
 
 def _to_datetime(value: Timestamp, zone: str = "") -> datetime:
-    """Convert a timestamp to whole seconds in a time zone."""
+    """Convert a timestamp to a `datetime` in `zone` (UTC by default), dropping fractions of a second."""
     try:
         return (_EPOCH + timedelta(seconds=value.nanos // NANOS_PER_SECOND)).astimezone(_parse_zone(zone))
     except OverflowError:

@@ -23,9 +23,10 @@ _SOURCES_WITH_FILE_MODE = ("configMap", "secret", "downwardAPI", "projected")
 
 
 def default_pod(pod: JsonObject, explicit_requests: tuple[str, ...] = ()) -> None:
-    """Apply the pod spec defaults and those that apply only to Pods, such as requests copied from limits.
+    """Apply the pod spec defaults in place, along with the defaults that apply to Pods but not to templates.
 
-    Resources with a prefix in `explicit_requests` are copied only if the container has no requests at all.
+    A container's missing requests default to its limits. For resources whose names start with a prefix in
+    `explicit_requests`, this happens only if the container has no requests at all.
     """
     spec = pod.setdefault("spec", {})
     default_pod_spec(spec)

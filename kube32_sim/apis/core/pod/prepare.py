@@ -33,7 +33,10 @@ def unmerge_label_keys(pod: JsonObject) -> None:
 
 
 def _iter_label_key_requirements(pod: JsonObject) -> Iterator[tuple[JsonObject, list[JsonObject]]]:
-    """Yield each affinity term and spread constraint with the requirements that its label keys add."""
+    """Yield `(term, requirements)` for each pod affinity term or spread constraint whose selector must be extended.
+
+    The requirements pair the term's `matchLabelKeys` and `mismatchLabelKeys` with the values of the pod's labels.
+    """
     spec, labels = pod["spec"], pod["metadata"].get("labels") or {}
     terms = list(spec.get("topologySpreadConstraints") or ())
     for kind in ("podAffinity", "podAntiAffinity"):
@@ -52,7 +55,10 @@ def _build_requirements(keys: Sequence[str], operator: str, labels: JsonObject) 
 
 
 def apply_app_armor_annotations(pod: JsonObject) -> None:
-    """Copy AppArmor profiles from annotations to containers that do not set `appArmorProfile`."""
+    """Set a container's missing `appArmorProfile` from its AppArmor annotation, for every container of a pod.
+
+    Windows pods are skipped, as are annotations that are invalid or that match the pod-level profile.
+    """
     annotations = pod["metadata"].get("annotations") or {}
     for container, profile in iter_app_armor_profiles(annotations, pod["spec"]):
         security = container.get("securityContext") or {}

@@ -34,7 +34,8 @@ QOS_RESOURCES = ("cpu", "memory")
 def compute_qos_class(spec: JsonObject) -> str:
     """Return the QoS class of a pod: BestEffort, Burstable or Guaranteed.
 
-    Only nonzero CPU and memory amounts count. Pod-level resources replace container resources, even if empty.
+    Only positive CPU and memory amounts count. If `spec.resources` is set, even to an empty object, the containers'
+    resources are ignored.
     """
     if (pod_level := spec.get("resources")) is not None:
         parts = [pod_level]

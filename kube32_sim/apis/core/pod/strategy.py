@@ -37,7 +37,10 @@ class PodStrategy(Strategy):
             sync_pod_ips(status)
 
     def grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
-        """Return the requested grace period or the pod's default, or 0 if the pod is unscheduled or finished."""
+        """Return the deletion grace period in seconds, which is 0 for an unscheduled or finished pod.
+
+        For other pods it is `requested`, falling back to `terminationGracePeriodSeconds`. A negative value becomes 1.
+        """
         if not obj["spec"].get("nodeName") or obj.get("status", {}).get("phase") in TERMINAL_PHASES:
             return 0
         period = obj["spec"].get("terminationGracePeriodSeconds", 0) if requested is None else requested
@@ -75,7 +78,10 @@ class PodStrategy(Strategy):
         obj["metadata"]["generation"] = generation + 1 if changed else generation
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """Restore the spec and owner references, and preserve `qosClass` and observed generations if omitted."""
+        """Discard changes to the spec, owner references and deletion timestamp.
+
+        If the new status omits `qosClass` or an `observedGeneration`, the old value is preserved.
+        """
         reset_non_status_fields(obj, old, "ownerReferences", "deletionTimestamp")
         status, old_status = obj["status"], old.get("status", {})
         for field in ("qosClass", "observedGeneration"):
@@ -97,7 +103,7 @@ class PodStrategy(Strategy):
         return validate_pod_status(obj, old)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        """Return warnings for creates and status updates. Other updates rarely come from a user."""
+        """Return the warnings for a new pod or a status update. Other updates produce no warnings."""
         if context.subresource == "status":
             return get_pod_status_warnings(obj)
         return get_pod_warnings(obj) if old is None else []
@@ -160,7 +166,7 @@ _RESIZE_FIELDS = ("resources", "resizePolicy")
 
 
 def _preserve_metadata(obj: JsonObject, old: JsonObject) -> JsonObject:
-    """Return the old metadata with the server-managed fields of the new object."""
+    """Return the old metadata with the new resourceVersion, managedFields, uid and deletion grace period, if set."""
     metadata = dict(old["metadata"])
     for key in ("resourceVersion", "managedFields", "uid", "deletionGracePeriodSeconds"):
         if key in obj["metadata"]:

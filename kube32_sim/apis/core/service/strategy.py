@@ -124,7 +124,7 @@ def _preserve_allocated_values(spec: JsonObject, old_spec: JsonObject) -> None:
 
 
 def _preserve_node_ports(spec: JsonObject, old_spec: JsonObject) -> None:
-    """Restore omitted node ports, matching old and new ports by name."""
+    """Give each port without a `nodePort` that of the old port with the same name, unless another port now uses it."""
     used = _collect_node_ports(spec) & _collect_node_ports(old_spec)
     old_ports = {port.get("name", ""): port.get("nodePort", 0) for port in old_spec.get("ports") or ()}
     for port in spec.get("ports") or ():
@@ -158,7 +158,10 @@ def _infer_families(spec: JsonObject, old_spec: JsonObject) -> None:
 
 
 def _drop_type_dependent_fields(spec: JsonObject, old_spec: JsonObject) -> None:
-    """Drop fields that no longer apply after a type change, unless the client modified them."""
+    """Drop the fields that an update makes inapplicable, such as node ports after a change to type ClusterIP.
+
+    A field to which the client gave a new value is left in place.
+    """
     if _needs_cluster_ip(old_spec) and not _needs_cluster_ip(spec):
         for fields in (("clusterIP", "clusterIPs"), ("ipFamilies",), ("ipFamilyPolicy",)):
             if all(spec.get(field) == old_spec.get(field) for field in fields):

@@ -116,7 +116,10 @@ def get_sources(spec: JsonObject) -> JsonObject:
 
 
 def validate_sources(spec: JsonObject, volume_name: str, path: str) -> list[FieldError]:
-    """Validate that a volume spec has exactly one valid source. `volume_name` is "" for inline volumes."""
+    """Validate that a volume spec has exactly one valid source, although an additional `flexVolume` is tolerated.
+
+    `volume_name` is "" for inline volumes.
+    """
     errors: list[FieldError] = []
     sources = get_sources(spec)
     for index, (kind, source) in enumerate(sources.items()):

@@ -95,10 +95,10 @@ def _validate_data_source(source: JsonObject, path: str) -> list[FieldError]:
 
 
 def normalize_data_sources(spec: JsonObject, old_spec: JsonObject | None) -> None:
-    """Copy `dataSource` to `dataSourceRef` or vice versa if only one is set.
+    """Copy `dataSource` to `dataSourceRef` or vice versa if only one is set and it names no namespace.
 
-    Unless the old spec had a data source, first drop a cross-namespace `dataSourceRef`, and then a lone `dataSource`
-    that is neither a claim nor a snapshot.
+    If the claim is new or had no data source, unsupported values are dropped first. These are a `dataSourceRef` with a
+    namespace and, if no `dataSourceRef` remains, a `dataSource` that is neither a claim nor a snapshot.
     """
     previous = old_spec or {}
     if not previous.get("dataSource") and not previous.get("dataSourceRef"):
@@ -359,7 +359,10 @@ def validate_persistent_volume_update(new: JsonObject, old: JsonObject) -> list[
 
 
 def _get_immutable_source_fields(spec: JsonObject, old_spec: JsonObject) -> JsonObject:
-    """Return the new source without a newly added `controllerExpandSecretRef`, which is an allowed change."""
+    """Return the volume sources in `spec`, omitting a CSI `controllerExpandSecretRef` that the update adds.
+
+    Adding that reference is the only allowed change to a volume's source.
+    """
     source, added = get_sources(spec), "controllerExpandSecretRef"
     csi, previous = source.get("csi"), old_spec.get("csi")
     if csi is not None and previous is not None and added not in previous and added in csi:

@@ -211,7 +211,7 @@ def validate_container(container: JsonObject, pod: PodContext, path: str) -> lis
 
 
 def validate_image_whitespace(container: JsonObject, path: str) -> list[FieldError]:
-    """Reject an image name with surrounding whitespace. This rule applies to pods but not to templates."""
+    """Reject an image name with leading or trailing whitespace."""
     image = container.get("image", "")
     if image == image.strip():
         return []

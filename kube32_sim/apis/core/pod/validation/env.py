@@ -126,7 +126,7 @@ def validate_file_key_ref_volumes(spec: JsonObject, path: str) -> list[FieldErro
 
 
 def validate_field_reference(reference: JsonObject, fields: Collection[str], path: str) -> list[FieldError]:
-    """Validate a downward API `fieldRef` against the sorted list of supported `fields`."""
+    """Validate that a downward API `fieldRef` selects one of `fields`, or a single label or annotation."""
     version, field = reference.get("apiVersion"), reference.get("fieldPath")
     if not version:
         return [required(f"{path}.apiVersion")]

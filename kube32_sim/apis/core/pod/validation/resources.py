@@ -46,7 +46,7 @@ def is_huge_page(name: str) -> bool:
 
 
 def is_native_resource(name: str) -> bool:
-    """Return whether a resource name has no domain or is in the `kubernetes.io` domain."""
+    """Return whether a resource name has no domain prefix or contains `kubernetes.io/`."""
     return "/" not in name or "kubernetes.io/" in name
 
 
@@ -85,7 +85,7 @@ def _find_resource_name_errors(name: str) -> tuple[str, ...]:
 
 
 def validate_quantity(name: str, amount: Quantity, path: str) -> list[FieldError]:
-    """Validate that a quantity is non-negative, and an integer if the resource is countable."""
+    """Validate that a quantity is non-negative. Object counts and extended resources must also be integers."""
     errors: list[FieldError] = []
     if amount.nanos < 0:
         errors.append(invalid_value(path, amount.text, NON_NEGATIVE_MSG))
@@ -251,7 +251,10 @@ def is_pod_level_resource(name: str) -> bool:
 
 
 def aggregate_resources(spec: JsonObject, kind: str) -> dict[str, Quantity]:
-    """Return the peak `requests` or `limits` of a pod's containers, including init containers and sidecars."""
+    """Return, for each resource, the largest total of the containers that run at the same time in a pod.
+
+    `kind` is "requests" or "limits". Init containers and sidecars count, but overhead and pod-level resources do not.
+    """
     total: dict[str, Quantity] = {}
     for container in spec.get("containers") or ():
         _add_resources(total, _parse_resources(container, kind))

@@ -91,7 +91,7 @@ def validate_pod(pod: JsonObject) -> list[FieldError]:
 def validate_pod_object(pod: JsonObject, exempt: Collection[str] = ()) -> list[FieldError]:
     """Validate a pod's annotations and spec with the rules that apply to both creates and updates.
 
-    `exempt` names annotations that may remain invalid.
+    An invalid pod deletion cost is allowed if its annotation key is in `exempt`.
     """
     spec, metadata = pod["spec"], pod["metadata"]
     errors: list[FieldError] = []

@@ -68,13 +68,19 @@ def validate_pod_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
 
 
 def find_ratcheted_annotations(old: JsonObject) -> frozenset[str]:
-    """Return the keys of annotations that may remain invalid because they are invalid in the old pod."""
+    """Return a set with the deletion cost annotation's key if its old value is invalid, or else an empty set.
+
+    An update is allowed to leave that annotation invalid.
+    """
     cost = (old["metadata"].get("annotations") or {}).get(DELETION_COST)
     return frozenset((DELETION_COST,)) if cost is not None and not is_valid_deletion_cost(cost) else frozenset()
 
 
 def validate_annotation_changes(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Validate changed annotations. The AppArmor and mirror pod annotations are immutable."""
+    """Validate a pod's well-known annotations if any annotation changed.
+
+    The AppArmor and mirror pod annotations must not be added, changed or removed.
+    """
     current = new["metadata"].get("annotations") or {}
     before = old["metadata"].get("annotations") or {}
     if current == before:
@@ -169,7 +175,10 @@ def _restore_field(reverted: JsonObject, old: JsonObject, field: str) -> None:
 
 
 def _revert_node_constraints(reverted: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Revert the node selector and node affinity of a gated pod, and validate that they were only narrowed."""
+    """Reset the node selector and node affinity in the spec `reverted` to their values in `old`.
+
+    Return field errors if the update did anything but narrow the node selector or the required node affinity.
+    """
     errors: list[FieldError] = []
     selector, before = reverted.get("nodeSelector") or {}, old.get("nodeSelector") or {}
     if any(selector.get(key) != value for key, value in before.items()):
@@ -314,13 +323,16 @@ def _validate_resources_not_removed(
 
 
 def _validate_only_cpu_memory_changed(new: JsonObject, old: JsonObject, path: str, reason: str) -> list[FieldError]:
-    """Reject changes to anything but CPU and memory. As upstream, a container that has claims is always rejected."""
+    """Reject changes to a container other than to its CPU and memory requests and limits.
+
+    As upstream, an error is also returned whenever the old container has resource claims.
+    """
     unchanged = _strip_resizable_resources(new) == _strip_resizable_resources(old)
     return [] if unchanged and "claims" not in old.get("resources", {}) else [forbidden_field(path, reason)]
 
 
 def _strip_resizable_resources(container: JsonObject) -> JsonObject:
-    """Return a container or pod spec without its resizable resources."""
+    """Return a copy of a container or pod spec whose `resources` field has no CPU, memory or claims."""
     resources = container.get("resources") or {}
     immutable = {
         kind: {name: amount for name, amount in (resources.get(kind) or {}).items() if name not in _RESIZABLE}

@@ -133,7 +133,10 @@ def _get_address_warnings(spec: JsonObject, path: str) -> list[str]:
 
 
 def _get_annotation_warnings(container: JsonObject, annotations: JsonObject, path: str, has_profile: bool) -> list[str]:
-    """Warn about seccomp and AppArmor annotations that have no corresponding security context field."""
+    """Return warnings for a container's seccomp and AppArmor annotations if it lacks the fields that replace them.
+
+    `has_profile` suppresses the AppArmor warning.
+    """
     name, security = container.get("name", ""), container.get("securityContext") or {}
     warnings: list[str] = []
     if f"{SECCOMP_CONTAINER}{name}" in annotations and "seccompProfile" not in security:
@@ -369,7 +372,11 @@ def _iter_projected_paths(source: JsonObject) -> Iterator[tuple[str, str]]:
 
 
 def _collect_overlap_warnings(files: Iterable[tuple[str, str]], prefix: str, seen: list[tuple[str, str]]) -> list[str]:
-    """Return a warning for each overlap between `(path, origin)` entries, and add the entries to `seen`."""
+    """Return a warning for each path in `files` that equals, contains or lies within an earlier path.
+
+    The `(path, origin)` entries are appended to `seen`, which holds the earlier paths. Further entries are ignored once
+    `seen` has `_MAX_PATHS` of them.
+    """
     warnings: list[str] = []
     for full, origin in islice(files, _MAX_PATHS - len(seen)):
         path = full.rstrip("/")
