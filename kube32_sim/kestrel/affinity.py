@@ -68,7 +68,7 @@ class TopologyCounts:
 
 
 class SelectorEntry:
-    """A label selector, with counts of the pods that match it and of those with anti-affinity to it."""
+    """A label selector, with counts of the bound pods that match it or use it in an anti-affinity term."""
 
     __slots__ = ("anti_affinity_counts", "counts", "match")
 
@@ -110,7 +110,7 @@ class AffinityTerm:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PodAffinityInfo:
-    """A pod's indexed labels and terms, shared by all pods that have the same ones."""
+    """A pod's indexed labels and affinity terms. Pods with equal labels and terms share one instance."""
 
     label_set: LabelSet
     affinity_terms: tuple[AffinityTerm, ...]
@@ -147,7 +147,7 @@ class AffinityFilter:
         return nodes
 
     def conflicts_with(self, other: PodAffinityInfo) -> bool:
-        """Return whether either pod has an anti-affinity term that matches the other."""
+        """Return whether this filter's pod has anti-affinity to the pod `other`, or the reverse."""
         anti_terms = self.affinity_info.anti_affinity_terms
         matching_selectors = self.affinity_info.label_set.selected_by
         return any(selector in other.label_set.selected_by for _, selector in anti_terms) or any(
@@ -256,7 +256,7 @@ def satisfies_affinity(affinity_info: PodAffinityInfo, node: Node) -> bool:
 
 
 def find_affinity_sensitive_nodes(affinity: AffinityFilter) -> set[str]:
-    """Return the nodes whose affinity result can change when their own pods are evicted."""
+    """Return the names of the nodes on which evicting pods could change the result of the affinity filter."""
     sensitive: set[str] = set()
     for topology, counts in [(topology, counts) for topology, counts, _ in affinity.blocked] + affinity.required:
         if topology == NODE:

@@ -12,7 +12,10 @@ from kube32_sim.kestrel.policies import SchedulingPolicy
 
 @dataclass(slots=True, eq=False)
 class Pod:
-    """A bound pod, or a pending one if `node` is None. `seq` is the order of first binding, or 0."""
+    """A pod that is bound to `node`, or is pending if `node` is None.
+
+    `seq` numbers pods in the order in which they were first bound. It is 0 until a number is assigned.
+    """
 
     name: str
     spec: PodSpec

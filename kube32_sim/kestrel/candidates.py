@@ -1,8 +1,8 @@
 """Compute lower bounds on the preemption cost of all nodes at once.
 
-Each row holds a node's pods in victim order, with running sums of their requests. The first column whose sums free
-enough is the highest-priority victim, which cannot be reprieved. Its priority is exact unless affinity requires more
-evictions.
+Each matrix row holds one node's pods, lowest priority first, with running sums of their requests. The first column at
+which the sums free enough resources identifies the highest-priority pod that must be evicted. The actual cost can be
+higher, for example if affinity requires more evictions.
 """
 
 from __future__ import annotations

@@ -14,7 +14,10 @@ from kube32_sim.kestrel.selection import NodePicker
 
 
 class SubmitResult(NamedTuple):
-    """The selected node and the victims in eviction order. A rescheduled victim has its new node set."""
+    """The node that a submitted pod was bound to, and the pods that it preempted, in eviction order.
+
+    A victim's `node` attribute is its new node, or None if it is now pending.
+    """
 
     node: Node
     victims: tuple[Pod, ...] = ()

@@ -167,7 +167,7 @@ class NodeColumns:
         self._static_masks.clear()
 
     def supports(self, request: Request) -> bool:
-        """Return whether the request and all nodes are safe for 64-bit arithmetic."""
+        """Return whether the amounts in the request and on all nodes are small enough for 64-bit arithmetic."""
         return not self._overflowing and are_in_safe_range(request.amounts)
 
     def choose(self, request: Request, affinity: AffinityFilter | None = None) -> tuple[int, Node] | None:

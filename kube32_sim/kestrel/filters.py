@@ -42,7 +42,10 @@ def find_untolerated_taint(taints: Iterable[Taint], tolerations: tuple[Toleratio
 
 
 def find_static_rejection_reason(policy: SchedulingPolicy, request: Request, node: Node) -> str:
-    """Return the reason for rejecting a node regardless of its pods, or "". `NodeColumns` mirrors this."""
+    """Return the reason why a node rejects the request regardless of its pods, or "" if there is none.
+
+    `NodeColumns` implements the same checks in the same order.
+    """
     if node.unschedulable_reason:
         return node.unschedulable_reason
     if request.node_name and request.node_name != node.name:
@@ -59,7 +62,7 @@ def passes_static_filters(policy: SchedulingPolicy, request: Request, node: Node
 
 
 def find_insufficient_resource_reason(request: Request, node: Node) -> str:
-    """Return the reason for the first resource that the node lacks, or "" if the request fits."""
+    """Return a rejection reason that names the first insufficient resource, or "" if the request fits."""
     free = node.free
     for index, minimum, reason in request.checks:
         if minimum > free[index]:

@@ -48,7 +48,8 @@ class ResourceCheck(NamedTuple):
 class Request(NamedTuple):
     """A pod's requirements for a node, excluding inter-pod affinity. Also used as a cache key.
 
-    `amounts` is subtracted from the node, `checks` run in order, and a non-empty `node_name` allows only that node.
+    Binding the pod subtracts `amounts` from the node's free resources. The `checks` run in order. If `node_name` is not
+    empty, only the node with that name is allowed.
     """
 
     amounts: Amounts
@@ -67,9 +68,10 @@ def build_request(amounts: Amounts, selector: Labels = (), tolerations: tuple[To
 
 @dataclass(slots=True)
 class Node:
-    """A node to schedule on. Scores compare `free`, the amounts left by its pods, with `capacity`.
+    """A node that pods can be scheduled on.
 
-    `unschedulable_reason` explains why the node rejects all pods, or "".
+    `free` holds the resource amounts that its pods leave unused. Scores are relative to `capacity` or `allocatable`,
+    depending on the policy. If `unschedulable_reason` is not empty, the node rejects all pods for that reason.
     """
 
     name: str

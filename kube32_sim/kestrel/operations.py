@@ -25,7 +25,7 @@ PROGRESS_INTERVAL = 256  # pods between progress reports in a bulk operation
 
 
 class OperationError(Exception):
-    """An operation was rejected without changing anything. The message becomes its result."""
+    """An operation was rejected without changing anything. The message is returned as the operation's result."""
 
 
 def run(operations: Sequence[Any], progress: ProgressCallback | None = None) -> list[Any]:
@@ -197,7 +197,7 @@ OPERATIONS: dict[str, tuple[Callable[..., Any], int]] = {
     "bulk_nodes": (OperationRunner.bulk_nodes, 1),
     "bulk_submit": (OperationRunner.bulk_submit, 1),
 }
-"""Name -> (method, number of arguments)."""
+"""The method and the number of arguments of each operation, by operation name."""
 
 
 def _check_name(name: Any) -> None:

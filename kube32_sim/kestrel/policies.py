@@ -1,7 +1,7 @@
 """Define the scheduling policies.
 
-`KESTREL` schedules by CPU and memory, with taints, affinity and preemption. `KUBE32` matches kube32's scheduler, which
-uses memory and peripherals and has none of those three features.
+`KESTREL` schedules by CPU and memory, and supports taints, affinity and preemption. `KUBE32` matches kube32's
+scheduler, which schedules by memory and peripherals and does not support taints, affinity or preemption.
 """
 
 from __future__ import annotations

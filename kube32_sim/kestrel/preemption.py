@@ -191,7 +191,10 @@ class PreemptionEvaluator:
 
 
 def select_victims_by_requests(pod: Pod, node: Node, preemptible: Sequence[Pod]) -> list[Pod]:
-    """Select victims by resource requests alone. Return [] if evicting all candidates is not enough."""
+    """Return the pods to evict so that `pod` fits on `node`, considering only resource requests.
+
+    `preemptible` must be in victim selection order. The result is empty if evicting all of those pods is not enough.
+    """
     request, free = pod.spec.request, node.free
     removed = []
     for other in preemptible:

@@ -12,7 +12,7 @@ from kube32_sim.kestrel.score import build_rank_key
 
 
 class Ranking:
-    """Every node's result for one request, with a heap of scores. Stale heap entries are dropped lazily."""
+    """The score or rejection reason of every node for one request, with a heap for finding the best node."""
 
     def __init__(self, table: NodeTable, request: Request) -> None:
         self.position = -1

@@ -45,7 +45,7 @@ class RequestStats:
 
 
 class NodePicker:
-    """Node selection that uses the fastest evaluation strategy for each request."""
+    """Selector of the best node for a request, using the evaluation strategy that is expected to be fastest."""
 
     def __init__(self, table: NodeTable) -> None:
         self._table = table
@@ -172,7 +172,7 @@ class NodePicker:
         return columns if columns.supports(request) else None
 
     def _track_and_get_ranking(self, request: Request) -> Ranking | None:
-        """Record a use of the request, and return its ranking if it is frequent enough to have one."""
+        """Record a use of the request and return its ranking, or None if the request is too rare to have one."""
         position, count = self._table.position, len(self._table.nodes)
         stats = self._stats.get(request)
         if stats is None:

@@ -47,7 +47,7 @@ def format_pod_cidr(cidr_index: int) -> str:
 
 
 def allocate_pod_ip(cidr_index: int, in_use: Container[str]) -> str:
-    """Return the lowest free address in a node's subnet. Pods beyond the 254th share the last address."""
+    """Return the lowest free address in a node's pod subnet, or the last address if all 254 are in use."""
     prefix = format_pod_cidr(cidr_index).removesuffix("0/24")
     free = (f"{prefix}{host}" for host in range(1, 255))
     return next((address for address in free if address not in in_use), f"{prefix}254")

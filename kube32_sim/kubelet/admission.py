@@ -81,7 +81,7 @@ class ResourceLedger:
             del self._owners[unit]
 
     def restore(self, pod: JsonObject) -> Grant:
-        """Return the grant of a pod that is already running, without checking or adding it."""
+        """Return the resources that an already running pod holds, without checking capacity or reserving them."""
         return Grant(compute_effective_pod_requests(pod["spec"], _get_container_requests, {}))
 
     def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
@@ -99,7 +99,7 @@ class ResourceLedger:
         return grant
 
     def allocatable(self, grants: Iterable[Grant]) -> Amounts:
-        """Return the node's `status.allocatable`. `grants` is ignored here; `BoardLedger` subtracts them."""
+        """Return the amounts for the node's `status.allocatable`. Only `BoardLedger` subtracts `grants` from them."""
         return dict(self._total)
 
 
@@ -190,7 +190,7 @@ def get_grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
 def compute_board_usage(pods: Iterable[JsonObject], node_type: NodeType | None = None) -> Amounts:
     """Return the total resources that the given running pods use on a board.
 
-    Without `node_type`, the pins that their buses occupy are unknown and are not counted.
+    The GPIO pins that the pods' buses occupy are counted only if `node_type` is given and defines a chip.
     """
     ledger, used = BoardLedger(node_type) if node_type is not None else None, Amounts()
     for pod in pods:
@@ -214,7 +214,10 @@ def check_image(pod: JsonObject) -> Rejection | None:
 
 
 def _get_memory_requests(spec: JsonObject) -> tuple[int, int]:
-    """Return a pod's memory (its limit, else its request, else one Wasm page) and its PSRAM request."""
+    """Return the bytes of memory and of PSRAM that a pod needs on a board.
+
+    Memory is the sum of the containers' limits or, if that is zero, of their requests. It defaults to one Wasm page.
+    """
     limit = request = psram = 0
     for container in spec.get("containers") or ():
         resources = container.get("resources") or {}

@@ -21,7 +21,10 @@ STDIN_ONCE_SECONDS = 2.0  # lifetime of a stdinOnce container; long enough for a
 
 @dataclass(frozen=True, slots=True)
 class PodBehavior:
-    """Simulated container behavior. Times are in seconds; `forever` disables the default run times."""
+    """The simulated behavior of a pod's containers. Times are in seconds.
+
+    If `forever` is set, containers that would exit by default, such as those of Jobs, keep running.
+    """
 
     run_seconds: float | None = None
     exit_code: int = 0

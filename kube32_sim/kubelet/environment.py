@@ -21,7 +21,11 @@ _KINDS = {
 
 
 async def check_environment(client: Client, pod: JsonObject) -> Rejection | None:
-    """Return a rejection for the first required object or key that cannot be read, or None."""
+    """Check the ConfigMaps, Secrets and keys that a pod's environment variables require.
+
+    Return a rejection for the first one that cannot be read, or None if there is no problem. Secrets that the simulator
+    assumes to exist never cause a rejection.
+    """
     namespace = pod["metadata"]["namespace"]
     objects: dict[tuple[str, str], JsonObject] = {}
     for container, kind, reference in _iter_required_references(pod["spec"]):
@@ -42,7 +46,11 @@ async def check_environment(client: Client, pod: JsonObject) -> Rejection | None
 
 
 async def _is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool:
-    """Return whether a pod starts without a Secret, because a simulated container would have written it."""
+    """Return whether a pod may start although the Secret `name`, or a key in it, is missing.
+
+    Simulated containers cannot create Secrets. A Secret is therefore assumed to exist if the namespace's annotations
+    allow that, or by default if a cert-manager Certificate names it.
+    """
     namespace = pod["metadata"]["namespace"]
     try:
         annotations = get_annotations(await client.get(NAMESPACES, "", namespace))
@@ -86,7 +94,10 @@ async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
 
 
 async def _check_claim(client: Client, pod: JsonObject, name: str, *, ephemeral: bool) -> str:
-    """Return why a PersistentVolumeClaim cannot be mounted, or "". The pod must own an `ephemeral` claim."""
+    """Return why a PersistentVolumeClaim cannot be mounted, or "" if it can.
+
+    If `ephemeral` is set, the claim can be mounted only if the pod is its controller.
+    """
     namespace = pod["metadata"]["namespace"]
     try:
         claim = await client.get(Resource("", "v1", "persistentvolumeclaims"), namespace, name)

@@ -17,7 +17,7 @@ from kube32_sim.apis.core.pod.pin_annotations import describe_syntax, parse_numb
 from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, SD, Chip
 
 Unit = tuple[str, int]
-"""A counted resource and the number of one of its pins, channels or buses."""
+"""One specific pin, channel or bus as (resource name, index), such as `("esp32.io/gpio", 4)` for GPIO 4."""
 
 GPIO, ADC, I2C, UART = "esp32.io/gpio", "esp32.io/adc", "esp32.io/i2c", "esp32.io/uart"
 RMT_TX, RMT_RX = "esp32.io/rmt-tx", "esp32.io/rmt-rx"
@@ -43,7 +43,7 @@ class HardwareClaims:
     """A pod's hardware requests.
 
     Attributes:
-        named: Specific units, each with whether it is claimed only as an input.
+        named: Map from each pin, channel or bus that is requested by name to whether it is used only as an input.
         counts: Number of additional units by resource.
         problem: The reason why no board would grant the requests, or "".
     """

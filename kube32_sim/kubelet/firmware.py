@@ -1,6 +1,7 @@
 """Install the firmware that a Node's annotation names: download, reboot, and then confirm or roll back.
 
-The current step is stored in the Node. Only its timer is in memory, and starts again after a restart or fork.
+The current step is stored in the Node. Timers exist only in memory, so they start again when the simulator restarts or
+the cluster is forked.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ class FirmwareUpdater:
         return next((item for item in conditions if item.get("type") == kube32.FIRMWARE_CONDITION), {})
 
     def on_reset(self) -> None:
-        """Handle an unplanned reset, after which the bootloader abandons an unconfirmed image."""
+        """Handle an unplanned reset of the board by marking any unconfirmed firmware image for rollback."""
         self._aborted = self._condition.get("reason") in ("Rebooting", "Verifying")
 
     async def sync(self) -> None:

@@ -27,9 +27,10 @@ from kube32_sim.kubelet.retry import list_and_watch, try_call
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
 
 USAGE_REPORT_DELAY = 1.5
-"""Seconds until a board reports newly used resources.
+"""Seconds that a board waits before it reports newly used resources.
 
-Scores depend on the last report. As on real boards, pods that are applied together must all see the same one.
+The scheduler scores a board by its last status report. As on real boards, the delay lets pods that are created together
+be scored against the same report.
 """
 YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may be due at once
 
@@ -145,7 +146,7 @@ class Kubelet:
         await self._recorder.stop()
 
     def next_renewal_time(self) -> float | None:
-        """Return when the next Lease renewal is due to be written, which is in the past if this process is late.
+        """Return the time at which the next Lease renewal is expected. It is in the past if a renewal is overdue.
 
         The result is infinity if a fault prevents renewals, and None if the node is unregistered, deleted or booting.
         """
@@ -274,7 +275,7 @@ class Kubelet:
         self._node.booting = True
 
     async def _apply_fault(self, fault: NodeFault) -> None:
-        """Apply a new or cleared fault, then resync all pods and renew the Lease."""
+        """Handle a change of the node's injected fault, queue all pods for a sync and try to renew the Lease."""
         before, since = self._fault, self._fault_since
         self._fault, self._fault_since = fault, self._clock.now()
         if before.kind == "stopped":
@@ -298,7 +299,10 @@ class Kubelet:
             self._cancel_timer()
 
     def _on_sync_timer(self, due: float | None) -> None:
-        """Send an unchanged status report directly if possible, and otherwise wake the sync loop."""
+        """Refresh the Node's heartbeat directly if that is possible and nothing else is due, or wake the sync loop.
+
+        `due` is the time of the next pod sync, reset or firmware step, if any.
+        """
         now = self._clock.now()
         if (due is not None and due <= now) or not (self._report_succeeded and self._node.report_nowait()):
             self._wake.set()

@@ -63,7 +63,10 @@ def _build_node_annotations(node_type: NodeType) -> dict[str, str]:
 
 
 def build_metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
-    """Return a merge patch that replaces the labels and annotations of a Node's previous type with this type's."""
+    """Return a merge patch of a Node's metadata that applies the labels and annotations of `node_type`.
+
+    Entries that belong only to the Node's previous type are removed. A board keeps its firmware annotations.
+    """
     meta = node["metadata"]
     labels, annotations = meta.get("labels") or {}, meta.get("annotations") or {}
     previous = node_type_of(node)
@@ -260,7 +263,7 @@ def _format_uuid(identity: str) -> str:
 
 
 def build_lease(node: JsonObject, seconds: int, now: float) -> JsonObject:
-    """Build a node's Lease. The Node owns it, so both are deleted together."""
+    """Build a node's Lease, with an owner reference so that it is garbage collected when the Node is deleted."""
     meta = node["metadata"]
     owner = {"apiVersion": "v1", "kind": "Node", "name": meta["name"], "uid": meta["uid"]}
     return {

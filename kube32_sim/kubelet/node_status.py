@@ -42,7 +42,10 @@ log = logging.getLogger(__name__)
 
 
 class NodeStatusManager:
-    """Manager of one Node and its Lease. It calls `on_change` when a new status report is needed."""
+    """Manager of one Node and its Lease.
+
+    It calls `on_change` when a new status report is needed or the Node's target firmware changes.
+    """
 
     def __init__(
         self,
@@ -76,7 +79,10 @@ class NodeStatusManager:
         self._capacity_changes: dict[str, str | None] = {}  # extended resources to copy to allocatable
 
     async def register(self, free: Amounts) -> None:
-        """Create or adopt the Node, then renew its Lease. A fault on an existing Node stays in effect."""
+        """Create the Node or adopt an existing one, and then renew its Lease.
+
+        An existing Node and its Lease are left unchanged if the Node has an injected fault that prevents writes.
+        """
         now = self._clock.now()
         try:
             if not self.node_type.fully_specified:
@@ -181,7 +187,10 @@ class NodeStatusManager:
         await self.renew()
 
     async def renew(self) -> None:
-        """Renew the Lease, recreating or refetching it if another client deleted or changed it."""
+        """Renew the Lease, recreating or refetching it if another client deleted or changed it.
+
+        Nothing is written if the Node is deleted, or if a boot or fault prevents writes.
+        """
         await self.simulate_latency()
         if self.node is None or self.silent:
             return
@@ -217,7 +226,11 @@ class NodeStatusManager:
             )
 
     async def report(self, free: Amounts) -> None:
-        """Report allocatable resources and conditions, or the full status if it may be outdated."""
+        """Write the Node's conditions and its allocatable resources, which are given in `free`.
+
+        The full status is written if the stored one may be outdated. Nothing is written if the Node is deleted, or if a
+        boot or fault prevents writes.
+        """
         await self.simulate_latency()
         if self.node is None or self.silent:
             return
@@ -281,7 +294,10 @@ class NodeStatusManager:
             self._observe(event.object, rolled_back=self._last_revision < before)
 
     def _observe(self, node: JsonObject, *, rolled_back: bool = False) -> None:
-        """Process a new Node version. Older revisions are ignored unless the store `rolled_back` to them."""
+        """Cache a revision of the Node, and notify the kubelet if it must react to the changes.
+
+        A revision older than the cached one is ignored, unless `rolled_back` indicates that the store reverted to it.
+        """
         same_node = self.node is not None and self.node["metadata"]["uid"] == node["metadata"]["uid"]
         if same_node and not rolled_back and _get_revision(node) < _get_revision(self.node):
             return  # The watch already delivered a newer version.

@@ -32,7 +32,7 @@ COUNTED_RESOURCES = (
     "esp32.io/rmt-tx",
     "esp32.io/rmt-rx",
 )
-"""Board peripherals that a pod can request by count or claim individually by name."""
+"""Resource names of the board peripherals that a pod can request by count."""
 PSRAM = "esp32.io/psram"
 HARDWARE_PREFIX = "hardware.kube32.io/"
 SD = HARDWARE_PREFIX + "sd"
@@ -96,7 +96,7 @@ class NodeType:
         control_plane_reserved: Further memory that is not allocatable on the control plane.
         labels: Labels in addition to the well-known ones.
         definition: The fields of a user-defined board as JSON. They are stored in the Node.
-        host_ip: Derived from the node name if empty.
+        host_ip: The node's IP address. If empty, the address is derived from the node name.
     """
 
     name: str

@@ -132,7 +132,7 @@ def trim_pod_for_board(pod: JsonObject) -> JsonObject:
 def start_on_board(
     pod: JsonObject, now: float, previous: PodState | None
 ) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
-    """Start or restart the container of a pod that a board has admitted."""
+    """Return the state and events of a pod whose container starts or restarts after a board has admitted it."""
     spec = pod["spec"]["containers"][0]
     name, image = spec["name"], spec.get("image", "")
     container, started = ContainerState(name, running_since=now, image=image), now
@@ -190,7 +190,7 @@ def reject_pod(
 
 
 def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
-    """Apply all of a pod's transitions that are due by `now`."""
+    """Return a pod's new state and events after applying all transitions that are due by `now`."""
     events: list[PodLifecycleEvent] = []
     behavior = parse_behavior(pod)
     if state.stopping_since is None and pod["metadata"].get("deletionTimestamp"):
@@ -206,7 +206,7 @@ def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
 
 
 def fail_after_power_loss(state: PodState, stopped_at: float, now: float) -> tuple[PodState, PodLifecycleEvent]:
-    """Fail a pod and mark it for deletion, because its node lost power at `stopped_at`."""
+    """Return the failed, stopping state and the warning event of a pod whose node lost power at `stopped_at`."""
     lost = replace(
         state,
         init=tuple(_power_off_container(container, stopped_at) for container in state.init),
@@ -329,7 +329,7 @@ def _compute_pre_stop_seconds(pod: JsonObject, state: PodState) -> float:
 def _step_pod(
     pod: JsonObject, state: PodState, behavior: PodBehavior, now: float, events: list[PodLifecycleEvent]
 ) -> PodState:
-    """Apply the transitions that are due at `now`."""
+    """Return a pod's state after the transitions that are due at `now`, and append their events to `events`."""
     if state.stopping_since is not None and state.stopping_since + _compute_pre_stop_seconds(pod, state) <= now:
         return _stop_pod(state, now)
     if state.on_board:
@@ -411,7 +411,10 @@ def _restart_container(
     events: list[PodLifecycleEvent],
     first_delay: float = 0.0,
 ) -> ContainerState:
-    """Restart a container immediately or start its backoff."""
+    """Return the state of an exited container after restarting it immediately or starting its backoff.
+
+    The resulting events are appended to `events`. `first_delay` is the delay in seconds before the first restart.
+    """
     delay = _compute_next_backoff(container, terminated.finished - terminated.started) or first_delay
     container = replace(container, last_terminated=terminated, backoff=delay)
     if delay == 0.0:
@@ -429,7 +432,7 @@ def _compute_next_backoff(container: ContainerState, run_seconds: float) -> floa
 
 
 def _stop_pod(state: PodState, now: float) -> PodState:
-    """Terminate all running containers and cancel pending restarts."""
+    """Return a pod's state with all containers terminated and all pending restarts cancelled."""
     code = EXIT_SIGKILL if state.on_board else EXIT_SIGTERM
     return replace(
         state,

@@ -86,7 +86,7 @@ class PodEntry:
         return self.cached.object()
 
     def requeue(self, at: float | None) -> None:
-        """Schedule a sync at `at`, unless an earlier one is already scheduled."""
+        """Schedule a sync for the time `at`, unless `at` is None or an earlier sync is already scheduled."""
         if at is not None and (self.due is None or at < self.due):
             self.due = at
 
@@ -164,14 +164,17 @@ class PodManager:
                 entry.pending_events.append(event)
 
     def halt(self) -> None:
-        """Advance all pods to the time of a chip reset, and discard their unsent events."""
+        """Prepare for a reboot by advancing all pods to the current time and discarding their unsent events."""
         for entry in self._entries.values():
             if entry.state is not None:
                 self._advance(entry, entry.state)
                 entry.pending_events.clear()
 
     def reset(self, reset_at: float) -> None:
-        """Restart containers after booting from a reset at `reset_at`."""
+        """Update the pods after the node has booted from a reset that happened at `reset_at`.
+
+        On a board, unfinished pods must be admitted again. On other nodes, containers restart as their policies allow.
+        """
         now = self._clock.now()
         for entry in self._entries.values():
             if entry.state is not None:
@@ -181,7 +184,7 @@ class PodManager:
                 entry.pending_events.extend(events)
 
     def on_event(self, event: WatchEvent) -> bool:
-        """Handle a pod event. Return False if the pod's revision was already known."""
+        """Handle a pod watch event, and return whether it was a deletion or differed from the cached revision."""
         pod = event.object
         entry = self._entries.get(_get_pod_key(pod))
         if event.type == "DELETED":
@@ -260,7 +263,7 @@ class PodManager:
             await self._publish(entry, step.state, step.can_delete)
 
     def _restore(self, entry: PodEntry) -> None:
-        """Adopt a pod's stored status, if it has one from a kubelet."""
+        """Restore a pod's state, IP address and resources from its status, if a kubelet has already reported one."""
         pod = self._get_effective_pod(entry)
         state = entry.state = restore_pod_state(pod, self._clock.now(), on_board=self._on_board)
         if state is None:
@@ -360,7 +363,10 @@ def _create_ledger(node_type: NodeType, rules: KubeletRules) -> ResourceLedger:
 
 
 def _holds_resources(state: PodState) -> bool:
-    """Return whether a pod holds node resources: until it finishes or, on a board, only while it runs."""
+    """Return whether a pod holds node resources.
+
+    On a board, a pod holds them only while its container runs. On other nodes, it holds them until it finishes.
+    """
     return not state.is_terminal and not (state.on_board and state.admit_at is not None)
 
 

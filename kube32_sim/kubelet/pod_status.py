@@ -318,7 +318,10 @@ def _format_readiness_gate_message(pod: JsonObject) -> str:
 def _merge_conditions(
     pod: JsonObject, old: Sequence[JsonObject], desired: Iterator[Condition], now: float
 ) -> list[JsonObject]:
-    """Return the desired conditions, then the other existing ones, keeping unchanged transition times."""
+    """Return the desired conditions, followed by the pod's other conditions. PodScheduled is added if missing.
+
+    A condition keeps its transition time if its status is unchanged.
+    """
     before = {condition.get("type"): condition for condition in old}
     generation = pod["metadata"].get("generation")
     merged = [_build_condition(before.pop(condition.type, None), condition, generation, now) for condition in desired]

@@ -34,7 +34,10 @@ log = logging.getLogger(__name__)
 
 
 class KubeletGroup:
-    """Kubelets that share a clock. `nodes` holds (name, node type); `client_factory` takes a node name."""
+    """A group of kubelets that share a clock and a write throttle.
+
+    `nodes` holds (node name, node type name) pairs. `client_factory` returns the API client for a node name.
+    """
 
     def __init__(
         self,
@@ -85,7 +88,10 @@ class KubeletGroup:
         return self._kubelets.get(name)
 
     async def start_imported(self, nodes: Iterable[JsonObject]) -> int:
-        """Start kubelets for imported nodes that have none, waiting as `start` does. Return their number."""
+        """Start a kubelet for each node that has a valid runs-as annotation and no kubelet in this group.
+
+        Wait for their first registration attempts, and return the number of kubelets started.
+        """
         running = self.names
         imported = [(node["metadata"]["name"], get_annotated_node_type(node)) for node in nodes]
         new = [
@@ -98,7 +104,7 @@ class KubeletGroup:
         return len(new)
 
     async def resume(self, nodes: Iterable[tuple[str, NodeType]]) -> None:
-        """Start kubelets that adopt existing nodes without writing to them."""
+        """Start kubelets that continue from their existing Nodes and Leases, registering again only if necessary."""
         for number, (name, node_type) in enumerate(nodes, 1):
             kubelet = self._create_kubelet(name, node_type)
             self._kubelets[kubelet.name] = kubelet
@@ -187,7 +193,10 @@ def _log_unregistered(kubelets: Sequence[Kubelet]) -> None:
 def _connect(
     servers: Sequence[Access], clock: Clock, heartbeat_config: HeartbeatConfig
 ) -> AbstractAsyncContextManager[Client]:
-    """Create the client. With replicas, requests time out early enough to renew the Lease on another one."""
+    """Return an HTTP client for one API server, or a failover client for several replicas.
+
+    With several replicas, a request times out early enough to renew the Lease on another replica.
+    """
     from kube32_sim.client.failover import FailoverClient
     from kube32_sim.client.http import HttpClient
 

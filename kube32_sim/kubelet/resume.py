@@ -37,9 +37,10 @@ def list_local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str
 
 
 def iter_running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:
-    """Yield the name and type of each node that has a kubelet, in name order.
+    """Yield the name and type of each stored node that needs a simulated kubelet, in name order.
 
-    These are the nodes with a valid Lease, a runs-as annotation or an injected fault.
+    These are the nodes with an unexpired Lease, a runs-as annotation or an injected fault. A node is skipped if its
+    type cannot be determined.
     """
     for stored in store.list(NODES):
         node = stored.object()

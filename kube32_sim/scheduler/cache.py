@@ -44,9 +44,9 @@ class Requirements:
         spec: Input of the plugins.
         usage: Amounts that a board deducts from its report while the pod runs.
         unsupported: Reason why the plugins cannot schedule the pod, if any.
-        uncountable: Field that makes the pod's resource usage unknown, if any. Its node accepts no more pods.
+        uncountable: Field that makes the pod's resource usage unknown, if any. If set, its node accepts no more pods.
         unsupported_terms: Anti-affinity terms that are missing from `spec`.
-        ordinary_spec: Replaces `spec` once the pod is bound to a node that is not a board, if it uses more there.
+        ordinary_spec: Replaces `spec` on nodes that are not boards, where the pod may reserve more memory.
     """
 
     spec: PodSpec
@@ -86,13 +86,13 @@ class PodInfo:
 
     @property
     def attempt(self) -> tuple[str, int | None]:
-        """Key for counting retries. A spec change starts a new count."""
+        """The pod's UID and generation, which key its retry count so that a spec change starts a new count."""
         return self.uid, self.generation
 
 
 @dataclass(slots=True)
 class NodeInfo:
-    """A node as last reported, before any pod is subtracted."""
+    """A node as its kubelet last reported it, before the scheduler subtracts the requests of any pod."""
 
     node: Node
     revision: int = 0
@@ -109,7 +109,7 @@ class ResourceModel:
 
     Attributes:
         resources: Kubernetes resource names, in the order of every `Amounts` tuple.
-        read_pod: Takes a pod and, if its generation is unchanged, its previous record.
+        read_pod: Returns a Pod's requirements. Also receives its previous record if the generation is unchanged.
         schedules_all_pods: Schedule pods regardless of their `spec.schedulerName` and `spec.schedulingGates`.
         capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
@@ -229,7 +229,7 @@ class SchedulerCache:
         self.position += 1
 
     def load(self, nodes: Iterable[StoredObject], pods: Iterable[StoredObject]) -> None:
-        """Add stored objects. Pods are copied so that the store does not retain them decoded."""
+        """Add stored Nodes and Pods to the cache. Pods are decoded into copies to keep the store's memory use low."""
         for stored in nodes:
             self.put_node(stored.object(), stored.revision)
         order = self.model.load_order
@@ -311,7 +311,10 @@ class SchedulerCache:
         return self._nodes.keys() | self._assigned.keys()
 
     def topology_domains(self, label: str) -> dict[str | None, list[str]]:
-        """Group sorted node names by a label's value. A missing hostname defaults to the node name."""
+        """Return sorted node names, grouped by the nodes' value of a label.
+
+        Nodes without the label are listed under None, except that a missing hostname label defaults to the node name.
+        """
         if label not in self._domains:
             domains = self._domains[label] = {}
             for name, node in sorted(self.table.nodes.items()):
@@ -387,7 +390,7 @@ class SchedulerCache:
         self._set_pod(key, None)
 
     def assigned_pod(self, key: str) -> Pod | None:
-        """Return the binding of a stored pod that is bound or nominated to an existing node."""
+        """Return a stored pod's binding, or None unless the pod is bound or nominated to an existing node."""
         pod = self.pods.get(key)
         node = (pod.node or pod.nominated) if pod else ""
         return self.bindings.pods_on(node).get(key) if node in self._nodes else None
@@ -461,7 +464,7 @@ class SchedulerCache:
 
 
 def get_effective_spec(spec: PodSpec, node: Node) -> PodSpec:
-    """Drop the zone anti-affinity of a pod whose node has no zone."""
+    """Return a pod's spec as it applies on `node`, without zone anti-affinity if the node has no zone label."""
     if spec.anti_terms and ZONE_LABEL not in node.labels:
         return replace(spec, anti_terms=tuple(term for term in spec.anti_terms if term.topology != ZONE))
     return spec

@@ -39,7 +39,10 @@ FilterPlugin = Callable[[CycleState, Collection[Node]], Mapping[str, str]]
 ScorePlugin = Callable[[CycleState, Collection[Node]], Mapping[str, int]]
 """Returns a normalized score for each feasible node."""
 PostFilterPlugin = Callable[[PodSpec, Node | None], Nomination | None]
-"""Makes room for an unschedulable pod. Also receives the node that the pod is already nominated to."""
+"""Returns a node and the pods to evict from it so that an unschedulable pod fits, or None.
+
+The arguments are the pod's spec and the node that it is already nominated to, if any.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +113,10 @@ class Framework:
         self._last_failure: tuple[int, PodSpec, Decision] | None = None
 
     def schedule(self, pod: PodInfo) -> Decision:
-        """Run a full scheduling cycle. A nominated pod does not compete with its own reservation."""
+        """Run a full scheduling cycle for a pod, and return the decision.
+
+        Resources that are already reserved for this pod on its nominated node count as free.
+        """
         if reason := self._run_pre_filters(pod):
             return Decision(None, reason)
         reservation = self.cache.assigned_pod(pod.key)

@@ -1,6 +1,6 @@
 """The `kestrel` plugin set: CPU and memory, taints, inter-pod affinity and preemption.
 
-API objects are translated exactly. Fields that Kestrel does not support are reported, never ignored.
+A pod that uses a scheduling field that Kestrel does not support is rejected with a reason that names the field.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
     """Convert a node to Kestrel's model, and return it with its validation problems.
 
     Allocatable resources serve as the capacity. A node without a zone label gets a zone of its own, and
-    PreferNoSchedule taints are dropped. The caller is responsible for reporting both.
+    PreferNoSchedule taints are dropped. The returned problems mention neither the missing label nor the dropped taints.
     """
     name, labels = node["metadata"]["name"], node["metadata"].get("labels") or {}
     zone = labels.get(ZONE_LABEL, f"/{name}")  # cannot collide: label values contain no slash

@@ -88,13 +88,13 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
 
 
 def get_container_memory(container: JsonObject) -> dict[str, int]:
-    """Return a container's memory request or limit, if it has one, for `compute_effective_pod_requests`."""
+    """Return `{"memory": bytes}` from a container's request or else its limit, or `{}` if it has neither."""
     memory = get_container_requests_or_limits(container).get("memory")
     return {} if memory is None else {"memory": parse_amount(memory)}
 
 
 def _read_tracked_amounts(quantities: JsonObject) -> Amounts:
-    """Return the amount of each tracked resource. Its `esp.io/` name wins if both names are present."""
+    """Return the amount of each tracked resource. An `esp.io/` alias takes precedence over the `esp32.io/` name."""
     return _parse_amounts(*[str(quantities.get(alias, quantities.get(name, "0"))) for alias, name in _NAMES])
 
 

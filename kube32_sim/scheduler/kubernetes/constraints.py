@@ -26,7 +26,11 @@ class NodeTerm(NamedTuple):
 
 
 class PodTerm(NamedTuple):
-    """A pod affinity or anti-affinity term. `weight` is its effect on scores, and negative for anti-affinity."""
+    """A pod affinity or anti-affinity term.
+
+    `weight` is the term's contribution to node scores. It is positive for affinity, negative for preferred
+    anti-affinity and 0 for required anti-affinity.
+    """
 
     selector: LabelSelector
     namespaces: frozenset[str]
@@ -60,7 +64,7 @@ def parse_node_term(term: JsonObject) -> NodeTerm:
 
 
 def parse_node_selector(selector: JsonObject | None) -> tuple[NodeTerm, ...] | None:
-    """Parse a NodeSelector into its terms, or return None for None. A node must match at least one term."""
+    """Return the terms of a NodeSelector, of which a node must match at least one, or None if `selector` is None."""
     return None if selector is None else tuple(map(parse_node_term, selector.get("nodeSelectorTerms") or ()))
 
 

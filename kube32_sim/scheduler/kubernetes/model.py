@@ -62,7 +62,11 @@ class HostPort(NamedTuple):
 
 @dataclass(slots=True, kw_only=True)
 class KubernetesNode(Node):
-    """A node with all allocatable `resources`. `soft_taints` are PreferNoSchedule; `images` has sizes in bytes."""
+    """A node as the `kubernetes` plugins see it.
+
+    `resources` holds all allocatable amounts by resource name, `soft_taints` holds the PreferNoSchedule taints, and
+    `images` maps image names to sizes in bytes.
+    """
 
     resources: Mapping[str, int]
     unschedulable: bool
@@ -78,8 +82,8 @@ class KubernetesPod(PodSpec):
         owner: API version, kind and name of the pod's controller, or empty.
         preempted: The pod is terminating because the scheduler preempted it.
         blocked: The reason why the pod cannot enter a scheduling cycle, or "".
-        requests: All nonzero requests, including one of `pods`.
-        scored_requests: The requests that NodeResourcesFit scores while it places this pod. They omit pod-level ones.
+        requests: All nonzero requests, including a request of 1 for the `pods` resource.
+        scored_requests: The requests that NodeResourcesFit scores when placing this pod, without pod-level resources.
         scored_usage: The requests that NodeResourcesFit scores once this pod is bound.
         claims: For each PersistentVolumeClaim name, whether it belongs to an ephemeral volume.
     """

@@ -26,9 +26,12 @@ NODE_FILTERS = (
     node_constraints.filter_taints,
     node_constraints.filter_node_affinity,
 )
-"""The first filters. They do not depend on other pods, so preemption does not repeat them."""
+"""Filters that run first. They do not depend on other pods, so preemption does not repeat them."""
 CAPACITY_FILTERS = (node_resources.filter_host_ports, node_resources.filter_resources)
-"""The next filters. They depend only on a node's own pods, so they can count all nominated pods at once."""
+"""Filters that run after `NODE_FILTERS`.
+
+A node's result depends only on its own pods, so one pass can include the nominated pods of all nodes.
+"""
 TOPOLOGY_FILTERS = (
     volumes.filter_exclusive_claims,
     volumes.filter_volume_binding,
@@ -88,7 +91,10 @@ def format_reasons(counts: Mapping[str, int], nodes: int) -> str:
 
 
 def run_filters(cycle: Cycle) -> Diagnosis:
-    """Filter all nodes. A node must pass both with and without the pods that are nominated to it."""
+    """Run the filter plugins on all nodes, and return the feasible nodes and the rejections.
+
+    A node must pass both with and without its nominated pods whose priority is at least the incoming pod's.
+    """
     snapshot = cycle.snapshot
     if reason := cycle.pod.blocked or next(filter(None, (plugin(cycle) for plugin in PRE_FILTERS)), ""):
         return Diagnosis(~snapshot.all_nodes(), [Rejection(snapshot.all_nodes(), reason)], reason)

@@ -28,7 +28,10 @@ class Victim(NamedTuple):
 
 
 class Candidate(NamedTuple):
-    """A node with its sorted victims, and the number of them that violate a PodDisruptionBudget."""
+    """A node on which preemption would make the pod fit, with the victims ordered from most to least important.
+
+    `violations` is the number of victims whose eviction would violate a PodDisruptionBudget.
+    """
 
     node: str
     victims: list[Victim]

@@ -11,7 +11,7 @@ from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, ge
 
 MAX_AMOUNT = 2**53  # Larger amounts are capped, so that sums and percentages fit in 64 bits.
 SCORING_DEFAULTS = {"cpu": "100m", "memory": "200Mi"}
-"""Requests that NodeResourcesFit scores for a container that has none."""
+"""Amounts that NodeResourcesFit assumes during scoring when a container omits its CPU or memory request."""
 
 
 def parse_amounts(quantities: Mapping[str, object]) -> dict[str, int]:

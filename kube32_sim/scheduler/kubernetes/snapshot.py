@@ -47,7 +47,10 @@ class Rejection(NamedTuple):
 
 
 class Topology(NamedTuple):
-    """The domains of a topology key: which nodes have the label, and a number for each node's value."""
+    """The grouping of nodes into the domains of one topology key.
+
+    `labeled` marks the nodes that have the label, and `domains` holds the index of each node's domain.
+    """
 
     labeled: Mask
     domains: Numbers

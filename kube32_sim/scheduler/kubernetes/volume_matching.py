@@ -11,7 +11,10 @@ from kube32_sim.scheduler.kubernetes.requests import parse_amounts
 
 
 def find_matching_volumes(volumes: Iterable[JsonObject], claim: JsonObject) -> list[JsonObject]:
-    """Return the volume that is reserved for a claim, or else the available ones that satisfy it, smallest first."""
+    """Return the volumes that can satisfy a claim, smallest first.
+
+    If a suitable volume is reserved for the claim through its `claimRef`, the list contains only that volume.
+    """
     selector, matching = label_selector(claim["spec"].get("selector") or {}), []
     for volume in volumes:
         if reference := (volume.get("spec") or {}).get("claimRef"):

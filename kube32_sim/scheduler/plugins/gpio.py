@@ -8,7 +8,7 @@ from __future__ import annotations
 from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit
 
 NAMED_BUSES = {"esp32.io/i2c-bus-": "esp32.io/i2c", "esp32.io/uart-": "esp32.io/uart"}
-"""The name prefixes of specific buses, and the resource of which each counts as one unit."""
+"""Map from the resource name prefix of a specific bus to the resource that counts buses of that kind."""
 
 filter_gpio = NodeResourcesFit("esp32.io/gpio")
 filter_peripherals = NodeResourcesFit(

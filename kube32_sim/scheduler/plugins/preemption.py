@@ -9,7 +9,10 @@ from kube32_sim.scheduler.framework import Framework, Nomination
 
 
 class PriorityPreemption:
-    """Post-filter that nominates the node with the lowest-priority and fewest victims."""
+    """Post-filter that nominates a node and selects the lower-priority pods to evict from it.
+
+    It prefers the node whose most important victim has the lowest priority, and then the node with the fewest victims.
+    """
 
     def __init__(self, framework: Framework) -> None:
         self._framework, self._cache = framework, framework.cache

@@ -21,7 +21,10 @@ MATCH_NOTHING: Labels = ((NAMESPACE, ""),)  # no namespace has an empty name
 
 
 class ParsedTerm(NamedTuple):
-    """A required affinity term. `obj` is the API form, and `term` is None if it is unsupported."""
+    """A required affinity or anti-affinity term of a pod in `namespace`.
+
+    `obj` is the term as it appears in the Pod. `term` is its Kestrel form, or None if Kestrel does not support it.
+    """
 
     term: Term | None
     problems: tuple[Problem, ...]

@@ -18,7 +18,7 @@ ZONE_LABELS = {
     for prefix in ("topology", "failure-domain.beta")
     for name in ("zone", "region")
 }
-"""The labels that restrict a volume to zones, each with its current name."""
+"""Map from each zone or region label, including the deprecated beta labels, to its current name."""
 CLAIM_IN_USE = (
     "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod"
 )
