@@ -84,7 +84,7 @@ def build_kubeconfig(access: Access) -> JsonObject:
 
 
 def to_absolute_path(path: Path) -> Path:
-    """Return an absolute path without `..`, preserving a symlink in the last component."""
+    """Return an absolute path. If it contains `..`, resolve its parent, but never the last component."""
     path = path.expanduser().absolute()
     return path.parent.resolve() / path.name if ".." in path.parts else path
 

@@ -312,7 +312,7 @@ class CostBudget:
         return self._record_cost(field, "estimated rule cost", saturating_multiply(cost, times))
 
     def add_message_expression(self, field: str, cost: int) -> list[FieldError]:
-        """Add the cost of the messageExpression at `field` to the total, counting it only once.
+        """Add the cost of the messageExpression at `field` to the total, without multiplying it by cardinality.
 
         Return a list of field errors, which is empty unless the cost violates the per-expression limit.
         """
