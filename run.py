@@ -45,12 +45,12 @@ def main(arguments: list[str]) -> None:
     if not arguments or arguments[0] in ("-h", "--help"):
         print_help()
         return
-    prepare("runtime")
+    ensure_dependencies("runtime")
     execute([PYTHON, "-m", "kube32_sim", *arguments])
 
 
 def run_tests(options: list[str]) -> NoReturn:
-    prepare("dev")
+    ensure_dependencies("dev")
     os.chdir(CLONE)
     install_programs = [PYTHON, "-m", "tests.support.programs"]
     if "--all" in options:
@@ -88,12 +88,12 @@ def execute(command: list[str]) -> NoReturn:
     os.execv(command[0], command)
 
 
-def prepare(group: str) -> None:
+def ensure_dependencies(group: str) -> None:
     """Install the "runtime" or "dev" lock file into .venv, unless it is up to date. "dev" includes "runtime"."""
-    wanted = fingerprint()
+    wanted = compute_fingerprint()
     if wanted in (read_stamp("dev"), read_stamp(group)):
         return
-    with install_lock():
+    with hold_install_lock():
         if wanted in (read_stamp("dev"), read_stamp(group)):
             return  # Another process installed it while this one was waiting.
         if read_stamp("dev"):
@@ -102,37 +102,37 @@ def prepare(group: str) -> None:
         # Extend an up-to-date runtime environment in place, because a server may be running from it.
         rebuild = read_stamp("runtime") != wanted
         pip = create_venv() if rebuild else find_pip()
-        install(pip, ["--require-hashes", "--requirement", lock_file(group)])
+        install(pip, ["--require-hashes", "--requirement", get_lock_file(group)])
         if rebuild:
             install(pip, ["--no-build-isolation", "--editable", CLONE])
-        stamp(group).write_text(wanted)
+        get_stamp_path(group).write_text(wanted)
 
 
-def lock_file(group: str) -> str:
+def get_lock_file(group: str) -> str:
     return os.path.join(CLONE, "requirements", f"{group}.txt")
 
 
-def fingerprint() -> str:
+def compute_fingerprint() -> str:
     """Hash everything that determines the contents of .venv: dependencies, interpreter and location."""
-    files = (os.path.join(CLONE, "pyproject.toml"), lock_file("runtime"), lock_file("dev"))
+    files = (os.path.join(CLONE, "pyproject.toml"), get_lock_file("runtime"), get_lock_file("dev"))
     contents = b"".join(Path(file).read_bytes() for file in files)
     return hashlib.sha256(contents + repr((sys.version, CLONE)).encode()).hexdigest()
 
 
-def stamp(group: str) -> Path:
+def get_stamp_path(group: str) -> Path:
     return Path(VENV, f"installed-{group}")
 
 
 def read_stamp(group: str) -> str:
     """Return the fingerprint with which a group was installed, or "" if it is not installed."""
     try:
-        return stamp(group).read_text()
+        return get_stamp_path(group).read_text()
     except OSError:
         return ""
 
 
 @contextmanager
-def install_lock() -> Iterator[None]:
+def hold_install_lock() -> Iterator[None]:
     """Hold an exclusive lock on .venv."""
     try:
         os.makedirs(VENV, exist_ok=True)
@@ -141,13 +141,13 @@ def install_lock() -> Iterator[None]:
         sys.exit(f"run.py: cannot write to {VENV}: {error.strerror}")
     try:
         if not WINDOWS:
-            acquire(lock)
+            acquire_lock(lock)
         yield
     finally:
         os.close(lock)
 
 
-def acquire(lock: int) -> None:
+def acquire_lock(lock: int) -> None:
     """Lock a file and write this process's ID to it, so that waiting processes can report the holder."""
     import fcntl
 
@@ -209,7 +209,9 @@ def fetch_pip() -> str:
     try:
         with urlopen(Request(page, headers={"Accept": "application/vnd.pypi.simple.v1+json"}), timeout=60) as response:
             files = json.load(response)["files"]
-        wheel = max((file for file in files if not file.get("yanked")), key=lambda file: version(file["filename"]))
+        wheel = max(
+            (file for file in files if not file.get("yanked")), key=lambda file: parse_wheel_version(file["filename"])
+        )
         with urlopen(urljoin(page, wheel["url"]), timeout=60) as response:
             content = response.read()
     except (OSError, ValueError, LookupError) as error:
@@ -222,7 +224,7 @@ def fetch_pip() -> str:
     return path
 
 
-def version(filename: str) -> list[int]:
+def parse_wheel_version(filename: str) -> list[int]:
     """Return a sort key for a pip wheel. Pre-releases and other files sort first."""
     found = re.fullmatch(r"pip-([0-9.]+)-py3-none-any\.whl", filename)
     return [int(part) for part in found[1].split(".")] if found else []

@@ -36,50 +36,50 @@ from benchmarks import (
 )
 from benchmarks.kestrel import KESTREL
 from benchmarks.measurement import Bench, Measurement
-from benchmarks.table import format_value, table, to_json
+from benchmarks.table import format_table, format_value, to_json
 
 Benchmark = Callable[[Bench], Awaitable[list[Measurement]]]
 BENCHMARKS: dict[str, Benchmark] = {
-    "start": footprint.start,
-    "memory": footprint.memory,
-    "pod-memory": footprint.pod_memory,
-    "create-latency": requests.create_latency,
-    "list": lists.lists,
-    "apply": requests.apply,
-    "delete": requests.delete,
-    "custom-served": custom_resources.first_object,
-    "create-custom": custom_resources.create_custom,
-    "definitions": custom_resources.many_definitions,
-    "watch-all": watches.watch_all,
-    "watch-node": watches.watch_node,
-    "schedule-100": scheduling.schedule(100),
-    "schedule-1000": scheduling.schedule(1000),
-    "schedule-5000": scheduling.schedule(5000),
-    "schedule-kestrel": scheduling.schedule(100, "kestrel"),
+    "start": footprint.measure_startup,
+    "memory": footprint.measure_idle_memory,
+    "pod-memory": footprint.measure_pod_memory,
+    "create-latency": requests.measure_create_latency,
+    "list": lists.measure_lists,
+    "apply": requests.measure_apply,
+    "delete": requests.measure_delete,
+    "custom-served": custom_resources.measure_first_object,
+    "create-custom": custom_resources.measure_custom_creates,
+    "definitions": custom_resources.measure_many_crds,
+    "watch-all": watches.measure_unfiltered_watches,
+    "watch-node": watches.measure_per_node_watches,
+    "schedule-100": scheduling.build_scheduling_benchmark(100),
+    "schedule-1000": scheduling.build_scheduling_benchmark(1000),
+    "schedule-5000": scheduling.build_scheduling_benchmark(5000),
+    "schedule-kestrel": scheduling.build_scheduling_benchmark(100, "kestrel"),
     "schedule-kubernetes": kube_scheduler.compare,
-    "deployment": scheduling.deployment,
-    "boards": boards.boards,
-    "day": clock.day,
-    "failure": clock.failure,
-    "snapshot": snapshots.snapshots,
-    "metrics": metrics.metrics,
-    "fixture": fixtures.fixtures,
+    "deployment": scheduling.measure_deployment,
+    "boards": boards.measure_idle_boards,
+    "day": clock.measure_simulated_day,
+    "failure": clock.measure_node_failure,
+    "snapshot": snapshots.measure_snapshots,
+    "metrics": metrics.measure_metrics_endpoint,
+    "fixture": fixtures.measure_fixture_overhead,
     "profiles": profiles.compare_profiles,
-    "forks": forks.forks,
-    "rbac": rbac.decisions,
-    "preview-api": previews.previews,
-    "durable": durability.durable,
-    "durable-start": durability.durable_start,
-    "stalls": stalls.stalls,
-    "overload": overload.overload,
-    "etcd-writes": etcd.writes,
-    "etcd-lag": etcd.lag,
-    "etcd-reads": etcd.reads,
-    "replicas-read": replicas.reads,
-    "replicas-lag": replicas.lag,
-    "replicas-boards": replicas.boards,
-    "replicas-takeover": replicas.takeover,
-    "ui": ui.page,
+    "forks": forks.measure_forks,
+    "rbac": rbac.measure_decisions,
+    "preview-api": previews.measure_previews,
+    "durable": durability.measure_durable_writes,
+    "durable-start": durability.measure_durable_startup,
+    "stalls": stalls.measure_stalls,
+    "overload": overload.measure_overload,
+    "etcd-writes": etcd.measure_writes,
+    "etcd-lag": etcd.measure_lag,
+    "etcd-reads": etcd.measure_reads,
+    "replicas-read": replicas.measure_reads,
+    "replicas-lag": replicas.measure_watch_lag,
+    "replicas-boards": replicas.measure_idle_boards,
+    "replicas-takeover": replicas.measure_takeover,
+    "ui": ui.measure_ui,
     **KESTREL,
 }
 
@@ -121,7 +121,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     results, failed = uvloop.run(run(parsed.only or list(BENCHMARKS), parsed.quick))
-    print(table(results))
+    print(format_table(results))
     if parsed.json is not None:
         parsed.json.write_bytes(to_json(results))
     if failed:

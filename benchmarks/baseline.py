@@ -19,7 +19,7 @@ from aiohttp import web
 
 
 @lru_cache
-def payload_of_size(size: int) -> bytes:
+def build_payload(size: int) -> bytes:
     return b"x" * size
 
 
@@ -31,7 +31,7 @@ class BaselineHandler:
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
         path = request.path
         if path.startswith("/bytes/"):
-            return web.Response(body=payload_of_size(int(path[7:])), content_type="application/json")
+            return web.Response(body=build_payload(int(path[7:])), content_type="application/json")
         if path == "/stream":
             return await self._stream(request)
         body = await request.read()

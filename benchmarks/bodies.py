@@ -8,7 +8,7 @@ from typing import Any
 
 import orjson
 
-from benchmarks.load import Source, request
+from benchmarks.load import Source, encode_request
 
 PODS = "/api/v1/namespaces/default/pods"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
@@ -21,7 +21,7 @@ TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 RESOURCE_VERSION = re.compile(rb'"resourceVersion":"(\d+)"')
 
 
-def container(name: str) -> dict[str, Any]:
+def build_container(name: str) -> dict[str, Any]:
     """Build a container of about 1 KB."""
     probe = {"httpGet": {"path": "/healthz", "port": "http", "scheme": "HTTP"}, "periodSeconds": 10}
     return {
@@ -45,13 +45,15 @@ def container(name: str) -> dict[str, Any]:
     }
 
 
-def pod(name: str, *, node: str = "", labels: dict[str, str] | None = None, padding: int = 0) -> dict[str, Any]:
+def build_pod(name: str, *, node: str = "", labels: dict[str, str] | None = None, padding: int = 0) -> dict[str, Any]:
     """Build a pod of 2.5 KB. With `padding`, an annotation of that many bytes replaces one container."""
     annotations = {"prometheus.io/scrape": "true", "prometheus.io/port": "8080"}
     if padding:
         annotations["bulk"] = "f:spec " * (padding // 7)
     spec: dict[str, Any] = {
-        "containers": [container("sensor")] if padding else [container("sensor"), container("uplink")],
+        "containers": [build_container("sensor")]
+        if padding
+        else [build_container("sensor"), build_container("uplink")],
         "volumes": [{"name": "config", "configMap": {"name": "settings", "defaultMode": 420}}],
         "restartPolicy": "Always",
         "terminationGracePeriodSeconds": 30,
@@ -70,7 +72,7 @@ def pod(name: str, *, node: str = "", labels: dict[str, str] | None = None, padd
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
-def node(name: str) -> dict[str, Any]:
+def build_node(name: str) -> dict[str, Any]:
     """Build a Ready node that fits about 1,000 benchmark pods."""
     capacity = {"cpu": "2", "memory": "64Mi", "pods": "2000", "esp32.io/gpio": "2000"}
     ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "ready"}
@@ -79,13 +81,13 @@ def node(name: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}, "status": status}
 
 
-def config_map(name: str) -> dict[str, Any]:
+def build_config_map(name: str) -> dict[str, Any]:
     """Build a ConfigMap with one occurrence of the marker that watchers count."""
     data = {"wifi": "ssid=workshop;channel=6", "period": "500ms", "mark": "~"}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
 
 
-def lease(name: str, second: int, version: str = "") -> bytes:
+def encode_lease(name: str, second: int, version: str = "") -> bytes:
     """Encode a Lease renewal, optionally with a resourceVersion precondition."""
     metadata = {"name": name, "namespace": "kube-node-lease"}
     if version:
@@ -99,12 +101,12 @@ def lease(name: str, second: int, version: str = "") -> bytes:
     return orjson.dumps({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec})
 
 
-def renewals(versions: dict[str, str], names: list[str], seconds: Sequence[int]) -> Source:
+def build_renewal_source(versions: dict[str, str], names: list[str], seconds: Sequence[int]) -> Source:
     """Return a request source that creates Leases and renews them with the latest resourceVersion."""
     steps = iter([(name, second) for second in seconds for name in names])
     in_flight: list[str] = []
 
-    def source(body: bytes) -> bytes | None:
+    def next_request(body: bytes) -> bytes | None:
         if in_flight:
             match = RESOURCE_VERSION.search(body)
             assert match is not None, body
@@ -114,18 +116,18 @@ def renewals(versions: dict[str, str], names: list[str], seconds: Sequence[int])
             return None
         in_flight.append(name)
         if name not in versions:
-            return request("POST", LEASES, lease(name, second))
-        return request("PUT", f"{LEASES}/{name}", lease(name, second, versions[name]))
+            return encode_request("POST", LEASES, encode_lease(name, second))
+        return encode_request("PUT", f"{LEASES}/{name}", encode_lease(name, second, versions[name]))
 
-    return source
+    return next_request
 
 
-def application(name: str, version: str) -> dict[str, Any]:
+def build_deployment(name: str, version: str) -> dict[str, Any]:
     """Build a Deployment of 3 KB."""
-    sensor = container("sensor") | {"image": f"registry.example.org/firmware/sensor:{version}"}
+    sensor = build_container("sensor") | {"image": f"registry.example.org/firmware/sensor:{version}"}
     labels = {"app.kubernetes.io/name": name}
     volumes = [{"name": "config", "configMap": {"name": "settings"}}]
-    template = {"containers": [sensor, container("uplink")], "volumes": volumes}
+    template = {"containers": [sensor, build_container("uplink")], "volumes": volumes}
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -138,7 +140,7 @@ def application(name: str, version: str) -> dict[str, Any]:
     }
 
 
-def status_patch(number: int) -> bytes:
+def encode_status_patch(number: int) -> bytes:
     """Encode a pod status patch that is different for each `number`."""
     status = {
         "phase": "Running",
@@ -163,9 +165,9 @@ def status_patch(number: int) -> bytes:
     return orjson.dumps({"status": status})
 
 
-def create(path: str, obj: dict[str, Any]) -> bytes:
-    return request("POST", path, orjson.dumps(obj))
+def encode_create_request(path: str, obj: dict[str, Any]) -> bytes:
+    return encode_request("POST", path, orjson.dumps(obj))
 
 
-def create_nodes(count: int) -> Iterator[bytes]:
-    return (create(NODES, node(f"node-{number:04}")) for number in range(count))
+def generate_node_requests(count: int) -> Iterator[bytes]:
+    return (encode_create_request(NODES, build_node(f"node-{number:04}")) for number in range(count))

@@ -15,7 +15,7 @@ WIDTH_INCHES = 8.0
 
 
 @contextmanager
-def svg_chart(path: Path, *, panels: int = 1, height_inches: float = 3.5) -> Iterator[list[Axes]]:
+def open_svg_chart(path: Path, *, panels: int = 1, height_inches: float = 3.5) -> Iterator[list[Axes]]:
     """Yield a row of panels to draw on, then save them to `path` below the legend of the first panel."""
     import matplotlib  # Importing it is slow, and most runs draw no chart.
     from matplotlib.figure import Figure

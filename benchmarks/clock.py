@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import time
 
-from benchmarks.bodies import create
-from benchmarks.load import request, send_request
+from benchmarks.bodies import encode_create_request
+from benchmarks.load import encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
@@ -17,7 +17,7 @@ DAY = 24 * 3600
 EVICTION_SECONDS = 331  # from the last lease renewal to eviction, plus one
 
 
-def deployment(replicas: int) -> dict[str, object]:
+def build_deployment(replicas: int) -> dict[str, object]:
     labels = {"app": "web"}
     container = {"name": "web", "image": "web:1", "resources": {"requests": {"memory": "16Ki"}}}
     spec = {
@@ -36,38 +36,39 @@ async def advance(server: Process, seconds: int) -> float:
         "spec": {"duration": f"{seconds}s"},
     }
     start = time.perf_counter()
-    await send_request(server.port, request("POST", ADVANCE, json.dumps(body).encode()))
+    await send_request(server.port, encode_request("POST", ADVANCE, json.dumps(body).encode()))
     return time.perf_counter() - start
 
 
-async def day(bench: Bench) -> list[Measurement]:
+async def measure_simulated_day(bench: Bench) -> list[Measurement]:
     """Measure a simulated day with 100 idle boards and 500 running pods."""
-    seconds = bench.amount(DAY)
-    async with bench.server("--clock", "virtual", "--board", "esp32-s3", "--nodes", "100") as server:
-        await send_request(server.port, create(DEPLOYMENTS, deployment(500)))
+    seconds = bench.scale_count(DAY)
+    async with bench.run_server("--clock", "virtual", "--board", "esp32-s3", "--nodes", "100") as server:
+        await send_request(server.port, encode_create_request(DEPLOYMENTS, build_deployment(500)))
         await advance(server, 700)  # fill the event history
-        before = server.cpu()
+        before = server.read_cpu_seconds()
         elapsed = await advance(server, seconds)
         writes = seconds * 100 * (1 / 5 + 1 / 10)
-        note = f"{1e6 * (server.cpu() - before) / writes:.1f} µs CPU/heartbeat; resident {server.memory()[0]:.0f} MB"
+        cpu, (rss, _) = server.read_cpu_seconds() - before, server.read_memory()
+        note = f"{1e6 * cpu / writes:.1f} µs CPU/heartbeat; resident {rss:.0f} MB"
     title = "a simulated day of 100 boards and 500 pods"
     return [Measurement("day", title, elapsed, "s", 60 * seconds / DAY, note=note)]
 
 
-async def failure(bench: Bench) -> list[Measurement]:
+async def measure_node_failure(bench: Bench) -> list[Measurement]:
     """Measure the time to simulate a node partition until its pods are evicted (10 boards, 50 pods)."""
     times = []
     patch = json.dumps({"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}}).encode()
     for _ in range(bench.runs):
-        async with bench.server("--clock", "virtual", "--board", "esp32-s3", "--nodes", "10") as server:
-            await send_request(server.port, create(DEPLOYMENTS, deployment(50)))
+        async with bench.run_server("--clock", "virtual", "--board", "esp32-s3", "--nodes", "10") as server:
+            await send_request(server.port, encode_create_request(DEPLOYMENTS, build_deployment(50)))
             await advance(server, 60)
             await send_request(
-                server.port, request("PATCH", f"{NODES}/esp32-node-01", patch, "application/merge-patch+json")
+                server.port, encode_request("PATCH", f"{NODES}/esp32-node-01", patch, "application/merge-patch+json")
             )
             elapsed = await advance(server, EVICTION_SECONDS)
             response = await send_request(
-                server.port, request("GET", "/api/v1/pods?fieldSelector=spec.nodeName%3Desp32-node-01")
+                server.port, encode_request("GET", "/api/v1/pods?fieldSelector=spec.nodeName%3Desp32-node-01")
             )
             if json.loads(response)["items"]:
                 raise RuntimeError("pods were not evicted from the failed node")

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import orjson
 
-from benchmarks.bodies import create
-from benchmarks.load import drive, request, send_request
+from benchmarks.bodies import encode_create_request
+from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import BARE, Bench, Measurement
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -24,7 +24,7 @@ RULES = (
 """The last rule applies only to updates."""
 
 
-def schema(limit: int, *, with_rules: bool) -> JsonObject:
+def build_schema(limit: int, *, with_rules: bool) -> JsonObject:
     """Build a schema with 50 fields and optional CEL rules. Each `limit` gives a distinct schema."""
     text, number = {"type": "string", "maxLength": 40}, {"type": "integer", "minimum": 0, "maximum": 1000}
     port = {"type": "object", "required": ["port"], "properties": {"name": text, "port": {"type": "integer"}}}
@@ -48,12 +48,12 @@ def schema(limit: int, *, with_rules: bool) -> JsonObject:
     return {"type": "object", "properties": {"spec": part, "status": status}}
 
 
-def definition(number: int, *, with_rules: bool = True) -> JsonObject:
+def build_crd(number: int, *, with_rules: bool = True) -> JsonObject:
     version = {
         "name": "v1",
         "served": True,
         "storage": True,
-        "schema": {"openAPIV3Schema": schema(number, with_rules=with_rules)},
+        "schema": {"openAPIV3Schema": build_schema(number, with_rules=with_rules)},
     }
     version["subresources"] = {"status": {}}
     names = {"plural": f"things{number}", "kind": f"Thing{number}"}
@@ -62,7 +62,7 @@ def definition(number: int, *, with_rules: bool = True) -> JsonObject:
     return {**identity, "metadata": {"name": f"things{number}.{GROUP}"}, "spec": spec}
 
 
-def custom_object(number: int, name: str) -> JsonObject:
+def build_custom_object(number: int, name: str) -> JsonObject:
     spec = {"name": "w-1", "replicas": 3, "ports": [{"name": "http", "port": 80}, {"name": "tls", "port": 443}]}
     spec |= {"window": {"start": "08:00", "end": "18:00"}, "labels": {"a": "b", "c": "d"}}
     spec |= {f"text{n}": "some text" for n in range(18)} | {f"number{n}": n for n in range(18)}
@@ -70,45 +70,52 @@ def custom_object(number: int, name: str) -> JsonObject:
     return {**identity, "metadata": {"name": name}, "spec": spec}
 
 
-def collection_path(number: int) -> str:
+def format_collection_path(number: int) -> str:
     return f"/apis/{GROUP}/v1/namespaces/default/things{number}"
 
 
-async def first_object(bench: Bench) -> list[Measurement]:
+async def measure_first_object(bench: Bench) -> list[Measurement]:
     """Measure the time from creating a CRD until its first object is stored."""
     times = []
-    async with bench.server() as server:
+    async with bench.run_server() as server:
         for number in range(bench.runs + 1):
             started = time.perf_counter()
-            await send_request(server.port, create(DEFINITIONS, definition(number)))
-            await send_request(server.port, create(collection_path(number), custom_object(number, "first")))
+            await send_request(server.port, encode_create_request(DEFINITIONS, build_crd(number)))
+            await send_request(
+                server.port, encode_create_request(format_collection_path(number), build_custom_object(number, "first"))
+            )
             times.append(time.perf_counter() - started)
-            await send_request(server.port, request("GET", f"{collection_path(number)}/first"))
+            await send_request(server.port, encode_request("GET", f"{format_collection_path(number)}/first"))
     title = "CRD creation to first stored object"
     note = f"50 fields, five rules; best of {len(times)}; first run, which loads CEL: {1000 * times[0]:.0f} ms"
     return [Measurement("custom-served", title, 1000 * min(times), "ms", 100, note=note)]
 
 
-async def create_custom(bench: Bench) -> list[Measurement]:
+async def measure_custom_creates(bench: Bench) -> list[Measurement]:
     """Measure the creation of an object with 50 fields and five CEL rules."""
-    count = bench.amount(2000)
-    async with bench.server() as server:
-        await send_request(server.port, create(DEFINITIONS, definition(0)))
-        await send_request(server.port, create(collection_path(0), custom_object(0, "probe")))
-        await send_request(server.port, request("GET", f"{collection_path(0)}/probe"))
-        baseline = await bench.baseline_post(len(orjson.dumps(custom_object(0, "probe"))))
+    count = bench.scale_count(2000)
+    async with bench.run_server() as server:
+        await send_request(server.port, encode_create_request(DEFINITIONS, build_crd(0)))
+        await send_request(
+            server.port, encode_create_request(format_collection_path(0), build_custom_object(0, "probe"))
+        )
+        await send_request(server.port, encode_request("GET", f"{format_collection_path(0)}/probe"))
+        baseline = await bench.measure_baseline_post(len(orjson.dumps(build_custom_object(0, "probe"))))
 
-        def bodies(run: int) -> Iterator[bytes]:
-            return (create(collection_path(0), custom_object(0, f"t-{run}-{n}")) for n in range(count))
+        def build_requests(run: int) -> Iterator[bytes]:
+            return (
+                encode_create_request(format_collection_path(0), build_custom_object(0, f"t-{run}-{n}"))
+                for n in range(count)
+            )
 
-        best = await bench.repeated(server, bodies)
+        best = await bench.measure_requests(server, build_requests)
     title = "create a custom object, 50 fields, five CEL rules"
     return [Measurement("create-custom", title, best.cpu_per_op, "ms", 1.0, baseline=baseline, note=best.note)]
 
 
-async def many_definitions(bench: Bench) -> list[Measurement]:
+async def measure_many_crds(bench: Bench) -> list[Measurement]:
     """Measure the time and memory to register 500 CRDs, with and without CEL rules."""
-    count = bench.amount(500)
+    count = bench.scale_count(500)
     plain, _ = await _register_definitions(bench, count, with_rules=False)
     with_rules, memory = await _register_definitions(bench, count, with_rules=True)
     note = "sequential, 50 fields each"
@@ -123,10 +130,14 @@ async def many_definitions(bench: Bench) -> list[Measurement]:
 
 async def _register_definitions(bench: Bench, count: int, *, with_rules: bool) -> tuple[float, float]:
     """Return the seconds until all CRDs are served, and the memory per CRD in KB."""
-    async with bench.server(*BARE) as server:
-        await send_request(server.port, create(DEFINITIONS, definition(count)))  # warm up lazy imports
-        before, started = server.memory()[0], time.perf_counter()
-        await drive(server.port, (create(DEFINITIONS, definition(n, with_rules=with_rules)) for n in range(count)), 1)
+    async with bench.run_server(*BARE) as server:
+        await send_request(server.port, encode_create_request(DEFINITIONS, build_crd(count)))  # warm up lazy imports
+        before, started = server.read_memory()[0], time.perf_counter()
+        await drive(
+            server.port,
+            (encode_create_request(DEFINITIONS, build_crd(n, with_rules=with_rules)) for n in range(count)),
+            1,
+        )
         elapsed = time.perf_counter() - started
-        await send_request(server.port, request("GET", collection_path(count - 1)))
-        return elapsed, 1024 * (server.memory()[0] - before) / count
+        await send_request(server.port, encode_request("GET", format_collection_path(count - 1)))
+        return elapsed, 1024 * (server.read_memory()[0] - before) / count

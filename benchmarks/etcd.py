@@ -14,8 +14,8 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from benchmarks.bodies import CONFIG_MAPS, config_map, create
-from benchmarks.load import drive, request, send_request
+from benchmarks.bodies import CONFIG_MAPS, build_config_map, encode_create_request
+from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import BARE, Bench, Measurement
 
 if TYPE_CHECKING:
@@ -31,14 +31,14 @@ MIN_CORES = REPLICAS + 2  # one each for the replicas, the load generator and et
 
 
 @asynccontextmanager
-async def _etcd() -> AsyncIterator[Any]:
+async def _run_etcd() -> AsyncIterator[Any]:
     from tests.support.etcd import running_etcd
 
     with tempfile.TemporaryDirectory(prefix="benchmarks-etcd-") as folder, running_etcd(Path(folder)) as running:
         yield running
 
 
-async def _store(etcd: Any, prefix: str) -> EtcdStore:
+async def _open_store(etcd: Any, prefix: str) -> EtcdStore:
     from kube32_sim.apimachinery.util.clock import RealClock
     from kube32_sim.apis.builtin import build_builtin_table
     from kube32_sim.storage.etcd.store import EtcdStore
@@ -46,30 +46,30 @@ async def _store(etcd: Any, prefix: str) -> EtcdStore:
     return await EtcdStore.open(build_builtin_table(), RealClock(), [etcd.endpoint], prefix)
 
 
-def _object(name: str) -> dict[str, Any]:
+def _build_object(name: str) -> dict[str, Any]:
     metadata = {"name": name, "namespace": "default", "uid": name, "labels": {"app": "web"}}
     return {"metadata": metadata, "data": {"key": "x" * (VALUE_BYTES - 120)}}
 
 
-async def _rate(count: int, write: Callable[[str], Awaitable[object]]) -> float:
+async def _measure_write_rate(count: int, write: Callable[[str], Awaitable[object]]) -> float:
     """Return the writes per second that `CONCURRENCY` writers achieve on distinct keys."""
     names = iter([f"{number:06}" for number in range(count)])
 
-    async def writer() -> None:
+    async def run_writer() -> None:
         for name in names:
             await write(name)
 
     start = time.perf_counter()
-    await asyncio.gather(*(writer() for _ in range(CONCURRENCY)))
+    await asyncio.gather(*(run_writer() for _ in range(CONCURRENCY)))
     return count / (time.perf_counter() - start)
 
 
-async def writes(bench: Bench) -> list[Measurement]:
+async def measure_writes(bench: Bench) -> list[Measurement]:
     """Measure store creates relative to plain aetcd puts, and the POST rate of a server on etcd."""
     import aetcd
 
-    count, samples = bench.amount(4000), []
-    async with _etcd() as etcd:
+    count, samples = bench.scale_count(4000), []
+    async with _run_etcd() as etcd:
         client = aetcd.Client(*etcd.endpoint)
         await client.connect()
         for run in range(2 * bench.runs - 1):
@@ -77,24 +77,26 @@ async def writes(bench: Bench) -> list[Measurement]:
             async def put(name: str, run: int = run) -> None:
                 await client.put(f"/alone/{run}/{name}".encode(), b"x" * VALUE_BYTES)
 
-            baseline = await _rate(count, put)
-            store = await _store(etcd, f"/writes-{run}")
+            baseline = await _measure_write_rate(count, put)
+            store = await _open_store(etcd, f"/writes-{run}")
 
             async def create_object(name: str, store: EtcdStore = store) -> None:
-                await store.create(MAPS, f"default/{name}", _object(name))
+                await store.create(MAPS, f"default/{name}", _build_object(name))
 
-            store_rate = await _rate(count, create_object)
+            store_rate = await _measure_write_rate(count, create_object)
             await store.close()
             samples.append((100 * store_rate / baseline, store_rate, baseline))
         await client.close()
-        async with bench.server("--store", f"{etcd.url}/served", *BARE) as server:
-            bodies = [create(CONFIG_MAPS, config_map(f"c-{number}")) for number in range(count)]
+        async with bench.run_server("--store", f"{etcd.url}/served", *BARE) as server:
+            bodies = [encode_create_request(CONFIG_MAPS, build_config_map(f"c-{number}")) for number in range(count)]
             served = await drive(server.port, bodies, CONCURRENCY)
     share, store_rate, baseline = sorted(samples)[len(samples) // 2]  # use the median, because both rates are noisy
     note = f"{store_rate:,.0f}/s vs. {baseline:,.0f}/s of aetcd alone; " + ", ".join(
         f"{sample[0]:.0f} %" for sample in samples
     )
-    percentiles = f"p50 {1000 * served.quantile(0.5):.1f} ms, p99 {1000 * served.quantile(0.99):.1f} ms"
+    percentiles = (
+        f"p50 {1000 * served.get_latency_quantile(0.5):.1f} ms, p99 {1000 * served.get_latency_quantile(0.99):.1f} ms"
+    )
     return [
         Measurement("etcd-writes", f"etcd: creates, {CONCURRENCY} at once", share, "% of puts", 60, True, note=note),
         Measurement(
@@ -103,13 +105,13 @@ async def writes(bench: Bench) -> list[Measurement]:
     ]
 
 
-async def lag(bench: Bench) -> list[Measurement]:
+async def measure_lag(bench: Bench) -> list[Measurement]:
     """Measure the delay until a second store sees an acknowledged write, at a steady write rate."""
-    count = bench.amount(3 * RATE)
+    count = bench.scale_count(3 * RATE)
     written, lags = {}, []
-    async with _etcd() as etcd:
-        writer, replica = await _store(etcd, "/lag"), await _store(etcd, "/lag")
-        await writer.create(MAPS, "default/first", _object("first"))
+    async with _run_etcd() as etcd:
+        writer, replica = await _open_store(etcd, "/lag"), await _open_store(etcd, "/lag")
+        await writer.create(MAPS, "default/first", _build_object("first"))
         await replica.wait_until_synced(writer.revision, 10)  # etcd takes about 0.1 s to sync a new watcher
         received: dict[str, float] = {}
 
@@ -119,7 +121,7 @@ async def lag(bench: Bench) -> list[Measurement]:
         replica.subscribe(on_event, [MAPS])
 
         async def create_object(name: str) -> None:
-            await writer.create(MAPS, f"default/{name}", _object(name))
+            await writer.create(MAPS, f"default/{name}", _build_object(name))
             written[name] = time.perf_counter()
 
         start, tasks = time.perf_counter(), []
@@ -138,19 +140,19 @@ async def lag(bench: Bench) -> list[Measurement]:
     ]
 
 
-async def reads(bench: Bench) -> list[Measurement]:
+async def measure_reads(bench: Bench) -> list[Measurement]:
     """Compare the GET throughput of three replicas with that of one."""
-    count, get_request = bench.amount(6000), request("GET", f"{CONFIG_MAPS}/one")
+    count, get_request = bench.scale_count(6000), encode_request("GET", f"{CONFIG_MAPS}/one")
     options = ("--controllers", "none", *BARE)
-    async with _etcd() as etcd:
+    async with _run_etcd() as etcd:
         store_options = ("--store", f"{etcd.url}/reads")
         async with (
-            bench.server(*store_options, *options) as first,
-            bench.server(*store_options, *options) as second,
-            bench.server(*store_options, *options) as third,
+            bench.run_server(*store_options, *options) as first,
+            bench.run_server(*store_options, *options) as second,
+            bench.run_server(*store_options, *options) as third,
         ):
             ports = [first.port, second.port, third.port]
-            await send_request(first.port, create(CONFIG_MAPS, config_map("one")))
+            await send_request(first.port, encode_create_request(CONFIG_MAPS, build_config_map("one")))
             revision = (
                 (await send_request(first.port, get_request))
                 .partition(b'"resourceVersion":"')[2]
@@ -158,9 +160,9 @@ async def reads(bench: Bench) -> list[Measurement]:
                 .decode()
             )
             for port in ports:
-                await send_request(port, request("GET", f"{CONFIG_MAPS}?resourceVersion={revision}"))
-            baseline = await _combined_rate([first.port], get_request, count)
-            combined = await _combined_rate(ports, get_request, count)
+                await send_request(port, encode_request("GET", f"{CONFIG_MAPS}?resourceVersion={revision}"))
+            baseline = await _measure_combined_rate([first.port], get_request, count)
+            combined = await _measure_combined_rate(ports, get_request, count)
     cores = len(os.sched_getaffinity(0))
     goal = 2.4 if cores >= MIN_CORES else None
     note = f"{combined:,.0f}/s vs. {baseline:,.0f}/s; {cores} cores for servers, load and etcd"
@@ -171,7 +173,7 @@ async def reads(bench: Bench) -> list[Measurement]:
     ]
 
 
-async def _combined_rate(ports: Sequence[int], get_request: bytes, count: int) -> float:
+async def _measure_combined_rate(ports: Sequence[int], get_request: bytes, count: int) -> float:
     """Return the combined requests per second of the servers."""
     start = time.perf_counter()
     await asyncio.gather(*(drive(port, [get_request] * count, CONCURRENCY) for port in ports))

@@ -58,9 +58,9 @@ async def run_suite(count: int, profile: str = "kube32") -> list[tuple[float, fl
     return [(float(wall), float(cpu)) for wall, cpu in lines[1:]]
 
 
-async def fixtures(bench: Bench) -> list[Measurement]:
+async def measure_fixture_overhead(bench: Bench) -> list[Measurement]:
     """Measure the median duration of an empty test that uses the fixture."""
-    runs = [await run_suite(bench.amount(200)) for _ in range(bench.runs)]
+    runs = [await run_suite(bench.scale_count(200)) for _ in range(bench.runs)]
     walls = [statistics.median(wall for wall, _ in run) for run in runs]
     cpus = [statistics.median(cpu for _, cpu in run) for run in runs]
     note = f"median of {len(runs[0])}, the best of {len(runs)}; {1000 * min(cpus):.1f} ms CPU"

@@ -5,27 +5,27 @@ from __future__ import annotations
 import statistics
 import time
 
-from benchmarks.bodies import PODS, create, create_nodes, pod
-from benchmarks.load import drive, request, send_request
+from benchmarks.bodies import PODS, build_pod, encode_create_request, generate_node_requests
+from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import BARE, Bench, Measurement
 from benchmarks.processes import Process
 
 STORED_POD_BYTES = 4400
 
 
-async def start(bench: Bench) -> list[Measurement]:
+async def measure_startup(bench: Bench) -> list[Measurement]:
     """Measure the time from process start to the first list response."""
-    listing = request("GET", "/api/v1/namespaces")
+    listing = encode_request("GET", "/api/v1/namespaces")
     times, cpu_times = [], []
     for _ in range(bench.runs + 1):
-        async with bench.server("--nodes", "2") as server:
+        async with bench.run_server("--nodes", "2") as server:
             await send_request(server.port, listing)
             times.append(time.perf_counter() - server.started)
-            cpu_times.append(server.cpu())
+            cpu_times.append(server.read_cpu_seconds())
     baselines = []
     for _ in range(bench.runs + 1):
         process = await bench.processes.start("benchmarks.baseline")
-        await send_request(process.port, request("GET", "/bytes/100"))
+        await send_request(process.port, encode_request("GET", "/bytes/100"))
         baselines.append(time.perf_counter() - process.started)
         await bench.processes.stop(process)
     note = f"median {statistics.median(times):.2f} s of {len(times)}, {min(cpu_times):.2f} s CPU"
@@ -33,13 +33,13 @@ async def start(bench: Bench) -> list[Measurement]:
     return [Measurement("start", title, min(times), "s", 0.7, baseline=min(baselines), note=note)]
 
 
-async def memory(bench: Bench) -> list[Measurement]:
+async def measure_idle_memory(bench: Bench) -> list[Measurement]:
     """Measure the resident memory of an idle server with two nodes."""
-    async with bench.server("--nodes", "2") as server:
-        await send_request(server.port, request("GET", "/api/v1/namespaces"))
+    async with bench.run_server("--nodes", "2") as server:
+        await send_request(server.port, encode_request("GET", "/api/v1/namespaces"))
         await bench.settle(12.0)
-        resident, proportional = server.memory()
-    baseline = (await bench.baseline()).memory()[0]
+        resident, proportional = server.read_memory()
+    baseline = (await bench.ensure_baseline()).read_memory()[0]
     note = f"proportional {proportional:.0f} MB"
     return [
         Measurement(
@@ -57,23 +57,26 @@ async def memory(bench: Bench) -> list[Measurement]:
 async def calibrate_padding(server: Process) -> int:
     """Return the padding that brings the size of a stored pod to `STORED_POD_BYTES`."""
     guess = STORED_POD_BYTES // 2
-    await send_request(server.port, create(PODS, pod("probe", node="node-0000", padding=guess)))
-    actual = len(await send_request(server.port, request("GET", f"{PODS}/probe")))
-    await send_request(server.port, request("DELETE", f"{PODS}/probe?gracePeriodSeconds=0"))
+    await send_request(server.port, encode_create_request(PODS, build_pod("probe", node="node-0000", padding=guess)))
+    actual = len(await send_request(server.port, encode_request("GET", f"{PODS}/probe")))
+    await send_request(server.port, encode_request("DELETE", f"{PODS}/probe?gracePeriodSeconds=0"))
     return guess + STORED_POD_BYTES - actual
 
 
-async def pod_memory(bench: Bench) -> list[Measurement]:
+async def measure_pod_memory(bench: Bench) -> list[Measurement]:
     """Measure the resident memory per stored pod, using 10,000 pods padded to 4.4 KB."""
-    count = bench.amount(10_000)
-    async with bench.server(*BARE) as server:
-        await drive(server.port, create_nodes(100), 8)
+    count = bench.scale_count(10_000)
+    async with bench.run_server(*BARE) as server:
+        await drive(server.port, generate_node_requests(100), 8)
         padding = await calibrate_padding(server)
-        before = server.memory()[0]
-        bodies = (create(PODS, pod(f"pod-{n:05}", node=f"node-{n % 100:04}", padding=padding)) for n in range(count))
+        before = server.read_memory()[0]
+        bodies = (
+            encode_create_request(PODS, build_pod(f"pod-{n:05}", node=f"node-{n % 100:04}", padding=padding))
+            for n in range(count)
+        )
         await drive(server.port, bodies, 8)
         await bench.settle(3.0)
-        added = 1024 * (server.memory()[0] - before) / count
+        added = 1024 * (server.read_memory()[0] - before) / count
     note = f"{count:,} pods of {STORED_POD_BYTES / 1000} KB"
     baseline = STORED_POD_BYTES / 1024
     return [Measurement("pod-memory", "memory per stored pod", added, "KB", 14, baseline=baseline, note=note)]

@@ -6,9 +6,9 @@ import json
 import time
 from urllib.parse import urlsplit
 
-from benchmarks.bodies import CONFIG_MAPS, config_map, create
-from benchmarks.clock import DEPLOYMENTS, advance, deployment
-from benchmarks.load import drive, request, send_request
+from benchmarks.bodies import CONFIG_MAPS, build_config_map, encode_create_request
+from benchmarks.clock import DEPLOYMENTS, advance, build_deployment
+from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
@@ -22,11 +22,11 @@ GOAL_MILLISECONDS, GOAL_MEGABYTES = 100.0, 10.0
 async def _fill(server: Process, count: int) -> int:
     """Populate the cluster with about `count` objects and return their number."""
     pods = min(PODS, count // 4)
-    await send_request(server.port, create(DEPLOYMENTS, deployment(pods)))
+    await send_request(server.port, encode_create_request(DEPLOYMENTS, build_deployment(pods)))
     await advance(server, 120)
     existing = BOARDS * 2 + pods * 6  # Nodes, Leases, pods and their events
     names = (f"config-{number}" for number in range(max(0, count - existing)))
-    await drive(server.port, (create(CONFIG_MAPS, config_map(name)) for name in names), 8)
+    await drive(server.port, (encode_create_request(CONFIG_MAPS, build_config_map(name)) for name in names), 8)
     return max(count, existing)
 
 
@@ -34,30 +34,30 @@ async def _fork(server: Process, name: str) -> tuple[float, int]:
     """Create a fork and return the latency in milliseconds and its port."""
     body = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Fork", "metadata": {"name": name}}
     start = time.perf_counter()
-    response = await send_request(server.port, create(FORKS, body))
+    response = await send_request(server.port, encode_create_request(FORKS, body))
     elapsed = 1000 * (time.perf_counter() - start)
     return elapsed, urlsplit(json.loads(response)["status"]["server"]).port or 0
 
 
 async def _measure(bench: Bench, size: int) -> list[Measurement]:
-    async with bench.server("--clock", "virtual", "--board", "esp32-s3", "--nodes", str(BOARDS)) as server:
-        objects = await _fill(server, bench.amount(size))
+    async with bench.run_server("--clock", "virtual", "--board", "esp32-s3", "--nodes", str(BOARDS)) as server:
+        objects = await _fill(server, bench.scale_count(size))
         await _fork(server, "first")  # warm up lazy imports
-        resident, used = server.memory()[0], server.cpu()
+        resident, used = server.read_memory()[0], server.read_cpu_seconds()
         created = [await _fork(server, f"fork-{number}") for number in range(FORK_COUNT)]
-        memory_per_fork = (server.memory()[0] - resident) / FORK_COUNT
-        cpu = 1000 * (server.cpu() - used) / FORK_COUNT
+        memory_per_fork = (server.read_memory()[0] - resident) / FORK_COUNT
+        cpu = 1000 * (server.read_cpu_seconds() - used) / FORK_COUNT
         start = time.perf_counter()
-        await send_request(created[0][1], request("GET", "/api/v1/nodes"))
+        await send_request(created[0][1], encode_request("GET", "/api/v1/nodes"))
         first = 1000 * (time.perf_counter() - start)
-        before = server.memory()[0]
+        before = server.read_memory()[0]
         start = time.perf_counter()
-        await send_request(created[0][1], create(CONFIG_MAPS, config_map("diverges")))
+        await send_request(created[0][1], encode_create_request(CONFIG_MAPS, build_config_map("diverges")))
         await send_request(
-            created[0][1], request("GET", f"{CONFIG_MAPS}/diverges")
+            created[0][1], encode_request("GET", f"{CONFIG_MAPS}/diverges")
         )  # waits for the effects of the write
         write_ms = 1000 * (time.perf_counter() - start)
-        grown = server.memory()[0] - before
+        grown = server.read_memory()[0] - before
     title, elapsed = f"a fork of {objects:,} objects and {BOARDS} boards", min(latency for latency, _ in created)
     note = f"{cpu:.1f} ms CPU; first read {first:.0f} ms, first write {write_ms:.0f} ms and {grown:.0f} MB more"
     return [
@@ -66,5 +66,5 @@ async def _measure(bench: Bench, size: int) -> list[Measurement]:
     ]
 
 
-async def forks(bench: Bench) -> list[Measurement]:
+async def measure_forks(bench: Bench) -> list[Measurement]:
     return [result for size in SIZES for result in await _measure(bench, size)]

@@ -24,10 +24,20 @@ from typing import NamedTuple
 
 import uvloop
 
-from benchmarks.bodies import CONFIG_MAPS, MERGE, PODS, TABLE, config_map, create, pod, renewals, status_patch
-from benchmarks.charts import PROFILE_COLORS, svg_chart
-from benchmarks.load import Source, connect, request, shared_source, with_token
-from benchmarks.processes import ROOT, Processes, cpu_seconds
+from benchmarks.bodies import (
+    CONFIG_MAPS,
+    MERGE,
+    PODS,
+    TABLE,
+    build_config_map,
+    build_pod,
+    build_renewal_source,
+    encode_create_request,
+    encode_status_patch,
+)
+from benchmarks.charts import PROFILE_COLORS, open_svg_chart
+from benchmarks.load import Source, build_shared_source, connect, encode_request, with_token
+from benchmarks.processes import ROOT, ProcessManager, read_cpu_seconds
 from benchmarks.watchers import WatcherGroup
 from tests.support.programs import ETCD, KUBE_APISERVER
 from tests.support.real_control_plane import running_control_plane
@@ -84,60 +94,68 @@ class Server:
             return lambda body: (raw := source(body)) and with_token(raw, self.token)
 
         connections = await connect(self.port, [authenticate(source) for source in sources], self.tls)
-        cpu_before = sum(map(cpu_seconds, self.pids))
+        cpu_before = sum(map(read_cpu_seconds, self.pids))
         load = await connections.run(until=watchers.wait if watchers else None)
-        return Sample(load.rate, 1000 * (sum(map(cpu_seconds, self.pids)) - cpu_before) / load.count)
+        return Sample(load.rate, 1000 * (sum(map(read_cpu_seconds, self.pids)) - cpu_before) / load.count)
 
     async def send(self, requests: list[bytes], connections: int = CONNECTIONS) -> Sample:
         """Measure requests that are distributed over several connections."""
-        return await self.run([shared_source(requests)] * connections)
+        return await self.run([build_shared_source(requests)] * connections)
 
     def take_serials(self, amount: int) -> Iterable[int]:
         return islice(self.serials, amount)
 
 
 async def list_pods(server: Server, amount: int) -> Sample:
-    return await server.send([request("GET", PODS)] * amount, connections=1)
+    return await server.send([encode_request("GET", PODS)] * amount, connections=1)
 
 
 async def list_pods_as_table(server: Server, amount: int) -> Sample:
-    return await server.send([request("GET", PODS, accept=TABLE)] * amount, connections=1)
+    return await server.send([encode_request("GET", PODS, accept=TABLE)] * amount, connections=1)
 
 
 async def get_pods(server: Server, amount: int) -> Sample:
-    return await server.send([request("GET", f"{PODS}/stored-{n % server.pods}") for n in server.take_serials(amount)])
+    return await server.send(
+        [encode_request("GET", f"{PODS}/stored-{n % server.pods}") for n in server.take_serials(amount)]
+    )
 
 
 async def create_config_maps(server: Server, amount: int) -> Sample:
-    return await server.send([create(CONFIG_MAPS, config_map(f"map-{n}")) for n in server.take_serials(amount)])
+    return await server.send(
+        [encode_create_request(CONFIG_MAPS, build_config_map(f"map-{n}")) for n in server.take_serials(amount)]
+    )
 
 
 async def renew_leases(server: Server, amount: int) -> Sample:
     """Renew one Lease per connection. The first call also creates the Leases."""
     seconds = list(server.take_serials(amount // CONNECTIONS + 1))
-    return await server.run([renewals(server.lease_versions, [f"node-{n}"], seconds) for n in range(CONNECTIONS)])
+    return await server.run(
+        [build_renewal_source(server.lease_versions, [f"node-{n}"], seconds) for n in range(CONNECTIONS)]
+    )
 
 
 async def create_pods(server: Server, amount: int) -> Sample:
-    return await server.send([create(PODS, pod(f"pod-{n}")) for n in server.take_serials(amount)])
+    return await server.send([encode_create_request(PODS, build_pod(f"pod-{n}")) for n in server.take_serials(amount)])
 
 
 async def patch_pod_status(server: Server, amount: int) -> Sample:
     """Patch a tenth of the stored pods repeatedly, as kubelets report on the same pods many times."""
     paths = [f"{PODS}/stored-{n}/status" for n in range(server.pods // 10)]
     serials = server.take_serials(amount)
-    return await server.send([request("PATCH", paths[n % len(paths)], status_patch(n), MERGE) for n in serials])
+    return await server.send(
+        [encode_request("PATCH", paths[n % len(paths)], encode_status_patch(n), MERGE) for n in serials]
+    )
 
 
 async def create_watched_config_maps(server: Server, amount: int) -> Sample:
     """Create ConfigMaps over one connection, and wait until every watcher has received every event."""
     path = f"{CONFIG_MAPS}?watch=true&sendInitialEvents=false&resourceVersionMatch=NotOlderThan&resourceVersion=0"
-    creates = [create(CONFIG_MAPS, config_map(f"map-{n}")) for n in server.take_serials(amount)]
+    creates = [encode_create_request(CONFIG_MAPS, build_config_map(f"map-{n}")) for n in server.take_serials(amount)]
     watchers = WatcherGroup()
     try:
-        await watchers.open(server.port, [with_token(request("GET", path), server.token)] * WATCHERS, server.tls)
+        await watchers.open(server.port, [with_token(encode_request("GET", path), server.token)] * WATCHERS, server.tls)
         watchers.expect(amount * WATCHERS)
-        return await server.run([shared_source(creates)], watchers)
+        return await server.run([build_shared_source(creates)], watchers)
     finally:
         watchers.close()
 
@@ -173,13 +191,13 @@ def select_workloads(etcd_version: str) -> Sequence[Workload]:
 
 
 @asynccontextmanager
-async def running_servers(etcd: str) -> AsyncIterator[list[Server]]:
+async def run_servers(etcd: str) -> AsyncIterator[list[Server]]:
     """Run the real control plane with the executable `etcd`, and one simulator per profile."""
     with (
         tempfile.TemporaryDirectory(prefix="benchmarks-kubernetes-") as directory,
         running_control_plane(Path(directory), etcd_executable=etcd) as plane,
     ):
-        servers, processes = [Server(REAL, plane.port, plane.pids, plane.tls, plane.token)], Processes()
+        servers, processes = [Server(REAL, plane.port, plane.pids, plane.tls, plane.token)], ProcessManager()
         try:
             for profile in PROFILE_COLORS:
                 options = (f"--profile={profile}", "--controllers=none", "--nodes=0", *plane.simulator_flags())
@@ -195,11 +213,11 @@ async def compare(etcd: str, workloads: Sequence[Workload], *, quick: bool) -> R
     rounds, divisor = (1, QUICK_DIVISOR) if quick else (ROUNDS, 1)
     results: Results = {}
     log("Starting the servers")
-    async with running_servers(etcd) as servers:
+    async with run_servers(etcd) as servers:
         for server in servers:
             server.pods = STORED_PODS // divisor
             log(f"Creating {server.pods:,} pods: {server.name}")
-            await server.send([create(PODS, pod(f"stored-{n}")) for n in range(server.pods)])
+            await server.send([encode_create_request(PODS, build_pod(f"stored-{n}")) for n in range(server.pods)])
         for title, measure, requests in workloads:
             samples: dict[str, list[Sample]] = {server.name: [] for server in servers}
             for number in range(rounds + 1):
@@ -237,7 +255,7 @@ def format_table(results: Results) -> str:
 def draw_chart(results: Results, path: Path) -> None:
     """Draw each profile's throughput relative to kube-apiserver as horizontal bars."""
     bar_height = 0.4
-    with svg_chart(path, height_inches=1 + 0.45 * len(results)) as (axes,):
+    with open_svg_chart(path, height_inches=1 + 0.45 * len(results)) as (axes,):
         for index, (profile, color) in enumerate(PROFILE_COLORS.items()):
             positions = [row + (index - 0.5) * bar_height for row in range(len(results))]
             ratios = [samples[profile].rate / samples[REAL].rate for samples in results.values()]

@@ -9,8 +9,8 @@ from pathlib import Path
 from ssl import SSLContext
 from typing import Any
 
-from benchmarks.bodies import NODES, PODS, create, node, pod
-from benchmarks.load import drive, request, send_request, with_token
+from benchmarks.bodies import NODES, PODS, build_node, build_pod, encode_create_request
+from benchmarks.load import drive, encode_request, send_request, with_token
 from benchmarks.measurement import BARE, Bench, Measurement
 
 HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
@@ -18,18 +18,18 @@ APPS, ZONES = 20, 10
 TIMEOUT = 600.0
 
 
-def _node(number: int) -> dict[str, Any]:
-    obj = node(f"node-{number:04}")
+def _build_node(number: int) -> dict[str, Any]:
+    obj = build_node(f"node-{number:04}")
     obj["metadata"]["labels"][ZONE] = f"zone-{number % ZONES}"
     resources = {"cpu": "8", "memory": "32Gi", "pods": "110"}
     obj["status"] |= {"capacity": resources, "allocatable": resources}
     return obj
 
 
-def _pod(number: int, constrained: bool) -> dict[str, Any]:
+def _build_pod(number: int, constrained: bool) -> dict[str, Any]:
     """Build a pod. If `constrained`, the pods of an app spread evenly over the zones and never share a node."""
     labels = {"app": f"app-{number % APPS}"}
-    obj = pod(f"pod-{number}", labels=labels)
+    obj = build_pod(f"pod-{number}", labels=labels)
     for container in obj["spec"]["containers"]:
         container["resources"] = {"requests": {"cpu": "100m", "memory": "128Mi"}}
     if constrained:
@@ -44,11 +44,22 @@ async def _measure(bench: Bench, constrained: bool, port: int, tls: SSLContext, 
     """Return the pods per second from the first create request until no pod is pending."""
 
     async def get(path: str) -> bytes:
-        return await send_request(port, with_token(request("GET", path), token), tls)
+        return await send_request(port, with_token(encode_request("GET", path), token), tls)
 
-    await drive(port, [with_token(create(NODES, _node(number)), token) for number in range(bench.amount(1000))], 8, tls)
+    await drive(
+        port,
+        [
+            with_token(encode_create_request(NODES, _build_node(number)), token)
+            for number in range(bench.scale_count(1000))
+        ],
+        8,
+        tls,
+    )
     await bench.settle(2.0)
-    creates = [with_token(create(PODS, _pod(number, constrained)), token) for number in range(bench.amount(2000))]
+    creates = [
+        with_token(encode_create_request(PODS, _build_pod(number, constrained)), token)
+        for number in range(bench.scale_count(2000))
+    ]
     last, pending = f"{PODS}/pod-{len(creates) - 1}", f"{PODS}?fieldSelector=spec.nodeName%3D"
     start = time.perf_counter()
     await drive(port, creates, 32, tls)
@@ -69,9 +80,11 @@ async def compare(bench: Bench) -> list[Measurement]:
         with tempfile.TemporaryDirectory(prefix="benchmarks-kubernetes-", dir="/dev/shm") as directory:
             with running_control_plane(Path(directory)) as plane, plane.running_scheduler():
                 real = await _measure(bench, bool(constraints), plane.port, plane.tls, plane.token)
-            async with bench.server(*BARE, "--profile", "kubernetes", *plane.simulator_flags()) as server:
+            async with bench.run_server(*BARE, "--profile", "kubernetes", *plane.simulator_flags()) as server:
                 rate = await _measure(bench, bool(constraints), server.port, plane.tls, plane.token)
-        title = f"{bench.amount(2000):,} pods on {bench.amount(1000):,} nodes, profile kubernetes{constraints}"
+        title = (
+            f"{bench.scale_count(2000):,} pods on {bench.scale_count(1000):,} nodes, profile kubernetes{constraints}"
+        )
         note = f"{rate / real:.1f} times the real control plane's {real:,.0f} pods/s"
         results.append(Measurement(f"schedule-{name}", title, rate, "pods/s", 2 * real, True, note=note))
     return results

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from benchmarks.bodies import PODS, TABLE, create, create_nodes, pod
+from benchmarks.bodies import PODS, TABLE, build_pod, encode_create_request, generate_node_requests
 from benchmarks.footprint import calibrate_padding
-from benchmarks.load import drive, request, send_request
+from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
@@ -35,29 +35,29 @@ LISTINGS = (
 
 
 async def fill(bench: Bench, server: Process) -> None:
-    await drive(server.port, create_nodes(NODES), 8)
+    await drive(server.port, generate_node_requests(NODES), 8)
     padding = await calibrate_padding(server)
     pods = (
-        pod(f"pod-{n:05}", node=f"node-{n % NODES:04}", labels={"group": f"g{n % 100}"}, padding=padding)
-        for n in range(bench.amount(5000))
+        build_pod(f"pod-{n:05}", node=f"node-{n % NODES:04}", labels={"group": f"g{n % 100}"}, padding=padding)
+        for n in range(bench.scale_count(5000))
     )
-    await drive(server.port, (create(PODS, obj) for obj in pods), 8)
+    await drive(server.port, (encode_create_request(PODS, obj) for obj in pods), 8)
     await bench.settle(1.0)
 
 
-async def lists(bench: Bench) -> list[Measurement]:
-    async with bench.server() as server:
+async def measure_lists(bench: Bench) -> list[Measurement]:
+    async with bench.run_server() as server:
         await fill(bench, server)
         return [await measure_listing(bench, server, listing) for listing in LISTINGS]
 
 
 async def measure_listing(bench: Bench, server: Process, listing: Listing) -> Measurement:
-    list_request = request("GET", PODS + listing.query, accept=listing.accept)
+    list_request = encode_request("GET", PODS + listing.query, accept=listing.accept)
     await send_request(server.port, list_request)
     count = max(2, listing.count // 4) if bench.quick else listing.count
-    best = await bench.repeated(server, lambda run: [list_request] * count, 1)
+    best = await bench.measure_requests(server, lambda run: [list_request] * count, 1)
     size = best.load.bytes // best.load.count
-    baseline = await bench.baseline_get(size, count=count, connections=1)
+    baseline = await bench.measure_baseline_get(size, count=count, connections=1)
     size_text = f"{size / 1e6:.1f} MB" if size > 1e6 else f"{size / 1e3:.0f} KB"
     title = f"{listing.title} ({size_text})"
     return Measurement(

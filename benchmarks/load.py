@@ -23,7 +23,7 @@ LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
 CHUNKED = re.compile(rb"\r\ntransfer-encoding: *chunked", re.IGNORECASE)
 
 
-def request(
+def encode_request(
     method: str, path: str, body: bytes = b"", content_type: str = "application/json", accept: str = ""
 ) -> bytes:
     """Encode an HTTP request."""
@@ -40,7 +40,7 @@ def with_token(raw_request: bytes, token: str) -> bytes:
     return raw_request.replace(b"\r\n", f"\r\nAuthorization: Bearer {token}\r\n".encode(), 1)
 
 
-def shared_source(requests: Iterable[bytes]) -> Source:
+def build_shared_source(requests: Iterable[bytes]) -> Source:
     """Return a source that several connections can share."""
     remaining = iter(requests)
     return lambda body: next(remaining, None)
@@ -123,7 +123,7 @@ class Connection(asyncio.Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Load:
+class LoadResult:
     """The result of a load run: its duration, sorted latencies and bytes received."""
 
     seconds: float
@@ -138,7 +138,7 @@ class Load:
     def rate(self) -> float:
         return self.count / self.seconds
 
-    def quantile(self, fraction: float) -> float:
+    def get_latency_quantile(self, fraction: float) -> float:
         """Return a latency quantile in seconds."""
         return self.latencies[min(self.count - 1, int(fraction * self.count))]
 
@@ -150,7 +150,7 @@ class Connections:
         self._connections = connections
         self._all_ended = ended
 
-    async def run(self, until: Callable[[], Awaitable[None]] | None = None) -> Load:
+    async def run(self, until: Callable[[], Awaitable[None]] | None = None) -> LoadResult:
         """Run until all sources are exhausted and `until` has returned. Raise `RuntimeError` if any request failed."""
         gc.disable()
         try:
@@ -171,7 +171,7 @@ class Connections:
         if errors:
             raise RuntimeError(f"{len(errors)} requests failed, for example: {errors[0].decode()}")
         latencies = sorted(latency for connection in self._connections for latency in connection.latencies)
-        return Load(seconds, latencies, sum(connection.bytes for connection in self._connections))
+        return LoadResult(seconds, latencies, sum(connection.bytes for connection in self._connections))
 
 
 async def connect(port: int, sources: Sequence[Source], tls: SSLContext | None = None) -> Connections:
@@ -180,7 +180,7 @@ async def connect(port: int, sources: Sequence[Source], tls: SSLContext | None =
     all_ended = asyncio.Event()
     finished: set[int] = set()
 
-    def ended(number: int) -> None:
+    def on_connection_done(number: int) -> None:
         finished.add(number)
         if len(finished) == running:
             all_ended.set()
@@ -188,15 +188,15 @@ async def connect(port: int, sources: Sequence[Source], tls: SSLContext | None =
     loop = asyncio.get_running_loop()
     connections = []
     for number, source in enumerate(sources):
-        connection = Connection(source, lambda number=number: ended(number))  # type: ignore[misc]
+        connection = Connection(source, lambda number=number: on_connection_done(number))  # type: ignore[misc]
         await loop.create_connection(lambda connection=connection: connection, "127.0.0.1", port, ssl=tls)
         connections.append(connection)
     return Connections(connections, all_ended)
 
 
-async def drive(port: int, requests: Iterable[bytes], connections: int, tls: SSLContext | None = None) -> Load:
+async def drive(port: int, requests: Iterable[bytes], connections: int, tls: SSLContext | None = None) -> LoadResult:
     """Send all requests over the given number of connections."""
-    source = shared_source(requests)
+    source = build_shared_source(requests)
     return await (await connect(port, [source] * connections, tls)).run()
 
 
@@ -205,9 +205,9 @@ async def send_request(port: int, payload: bytes, tls: SSLContext | None = None)
     bodies: list[bytes] = []
     remaining = iter([payload])
 
-    def source(body: bytes) -> bytes | None:
+    def next_request(body: bytes) -> bytes | None:
         bodies.append(body)
         return next(remaining, None)
 
-    await (await connect(port, [source], tls)).run()
+    await (await connect(port, [next_request], tls)).run()
     return bodies[-1]

@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
-from benchmarks.load import Load, drive, request
-from benchmarks.processes import Process, Processes
+from benchmarks.load import LoadResult, drive, encode_request
+from benchmarks.processes import Process, ProcessManager
 
 BARE = ("--nodes", "0", "--not-ready-timeout", "24h")
 """Options for a server with all controllers and no kubelets, whose nodes stay Ready without heartbeats."""
@@ -34,7 +34,7 @@ class Measurement:
     note: str = ""
 
     @property
-    def goal_met(self) -> bool | None:
+    def is_goal_met(self) -> bool | None:
         if self.goal is None:
             return None
         return self.value >= self.goal if self.higher_is_better else self.value <= self.goal
@@ -51,7 +51,7 @@ class Measurement:
 class Cost:
     """The result of one load run, and the CPU seconds that the server used for it."""
 
-    load: Load
+    load: LoadResult
     cpu: float
 
     @property
@@ -62,16 +62,17 @@ class Cost:
     @property
     def note(self) -> str:
         load = self.load
-        return f"{load.rate:,.0f}/s, p50 {1000 * load.quantile(0.5):.2f} ms, p99 {1000 * load.quantile(0.99):.2f} ms"
+        p50, p99 = load.get_latency_quantile(0.5), load.get_latency_quantile(0.99)
+        return f"{load.rate:,.0f}/s, p50 {1000 * p50:.2f} ms, p99 {1000 * p99:.2f} ms"
 
 
-async def cost(process: Process, work: Awaitable[Load]) -> Cost:
-    before = process.cpu()
+async def measure_cost(process: Process, work: Awaitable[LoadResult]) -> Cost:
+    before = process.read_cpu_seconds()
     load = await work
-    return Cost(load, process.cpu() - before)
+    return Cost(load, process.read_cpu_seconds() - before)
 
 
-async def lowest_cost(runs: int, measure: Callable[[int], Awaitable[Cost]]) -> Cost:
+async def measure_lowest_cost(runs: int, measure: Callable[[int], Awaitable[Cost]]) -> Cost:
     """Call `measure` with each run number, and return the run with the lowest CPU cost."""
     return min([await measure(run) for run in range(runs)], key=lambda result: result.cpu_per_op)
 
@@ -81,57 +82,57 @@ class Bench:
     """The context passed to every benchmark. `quick` shortens the runs for smoke tests."""
 
     quick: bool
-    processes: Processes = field(default_factory=Processes)
+    processes: ProcessManager = field(default_factory=ProcessManager)
     _baseline: Process | None = None
 
     @property
     def runs(self) -> int:
         return 1 if self.quick else 4
 
-    def amount(self, usual: int) -> int:
+    def scale_count(self, usual: int) -> int:
         """Return the number of operations to run: in quick mode a twentieth of `usual`, but at least 64."""
         return max(64, usual // 20) if self.quick else usual
 
     @asynccontextmanager
-    async def server(self, *options: str) -> AsyncIterator[Process]:
+    async def run_server(self, *options: str) -> AsyncIterator[Process]:
         process = await self.processes.serve(*(options or BARE))
         try:
             yield process
         finally:
             await self.processes.stop(process)
 
-    async def baseline(self) -> Process:
+    async def ensure_baseline(self) -> Process:
         if self._baseline is None:
             self._baseline = await self.processes.start("benchmarks.baseline")
         return self._baseline
 
-    async def _baseline_cost(self, raw_request: bytes, count: int, connections: int) -> float:
-        process = await self.baseline()
+    async def _measure_baseline(self, raw_request: bytes, count: int, connections: int) -> float:
+        process = await self.ensure_baseline()
 
         async def measure(run: int) -> Cost:
-            return await cost(process, drive(process.port, [raw_request] * count, connections))
+            return await measure_cost(process, drive(process.port, [raw_request] * count, connections))
 
-        return (await lowest_cost(max(2, self.runs), measure)).cpu_per_op
+        return (await measure_lowest_cost(max(2, self.runs), measure)).cpu_per_op
 
-    async def baseline_get(self, size: int, *, count: int = 2000, connections: int = 32) -> float:
+    async def measure_baseline_get(self, size: int, *, count: int = 2000, connections: int = 32) -> float:
         """Return the baseline's CPU milliseconds for sending `size` precomputed bytes."""
-        return await self._baseline_cost(request("GET", f"/bytes/{size}"), count, connections)
+        return await self._measure_baseline(encode_request("GET", f"/bytes/{size}"), count, connections)
 
-    async def baseline_post(self, size: int) -> float:
+    async def measure_baseline_post(self, size: int) -> float:
         """Return the baseline's CPU milliseconds for decoding and echoing a JSON body of about `size` bytes."""
         body = b'{"items":[' + b",".join([b'{"name":"x","value":"0123456789"}'] * (size // 34)) + b"]}"
-        return await self._baseline_cost(request("POST", "/json", body), 2000, 32)
+        return await self._measure_baseline(encode_request("POST", "/json", body), 2000, 32)
 
-    async def repeated(
+    async def measure_requests(
         self, server: Process, requests: Callable[[int], Iterable[bytes]], connections: int = 32
     ) -> Cost:
         """Send `requests(run)` in each run, and return the run with the lowest CPU cost."""
 
         async def measure(run: int) -> Cost:
             prepared = list(requests(run))
-            return await cost(server, drive(server.port, prepared, connections))
+            return await measure_cost(server, drive(server.port, prepared, connections))
 
-        return await lowest_cost(self.runs, measure)
+        return await measure_lowest_cost(self.runs, measure)
 
     async def settle(self, seconds: float) -> None:
         """Wait for background activity to subside."""

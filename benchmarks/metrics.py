@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from benchmarks.bodies import CONFIG_MAPS, NODES, PODS, create, pod
-from benchmarks.load import drive, request, send_request
+from benchmarks.bodies import CONFIG_MAPS, NODES, PODS, build_pod, encode_create_request
+from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 
 KINDS = {
@@ -17,17 +17,19 @@ KINDS = {
 SAMPLES = 40
 
 
-async def metrics(bench: Bench) -> list[Measurement]:
-    async with bench.server() as server:
-        await drive(server.port, (create(PODS, pod(f"pod-{n}")) for n in range(bench.amount(200))), 8)
+async def measure_metrics_endpoint(bench: Bench) -> list[Measurement]:
+    async with bench.run_server() as server:
+        await drive(
+            server.port, (encode_create_request(PODS, build_pod(f"pod-{n}")) for n in range(bench.scale_count(200))), 8
+        )
         for prefix, plurals in KINDS.items():
             for plural in plurals:
-                await send_request(server.port, request("GET", f"{prefix}/{plural}"))
+                await send_request(server.port, encode_request("GET", f"{prefix}/{plural}"))
                 for method in ("GET", "DELETE"):
-                    await send_request(server.port, request(method, f"{prefix}/namespaces/default/{plural}"))
-        await send_request(server.port, request("GET", NODES))
-        await send_request(server.port, request("GET", CONFIG_MAPS))
-        scrape = request("GET", "/metrics")
-        best = await bench.repeated(server, lambda run: [scrape] * SAMPLES, 1)
+                    await send_request(server.port, encode_request(method, f"{prefix}/namespaces/default/{plural}"))
+        await send_request(server.port, encode_request("GET", NODES))
+        await send_request(server.port, encode_request("GET", CONFIG_MAPS))
+        scrape = encode_request("GET", "/metrics")
+        best = await bench.measure_requests(server, lambda run: [scrape] * SAMPLES, 1)
         size = best.load.bytes // best.load.count
         return [Measurement("metrics", f"GET /metrics ({size / 1e3:.0f} KB)", best.cpu_per_op, "ms", 5, note=best.note)]

@@ -11,8 +11,8 @@ import sys
 import time
 from itertools import count
 
-from benchmarks.bodies import CONFIG_MAPS, config_map, create
-from benchmarks.load import Load, Source, connect, request
+from benchmarks.bodies import CONFIG_MAPS, build_config_map, encode_create_request
+from benchmarks.load import LoadResult, Source, connect, encode_request
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import ROOT, Process
 from benchmarks.watchers import WatcherGroup
@@ -22,16 +22,20 @@ WATCHERS, HALF_OPEN = 1000, 200
 PATH = "/api/v1/namespaces/default"
 
 
-def _writer(name: str, end: float) -> Source:
+def _build_write_source(name: str, end: float) -> Source:
     numbers = count()
 
-    def source(body: bytes) -> bytes | None:
-        return create(CONFIG_MAPS, config_map(f"{name}-{next(numbers)}")) if time.perf_counter() < end else None
+    def next_request(body: bytes) -> bytes | None:
+        return (
+            encode_create_request(CONFIG_MAPS, build_config_map(f"{name}-{next(numbers)}"))
+            if time.perf_counter() < end
+            else None
+        )
 
-    return source
+    return next_request
 
 
-async def _measure_latency(server: Process, writers: int, name: str, seconds: float) -> tuple[list[float], Load]:
+async def _measure_latency(server: Process, writers: int, name: str, seconds: float) -> tuple[list[float], LoadResult]:
     """Return the reader's p50 and p99 latency in milliseconds, and the writers' results."""
     probe = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "benchmarks.probe", str(server.port), str(seconds), PATH),
@@ -39,7 +43,7 @@ async def _measure_latency(server: Process, writers: int, name: str, seconds: fl
         stdout=asyncio.subprocess.PIPE,
     )
     end = time.perf_counter() + seconds + 1.0
-    clients = await connect(server.port, [_writer(f"{name}-{number}", end) for number in range(writers)])
+    clients = await connect(server.port, [_build_write_source(f"{name}-{number}", end) for number in range(writers)])
     (out, _), load = await asyncio.gather(probe.communicate(), clients.run())
     return [1000 * float(text) for text in out.split()[:2]], load
 
@@ -53,13 +57,13 @@ async def _open_stalled_connections(port: int) -> list[asyncio.StreamWriter]:
     return writers
 
 
-async def overload(bench: Bench) -> list[Measurement]:
+async def measure_overload(bench: Bench) -> list[Measurement]:
     seconds = 1.0 if bench.quick else 5.0
     baselines, overloads, loads = [], [], []
-    async with bench.server() as server:
+    async with bench.run_server() as server:
         watchers = WatcherGroup()
-        watch_request = request("GET", "/api/v1/namespaces/kube-system/configmaps?watch=1")
-        await watchers.open(server.port, [watch_request] * bench.amount(WATCHERS))
+        watch_request = encode_request("GET", "/api/v1/namespaces/kube-system/configmaps?watch=1")
+        await watchers.open(server.port, [watch_request] * bench.scale_count(WATCHERS))
         for run in range(max(2, bench.runs)):
             baselines.append((await _measure_latency(server, FEW_WRITERS, f"calm-{run}", seconds))[0])
             stalled = await _open_stalled_connections(server.port)
@@ -68,7 +72,7 @@ async def overload(bench: Bench) -> list[Measurement]:
             loads.append(load)
             for writer in stalled:
                 writer.close()
-        memory = server.memory()[0]
+        memory = server.read_memory()[0]
         watchers.close()
     base, peak = min(baselines, key=lambda pair: pair[1]), min(overloads, key=lambda pair: pair[1])
     note = f"{peak[1]:.1f} ms (p50 {peak[0]:.1f}); baseline {base[1]:.1f} ms (p50 {base[0]:.1f}); {memory:.0f} MB"

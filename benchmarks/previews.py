@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import orjson
 
-from benchmarks.bodies import NODES, PODS, create, pod
-from benchmarks.load import drive, request, send_request
+from benchmarks.bodies import NODES, PODS, build_pod, encode_create_request
+from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
@@ -17,7 +17,7 @@ EXISTING_PODS = 2000  # of many sizes, so that few nodes are in the same state
 GOAL = 10.0
 
 
-def node_requests() -> Iterator[bytes]:
+def generate_node_requests() -> Iterator[bytes]:
     ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "ready"}
     for number in range(BOARDS):
         name = f"esp32-{number}"
@@ -25,43 +25,43 @@ def node_requests() -> Iterator[bytes]:
         labels = {"kubernetes.io/hostname": name, "kube32.io/board": "esp32-s3"}
         status = {"capacity": {**allocatable, "memory": "384Ki"}, "allocatable": allocatable, "conditions": [ready]}
         obj = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}, "status": status}
-        yield create(NODES, obj)
+        yield encode_create_request(NODES, obj)
 
 
-def pod_requests() -> Iterator[bytes]:
+def generate_pod_requests() -> Iterator[bytes]:
     for number in range(EXISTING_PODS):
-        obj = pod(f"there-{number}", node=f"esp32-{number * 7 % BOARDS}", padding=1)
+        obj = build_pod(f"there-{number}", node=f"esp32-{number * 7 % BOARDS}", padding=1)
         requests = {"memory": f"{8 + number % 97}Ki", "esp32.io/gpio": str(number % 5)}
         obj["spec"]["containers"][0]["resources"] = {"requests": requests}
-        yield create(PODS, obj)
+        yield encode_create_request(PODS, obj)
 
 
-def preview_request(run: int, number: int, profile: str, memory: str) -> bytes:
-    obj = pod(f"wanted-{run}-{number}")
+def encode_preview_request(run: int, number: int, profile: str, memory: str) -> bytes:
+    obj = build_pod(f"wanted-{run}-{number}")
     for container in obj["spec"]["containers"]:
         container["resources"] = {"requests": {"memory": memory}}
     spec = {"profile": profile, "pods": [obj]}
     body = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "SchedulingPreview", "spec": spec}
-    return request("POST", PREVIEWS, orjson.dumps(body))
+    return encode_request("POST", PREVIEWS, orjson.dumps(body))
 
 
 async def measure_preview(bench: Bench, server: Process, profile: str, memory: str, usual: int) -> float:
     """Return the CPU milliseconds per preview."""
-    count = bench.amount(usual)
-    response = await send_request(server.port, preview_request(0, 0, profile, memory))
+    count = bench.scale_count(usual)
+    response = await send_request(server.port, encode_preview_request(0, 0, profile, memory))
     if response.count(b'"feasible"') != BOARDS:
         raise RuntimeError(f"the response does not include every node: {response[:500]!r}")
 
     def build_requests(run: int) -> Iterator[bytes]:
-        return (preview_request(run, number, profile, memory) for number in range(count))
+        return (encode_preview_request(run, number, profile, memory) for number in range(count))
 
-    return (await bench.repeated(server, build_requests, 1)).cpu_per_op
+    return (await bench.measure_requests(server, build_requests, 1)).cpu_per_op
 
 
-async def previews(bench: Bench) -> list[Measurement]:
-    async with bench.server() as server:
-        await drive(server.port, node_requests(), 8)
-        await drive(server.port, pod_requests(), 8)
+async def measure_previews(bench: Bench) -> list[Measurement]:
+    async with bench.run_server() as server:
+        await drive(server.port, generate_node_requests(), 8)
+        await drive(server.port, generate_pod_requests(), 8)
         await bench.settle(1.0)
         fits = await measure_preview(bench, server, "kube32", "20Ki", 400)
         unschedulable = await measure_preview(bench, server, "kube32", "200Ki", 400)

@@ -10,18 +10,18 @@ import time
 
 import uvloop
 
-from benchmarks.load import Load, connect, request
+from benchmarks.load import LoadResult, connect, encode_request
 
 
-async def probe(port: int, seconds: float, path: str) -> Load:
+async def probe(port: int, seconds: float, path: str) -> LoadResult:
     end = time.perf_counter() + seconds
-    raw_request = request("GET", path)
+    raw_request = encode_request("GET", path)
     return await (await connect(port, [lambda _: raw_request if time.perf_counter() < end else None])).run()
 
 
 def main(port: str, seconds: str, path: str) -> None:
     load = uvloop.run(probe(int(port), float(seconds), path))
-    print(load.quantile(0.5), load.quantile(0.99), load.count)
+    print(load.get_latency_quantile(0.5), load.get_latency_quantile(0.99), load.count)
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ START_SECONDS = 300.0  # enough to register 5,000 nodes on a busy machine
 ADDRESS = re.compile(rb"https?://127\.0\.0\.1:(\d+)")
 
 
-def cpu_seconds(pid: int) -> float:
+def read_cpu_seconds(pid: int) -> float:
     """Return the CPU time that a process has used so far."""
     return time.clock_gettime((~pid << 3) | 2)  # the ID of the process's CPU clock (CPUCLOCK_SCHED)
 
@@ -33,17 +33,17 @@ class Process:
         self.port = 0
         self.pid = child.pid
 
-    def cpu(self) -> float:
+    def read_cpu_seconds(self) -> float:
         """Return the CPU seconds used so far."""
-        return cpu_seconds(self.pid)
+        return read_cpu_seconds(self.pid)
 
-    def memory(self) -> tuple[float, float]:
+    def read_memory(self) -> tuple[float, float]:
         """Return the RSS and PSS in megabytes."""
         text = Path(f"/proc/{self._child.pid}/smaps_rollup").read_text()
         sizes = dict(re.findall(r"^(Rss|Pss): +(\d+) kB", text, re.MULTILINE))
         return int(sizes["Rss"]) / 1024, int(sizes["Pss"]) / 1024
 
-    def peak_memory(self) -> float:
+    def read_peak_memory(self) -> float:
         """Return the highest RSS so far in megabytes."""
         return int(Path(f"/proc/{self._child.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024
 
@@ -59,11 +59,11 @@ class Process:
                 self.port = int(match[1])
                 return
 
-    def log(self) -> str:
+    def read_log(self) -> str:
         """Return the stderr output so far."""
         return self._log.read_text()
 
-    def send(self, signum: int) -> None:
+    def send_signal(self, signum: int) -> None:
         """Send a signal to the process."""
         self._child.send_signal(signum)
 
@@ -73,7 +73,7 @@ class Process:
         await asyncio.wait_for(self._child.wait(), START_SECONDS)
 
 
-class Processes:
+class ProcessManager:
     """The running child processes and a temporary directory for their files.
 
     Args:
@@ -107,7 +107,7 @@ class Processes:
         kubeconfig = str(Path(self._folder.name) / "kubeconfig")
         return await self.start("kube32_sim", "serve", "--port", "0", "--kubeconfig", kubeconfig, *options)
 
-    async def boards(self, server: Process, count: int, name: str = "board") -> Process:
+    async def start_kubelets(self, server: Process, count: int, name: str = "board") -> Process:
         """Start `count` simulated kubelets in a separate process."""
         url = f"http://127.0.0.1:{server.port}"
         options = ("--server", url, "--board", "esp32-s3", "--name", name, "--count", str(count))

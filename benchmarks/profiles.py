@@ -7,22 +7,22 @@ import time
 from collections.abc import Awaitable, Callable
 
 from benchmarks.fixtures import run_suite
-from benchmarks.load import request, send_request
+from benchmarks.load import encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 
 MAX_RATIO = 1.25
 
 
 async def _measure_startup(bench: Bench, profile: str) -> float:
-    async with bench.server("--profile", profile) as server:
-        await send_request(server.port, request("GET", "/api/v1/namespaces"))
+    async with bench.run_server("--profile", profile) as server:
+        await send_request(server.port, encode_request("GET", "/api/v1/namespaces"))
         return time.perf_counter() - server.started
 
 
 async def _measure_memory(bench: Bench, profile: str) -> float:
-    async with bench.server("--profile", profile) as server:
+    async with bench.run_server("--profile", profile) as server:
         await bench.settle(12.0)
-        return server.memory()[0]
+        return server.read_memory()[0]
 
 
 async def _measure_fixture(bench: Bench, profile: str) -> float:

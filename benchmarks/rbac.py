@@ -47,13 +47,13 @@ def measure_decision(
     return 1e6 * min(used) / count
 
 
-async def decisions(bench: Bench) -> list[Measurement]:
+async def measure_decisions(bench: Bench) -> list[Measurement]:
     authorizer = UnionAuthorizer([build_authorizer()])
     groups = ("system:authenticated",)
     one, many = [User("ann", "", groups)], [User(f"user-{number}", "", groups) for number in range(BINDINGS)]
     reads = [Attributes("get", "", "v1", "configmaps", "", "default", f"config-{number}") for number in range(BINDINGS)]
     deletes = [attributes._replace(verb="delete") for attributes in reads]
-    count = bench.amount(DECISIONS)
+    count = bench.scale_count(DECISIONS)
     allowed = measure_decision(authorizer, one, reads, bench.runs, count)
     denied = measure_decision(authorizer, one, deletes, bench.runs, count)
     others = measure_decision(authorizer, many, reads, bench.runs, count)

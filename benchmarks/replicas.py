@@ -19,9 +19,9 @@ from typing import cast
 
 import orjson
 
-from benchmarks.bodies import CONFIG_MAPS, config_map, create
-from benchmarks.load import LENGTH, drive, request, send_request
-from benchmarks.measurement import Bench, Measurement, cost
+from benchmarks.bodies import CONFIG_MAPS, build_config_map, encode_create_request
+from benchmarks.load import LENGTH, drive, encode_request, send_request
+from benchmarks.measurement import Bench, Measurement, measure_cost
 from benchmarks.processes import Process
 
 COUNT = 3
@@ -47,7 +47,7 @@ class ReplicaGroup:
     etcd: int
     replicas: list[Process]
 
-    async def leader(self) -> tuple[Process, list[Process]]:
+    async def wait_for_leader(self) -> tuple[Process, list[Process]]:
         """Wait for an election, and return the leader and the followers."""
         await _wait_until(lambda: any(map(_is_leader, self.replicas)))
         (leader,) = filter(_is_leader, self.replicas)
@@ -55,7 +55,7 @@ class ReplicaGroup:
 
 
 def _is_leader(replica: Process) -> bool:
-    return "became leader" in replica.log()
+    return "became leader" in replica.read_log()
 
 
 @asynccontextmanager
@@ -66,30 +66,32 @@ async def _start_replicas(bench: Bench, count: int, *options: str) -> AsyncItera
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="benchmarks-etcd-")))
         etcd = stack.enter_context(running_etcd(folder))
         arguments = ("--store", etcd.url, "--nodes", "0", *options)
-        replicas = [await stack.enter_async_context(bench.server(*arguments)) for _ in range(count)]
+        replicas = [await stack.enter_async_context(bench.run_server(*arguments)) for _ in range(count)]
         group = ReplicaGroup((~etcd.pid << 3) | 2, replicas)
-        await group.leader()
+        await group.wait_for_leader()
         yield group
 
 
-async def reads(bench: Bench) -> list[Measurement]:
+async def measure_reads(bench: Bench) -> list[Measurement]:
     """Measure the CPU cost of a GET on one replica, and on all three at once."""
-    count, raw_request = bench.amount(6000), request("GET", f"{CONFIG_MAPS}/one")
+    count, raw_request = bench.scale_count(6000), encode_request("GET", f"{CONFIG_MAPS}/one")
     async with _start_replicas(bench, COUNT) as group:
-        await send_request(group.replicas[0].port, create(CONFIG_MAPS, config_map("one")))
+        await send_request(group.replicas[0].port, encode_create_request(CONFIG_MAPS, build_config_map("one")))
         await bench.settle(1)
-        alone = await bench.repeated(group.replicas[0], lambda run: [raw_request] * count)
+        alone = await bench.measure_requests(group.replicas[0], lambda run: [raw_request] * count)
         costs = await asyncio.gather(
-            *(cost(item, drive(item.port, [raw_request] * count, 32)) for item in group.replicas)
+            *(measure_cost(item, drive(item.port, [raw_request] * count, 32)) for item in group.replicas)
         )
     together = sum(item.cpu for item in costs) / (COUNT * count) * 1000
     rate = COUNT * count / max(item.load.seconds for item in costs)
     title = f"GET one ConfigMap, {COUNT} replicas at once: CPU of a read"
-    note = f"single: {alone.cpu_per_op:.3f} ms, {alone.load.rate:,.0f}/s; {rate:,.0f}/s on {_cores()} shared cores"
+    note = (
+        f"single: {alone.cpu_per_op:.3f} ms, {alone.load.rate:,.0f}/s; {rate:,.0f}/s on {_count_cores()} shared cores"
+    )
     return [Measurement("replicas-read", title, together, "ms", note=note)]
 
 
-def _cores() -> int:
+def _count_cores() -> int:
     return len(os.sched_getaffinity(0))
 
 
@@ -135,26 +137,26 @@ class _Watch(asyncio.Protocol):
             self.received_at.setdefault(name, now)
 
 
-async def lag(bench: Bench) -> list[Measurement]:
+async def measure_watch_lag(bench: Bench) -> list[Measurement]:
     """Measure the delay between a write's response on one replica and its watch event on another."""
-    count, writers = bench.amount(3 * RATE), 32
+    count, writers = bench.scale_count(3 * RATE), 32
     async with _start_replicas(bench, 2) as group:
         first, other = group.replicas
         loop = asyncio.get_running_loop()
         transport, watch = await loop.create_connection(_Watch, "127.0.0.1", other.port)
-        transport.write(request("GET", f"{CONFIG_MAPS}?watch=1"))
+        transport.write(encode_request("GET", f"{CONFIG_MAPS}?watch=1"))
         written: dict[bytes, float] = {}
         start, numbers = time.perf_counter(), iter(range(count))
 
-        async def writer() -> None:
+        async def run_writer() -> None:
             _, connection = await loop.create_connection(_Writer, "127.0.0.1", first.port)
             for number in numbers:
                 await asyncio.sleep(max(0.0, start + number / RATE - time.perf_counter()))
-                body = create(CONFIG_MAPS, config_map(f"lag-{number}"))
+                body = encode_create_request(CONFIG_MAPS, build_config_map(f"lag-{number}"))
                 written[b"lag-%d" % number] = await connection.write(body)
             connection.close()
 
-        await asyncio.gather(*(writer() for _ in range(writers)))
+        await asyncio.gather(*(run_writer() for _ in range(writers)))
         rate = count / (time.perf_counter() - start)
         await _wait_until(lambda: len(watch.received_at) == count)
         transport.close()
@@ -164,17 +166,20 @@ async def lag(bench: Bench) -> list[Measurement]:
     return [Measurement("replicas-lag", "watch lag on another replica after a write, p99", p99, "ms", 50, note=note)]
 
 
-async def boards(bench: Bench) -> list[Measurement]:
+async def measure_idle_boards(bench: Bench) -> list[Measurement]:
     """Measure each process's CPU usage with 1,000 idle kubelets connected to the two followers."""
-    count = bench.amount(BOARDS)
+    count = bench.scale_count(BOARDS)
     async with _start_replicas(bench, COUNT) as group:
-        leader, others = await group.leader()
+        leader, others = await group.wait_for_leader()
         started = time.perf_counter()
         boards = [
-            await bench.processes.boards(replica, count // 2, name=name)
+            await bench.processes.start_kubelets(replica, count // 2, name=name)
             for replica, name in zip(others, ("left", "right"), strict=True)
         ]
-        while _count_items(await send_request(leader.port, request("GET", "/api/v1/nodes?limit=1"))) < count // 2 * 2:
+        while (
+            _count_items(await send_request(leader.port, encode_request("GET", "/api/v1/nodes?limit=1")))
+            < count // 2 * 2
+        ):
             await bench.settle(0.2)
         registered = time.perf_counter() - started
         await bench.settle(20)
@@ -204,24 +209,24 @@ def _count_items(body: bytes) -> int:
 
 async def _measure_cpu_usage(bench: Bench, group: ReplicaGroup, processes: Sequence[Process]) -> list[float]:
     """Return the CPU usage of etcd and of each process, in percent of a core."""
-    before = [time.clock_gettime(group.etcd), *(process.cpu() for process in processes)]
+    before = [time.clock_gettime(group.etcd), *(process.read_cpu_seconds() for process in processes)]
     seconds = 1.0 if bench.quick else SECONDS
     await asyncio.sleep(seconds)
-    after = [time.clock_gettime(group.etcd), *(process.cpu() for process in processes)]
+    after = [time.clock_gettime(group.etcd), *(process.read_cpu_seconds() for process in processes)]
     return [100 * (late - early) / seconds for early, late in zip(before, after, strict=True)]
 
 
-async def takeover(bench: Bench) -> list[Measurement]:
+async def measure_takeover(bench: Bench) -> list[Measurement]:
     """Measure the time until another replica leads after the leader receives SIGTERM or SIGKILL."""
     measurements = []
     for name, number, goal in (("stopped", signal.SIGTERM, 1.0), ("killed", signal.SIGKILL, LEASE + 1)):
         if bench.quick and number == signal.SIGKILL:
             continue
         async with _start_replicas(bench, 2) as group:
-            leader, (other,) = await group.leader()
+            leader, (other,) = await group.wait_for_leader()
             started = time.perf_counter()
-            leader.send(number)
-            await _wait_until(lambda log=other.log: "became leader" in log())  # type: ignore[misc]
+            leader.send_signal(number)
+            await _wait_until(lambda log=other.read_log: "became leader" in log())  # type: ignore[misc]
             seconds = time.perf_counter() - started
             measurements.append(
                 Measurement(f"takeover-{name}", f"failover after the leader is {name}", seconds, "s", goal)

@@ -13,7 +13,7 @@ from typing import Any
 import aiohttp
 
 from benchmarks.bodies import APPS
-from benchmarks.processes import ROOT, Process, Processes
+from benchmarks.processes import ROOT, Process, ProcessManager
 
 PROFILES = ("kube32", "kubernetes")
 SIZES = ("500:5000", "2000:20000", "5000:50000")
@@ -82,7 +82,7 @@ async def _probe_latency(session: aiohttp.ClientSession, result: ScaleResult) ->
 
 async def _start_pods(session: aiohttp.ClientSession, server: Process, result: ScaleResult) -> None:
     """Create the Deployments, wait until all pods are ready, and record the resource usage in `result`."""
-    started, cpu_before = time.perf_counter(), server.cpu()
+    started, cpu_before = time.perf_counter(), server.read_cpu_seconds()
     for number, first in enumerate(range(0, result.pods, REPLICAS)):
         deployment = build_deployment(f"app-{number}", min(REPLICAS, result.pods - first))
         async with session.post(APPS, json=deployment) as response:
@@ -91,8 +91,8 @@ async def _start_pods(session: aiohttp.ClientSession, server: Process, result: S
     while ready < result.pods:
         await asyncio.sleep(POLL_SECONDS)
         ready = sum(item["status"].get("readyReplicas", 0) for item in (await _get(session, APPS))["items"])
-        result.seconds, result.cpu = time.perf_counter() - started, server.cpu() - cpu_before
-        result.memory = server.peak_memory()
+        result.seconds, result.cpu = time.perf_counter() - started, server.read_cpu_seconds() - cpu_before
+        result.memory = server.read_peak_memory()
         if result.seconds >= printed_at + PROGRESS_SECONDS:
             printed_at = result.seconds
             print(f"{ready:,} pods ready, {result.cpu:.0f} s of CPU, {result.memory:,.0f} MB", file=sys.stderr)
@@ -100,7 +100,7 @@ async def _start_pods(session: aiohttp.ClientSession, server: Process, result: S
 
 async def measure(name: str, root: Path, nodes: int, pods: int, *options: str) -> ScaleResult:
     """Run `serve` from the checkout at `root` with the given options, and measure it while it starts the pods."""
-    result, processes = ScaleResult(name, nodes, pods), Processes(root)
+    result, processes = ScaleResult(name, nodes, pods), ProcessManager(root)
     try:
         server = await processes.serve("--nodes", f"linux={nodes}", *options)
         session = aiohttp.ClientSession(f"http://127.0.0.1:{server.port}", raise_for_status=True)
@@ -110,7 +110,7 @@ async def measure(name: str, root: Path, nodes: int, pods: int, *options: str) -
             probe.cancel()
             result.events = 1 + (await _get(session, f"{EVENTS}?limit=1"))["metadata"].get("remainingItemCount", 0)
             result.not_ready = len((await _get(session, f"{EVENTS}?fieldSelector=reason=NodeNotReady"))["items"])
-        print(server.log(), end="", file=sys.stderr)
+        print(server.read_log(), end="", file=sys.stderr)
     finally:
         await processes.close()
     return result
@@ -118,9 +118,9 @@ async def measure(name: str, root: Path, nodes: int, pods: int, *options: str) -
 
 def draw_chart(path: Path, results: list[ScaleResult]) -> None:
     """Plot each server's CPU time and peak memory against the number of pods."""
-    from benchmarks.charts import PROFILE_COLORS, svg_chart
+    from benchmarks.charts import PROFILE_COLORS, open_svg_chart
 
-    with svg_chart(path, panels=2) as (cpu, memory):
+    with open_svg_chart(path, panels=2) as (cpu, memory):
         for server in dict.fromkeys(result.server for result in results):
             runs = sorted((result for result in results if result.server == server), key=lambda result: result.pods)
             pods, color = [run.pods / 1000 for run in runs], PROFILE_COLORS.get(server, "gray")

@@ -6,9 +6,9 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 
-from benchmarks.bodies import PODS, create, create_nodes, pod
-from benchmarks.load import drive, request, send_request
-from benchmarks.measurement import BARE, Bench, Cost, Measurement, cost, lowest_cost
+from benchmarks.bodies import PODS, build_pod, encode_create_request, generate_node_requests
+from benchmarks.load import drive, encode_request, send_request
+from benchmarks.measurement import BARE, Bench, Cost, Measurement, measure_cost, measure_lowest_cost
 from benchmarks.processes import Process
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
@@ -16,22 +16,22 @@ BOARDS = 40
 REPLICAS = 200
 
 
-def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[Measurement]]]:
+def build_scheduling_benchmark(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[Measurement]]]:
     """Return a benchmark that schedules 1,000 pods on `nodes` nodes, optionally with another profile."""
 
     async def measure_all(bench: Bench) -> list[Measurement]:
-        count = bench.amount(1000)
+        count = bench.scale_count(1000)
         options = (*BARE, "--scheduler-profile", profile) if profile else ()
-        async with bench.server(*options) as server:
-            await drive(server.port, create_nodes(nodes), 8)
+        async with bench.run_server(*options) as server:
+            await drive(server.port, generate_node_requests(nodes), 8)
             await bench.settle(1.0)
 
             async def measure(run: int) -> Cost:
-                creates = [create(PODS, pod(f"pod-{run}-{number}")) for number in range(count)]
-                return await cost(server, drive(server.port, creates, 32))
+                creates = [encode_create_request(PODS, build_pod(f"pod-{run}-{number}")) for number in range(count)]
+                return await measure_cost(server, drive(server.port, creates, 32))
 
-            best = await lowest_cost(bench.runs, measure)
-            response = await send_request(server.port, request("GET", f"{PODS}/pod-0-{count - 1}"))
+            best = await measure_lowest_cost(bench.runs, measure)
+            response = await send_request(server.port, encode_request("GET", f"{PODS}/pod-0-{count - 1}"))
             if b'"nodeName":"node-' not in response:
                 raise RuntimeError(f"the pod was not scheduled: {response.decode()}")
         goal = 800 if nodes == 1000 else None
@@ -47,41 +47,41 @@ def schedule(nodes: int, profile: str = "") -> Callable[[Bench], Awaitable[list[
 async def wait_for(port: int, path: str, predicate: Callable[[bytes], bool], pause: float, limit: float = 90.0) -> None:
     """Poll a path until `predicate` accepts the response body."""
     deadline = time.perf_counter() + limit
-    while not predicate(await send_request(port, request("GET", path))):
+    while not predicate(await send_request(port, encode_request("GET", path))):
         if time.perf_counter() > deadline:
             raise RuntimeError(f"{path} did not reach the expected state within {limit} s")
         await asyncio.sleep(pause)
 
 
-async def boards_ready(server: Process, count: int) -> None:
+async def wait_for_boards(server: Process, count: int) -> None:
     await wait_for(server.port, "/api/v1/nodes", lambda body: body.count(b'"KubeletReady"') >= count, 0.5)
 
 
-def deployment_body(name: str) -> bytes:
+def encode_deployment(name: str) -> bytes:
     labels = {"app": name}
     containers = [
         {"name": "app", "image": "registry.example.org/firmware/app:v1", "resources": {"requests": {"memory": "16Ki"}}}
     ]
     template = {"metadata": {"labels": labels}, "spec": {"containers": containers}}
     spec = {"replicas": REPLICAS, "selector": {"matchLabels": labels}, "template": template}
-    return create(
+    return encode_create_request(
         DEPLOYMENTS, {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
     )
 
 
-async def deployment(bench: Bench) -> list[Measurement]:
+async def measure_deployment(bench: Bench) -> list[Measurement]:
     """Measure a 200-replica Deployment on 40 external kubelets, from creation until it is available."""
     all_available = b'"availableReplicas":%d' % REPLICAS
     used, times = [], []
-    async with bench.server() as server:
-        boards = await bench.processes.boards(server, BOARDS)
-        await boards_ready(server, BOARDS)
+    async with bench.run_server() as server:
+        boards = await bench.processes.start_kubelets(server, BOARDS)
+        await wait_for_boards(server, BOARDS)
         await bench.settle(3.0)
         for run in range(min(3, bench.runs)):
-            before, start = server.cpu(), time.perf_counter()
-            await send_request(server.port, deployment_body(f"web-{run}"))
+            before, start = server.read_cpu_seconds(), time.perf_counter()
+            await send_request(server.port, encode_deployment(f"web-{run}"))
             await wait_for(server.port, f"{DEPLOYMENTS}/web-{run}", lambda body: all_available in body, 0.1)
-            used.append(1000 * (server.cpu() - before) / REPLICAS)
+            used.append(1000 * (server.read_cpu_seconds() - before) / REPLICAS)
             times.append(time.perf_counter() - start)
         await bench.processes.stop(boards)
     note = f"available after {min(times):.1f} s"

@@ -13,7 +13,7 @@ import orjson
 import yaml
 
 from benchmarks.bodies import APPLY, CONFIG_MAPS, PODS, TABLE
-from benchmarks.clock import ADVANCE, DEPLOYMENTS, deployment
+from benchmarks.clock import ADVANCE, DEPLOYMENTS, build_deployment
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 from benchmarks.snapshots import generate_objects
@@ -45,15 +45,15 @@ class Request(NamedTuple):
 Case = tuple[str, list[Request]]
 
 
-def _object(api_version: str, kind: str, name: str, **content: Any) -> JsonObject:
+def _build_object(api_version: str, kind: str, name: str, **content: Any) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **content}
 
 
-def _pod(name: str, containers: list[JsonObject]) -> JsonObject:
-    return _object("v1", "Pod", name, spec={"containers": containers})
+def _build_pod(name: str, containers: list[JsonObject]) -> JsonObject:
+    return _build_object("v1", "Pod", name, spec={"containers": containers})
 
 
-def _create_crd(kind: str, properties: JsonObject) -> Request:
+def _build_crd_request(kind: str, properties: JsonObject) -> Request:
     schema = {"openAPIV3Schema": {"type": "object", "properties": properties}}
     names = {"kind": kind, "plural": f"{kind.lower()}s"}
     versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
@@ -61,16 +61,16 @@ def _create_crd(kind: str, properties: JsonObject) -> Request:
     return Request("POST", CRDS, {"metadata": {"name": f"{names['plural']}.example.com"}, "spec": spec})
 
 
-def _cel_cases(bench: Bench) -> Iterator[Case]:
-    text = "x" * bench.amount(1_000_000)
+def _iter_cel_cases(bench: Bench) -> Iterator[Case]:
+    text = "x" * bench.scale_count(1_000_000)
     rule = {"rule": "self.findAll('x').size() > 0"}
-    crd = _create_crd("Text", {"text": {"type": "string", "x-kubernetes-validations": [rule]}})
-    create = Request("POST", "/apis/example.com/v1/texts", _object("example.com/v1", "Text", "large", text=text))
+    crd = _build_crd_request("Text", {"text": {"type": "string", "x-kubernetes-validations": [rule]}})
+    create = Request("POST", "/apis/example.com/v1/texts", _build_object("example.com/v1", "Text", "large", text=text))
     yield "CEL findAll on 1 MB", [crd, create]
     for name, expression, data in (
         ("nested-loops", "lists.range(999).all(a, lists.range(999).all(b, a + b >= 0))", ""),
         ("huge-result", "object.data.text.split('').join().replace('x', object.data.text) != ''", text),
-        ("long-source", " || ".join(["object == null"] * bench.amount(5000)), ""),
+        ("long-source", " || ".join(["object == null"] * bench.scale_count(5000)), ""),
     ):
         match = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
         constraints = {"resourceRules": [match | {"resourceNames": [name]}]}
@@ -84,14 +84,14 @@ def _cel_cases(bench: Bench) -> Iterator[Case]:
         yield f"CEL policy, {name}", requests
 
 
-def _body_cases(bench: Bench) -> Iterator[Case]:
-    items = [{"name": f"e{number}"} for number in range(bench.amount(20_000))]
+def _iter_body_cases(bench: Bench) -> Iterator[Case]:
+    items = [{"name": f"e{number}"} for number in range(bench.scale_count(20_000))]
     item = {"type": "object", "required": ["name"], "properties": {"name": {"type": "string"}}}
     keyed = {"type": "array", "items": item, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"]}
-    custom = _object("example.com/v1", "Bag", "large", entries=items)
+    custom = _build_object("example.com/v1", "Bag", "large", entries=items)
     apply = Request("PATCH", "/apis/example.com/v1/bags/large?fieldManager=a", custom, APPLY)
-    yield "apply 20,000 custom items twice", [_create_crd("Bag", {"entries": keyed}), apply, apply]
-    large: JsonObject = deployment(0)
+    yield "apply 20,000 custom items twice", [_build_crd_request("Bag", {"entries": keyed}), apply, apply]
+    large: JsonObject = build_deployment(0)
     large["spec"]["template"]["spec"]["containers"][0]["env"] = items
     path = f"{DEPLOYMENTS}/web?fieldManager=a"
     yield "apply 20,000 built-in items twice", [Request("PATCH", path, large, APPLY)] * 2
@@ -100,14 +100,17 @@ def _body_cases(bench: Bench) -> Iterator[Case]:
     yield "JSON Patch of 10,000 operations", [Request("PATCH", path, operations, "application/json-patch+json")]
     yield "YAML body", [Request("PUT", path, yaml.dump(large, Dumper=yaml.CSafeDumper).encode(), YAML)]
     yield "protobuf body", [Request("PUT", path, protobuf.encode("apps/v1", "Deployment", large), PROTOBUF)]
-    yield "30,000 invalid containers", [Request("POST", PODS, _pod("bad", [{}] * bench.amount(30_000)), fails=True)]
-    yield "CRD with 10,000 objects", [_create_crd("Huge", {entry["name"]: item for entry in items[::2]})]
+    yield (
+        "30,000 invalid containers",
+        [Request("POST", PODS, _build_pod("bad", [{}] * bench.scale_count(30_000)), fails=True)],
+    )
+    yield "CRD with 10,000 objects", [_build_crd_request("Huge", {entry["name"]: item for entry in items[::2]})]
     v2 = Request("GET", "/openapi/v2", media_type="application/com.github.proto-openapi.spec.v2@v1.0+protobuf")
     yield "OpenAPI", [v2, Request("GET", "/openapi/v3/apis/example.com/v1")]
 
 
-def _pod_cases(bench: Bench, profile: str) -> Iterator[Case]:
-    pod = _pod("large", [{"name": f"c{number}", "image": "i"} for number in range(bench.amount(5000))])
+def _iter_pod_cases(bench: Bench, profile: str) -> Iterator[Case]:
+    pod = _build_pod("large", [{"name": f"c{number}", "image": "i"} for number in range(bench.scale_count(5000))])
     requests = [
         Request("POST", PODS, pod),
         Request("GET", f"{PODS}/large", until=b'"phase":"Running"'),
@@ -116,17 +119,17 @@ def _pod_cases(bench: Bench, profile: str) -> Iterator[Case]:
     yield f"running a pod with 5,000 containers, {profile}", requests
 
 
-def _cluster_cases(bench: Bench) -> Iterator[Case]:
-    count = bench.amount(2000)
-    preview = {"spec": {"objects": [deployment(count)], "limit": 1}}
+def _iter_cluster_cases(bench: Bench) -> Iterator[Case]:
+    count = bench.scale_count(2000)
+    preview = {"spec": {"objects": [build_deployment(count)], "limit": 1}}
     yield "preview of 2,000 pods", [Request("POST", f"{SIM}/schedulingpreviews", preview)]
     ready = Request("GET", f"{DEPLOYMENTS}/web", until=b'"readyReplicas":%d' % count)
-    yield "starting 2,000 pods", [Request("POST", DEPLOYMENTS, deployment(count)), ready]
+    yield "starting 2,000 pods", [Request("POST", DEPLOYMENTS, build_deployment(count)), ready]
     yield "metrics API", [Request("GET", f"/apis/metrics.k8s.io/v1beta1/{plural}") for plural in ("pods", "nodes")]
     yield "lists in four formats", [Request("GET", PODS, media_type=kind) for kind in (JSON, TABLE, PROTOBUF, YAML)]
     yield "initial watch events", [Request("GET", f"{PODS}?watch=1&timeoutSeconds=1", media_type=PROTOBUF)]
     yield "why", [Request("POST", f"{SIM}/explanations", {"spec": {"pod": {"name": "web-missing"}}}, fails=True)]
-    objects = [obj for obj in generate_objects(bench.amount(30_000)) if obj["kind"] != "Pod"]
+    objects = [obj for obj in generate_objects(bench.scale_count(30_000)) if obj["kind"] != "Pod"]
     for obj in objects:
         if "namespace" in obj["metadata"]:
             obj["metadata"]["namespace"] = "ns-0"
@@ -167,35 +170,38 @@ async def _measure(server: Process, session: aiohttp.ClientSession, title: str, 
             await _send(session, request)
         await asyncio.sleep(0.2)  # Include the first reactions of controllers.
 
-    initial_cpu, task = server.cpu(), asyncio.create_task(send_all())
+    initial_cpu, task = server.read_cpu_seconds(), asyncio.create_task(send_all())
     longest = longest_cpu = 0.0
     while not task.done():
-        start, start_cpu = time.perf_counter(), server.cpu()
+        start, start_cpu = time.perf_counter(), server.read_cpu_seconds()
         await _send(session, Request("GET", PROBE_PATH))
-        longest, longest_cpu = max(longest, time.perf_counter() - start), max(longest_cpu, server.cpu() - start_cpu)
+        longest, longest_cpu = (
+            max(longest, time.perf_counter() - start),
+            max(longest_cpu, server.read_cpu_seconds() - start_cpu),
+        )
         await asyncio.sleep(PROBE_INTERVAL)
     await task
-    note = f"server CPU: at most {longest_cpu:.2f} s per wait, {server.cpu() - initial_cpu:.1f} s in total"
+    note = f"server CPU: at most {longest_cpu:.2f} s per wait, {server.read_cpu_seconds() - initial_cpu:.1f} s in total"
     return Measurement("stalls", f"longest wait: {title}", longest, "s", GOAL_SECONDS, note=note)
 
 
-def _cases_by_server(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
+def _iter_cases_by_server(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
     """Yield server options with the cases to run on that server, which can depend on earlier cases."""
-    yield "--profile=kubernetes", _cel_cases(bench)
-    yield "--profile=kubernetes", _body_cases(bench)
+    yield "--profile=kubernetes", _iter_cel_cases(bench)
+    yield "--profile=kubernetes", _iter_body_cases(bench)
     for profile in ("kube32", "kubernetes"):
-        yield f"--profile={profile} --board=linux --max-object-bytes=9000000", _pod_cases(bench, profile)
-    yield "--profile=kubernetes --nodes=30", _cluster_cases(bench)
-    advance = Request("POST", ADVANCE, {"spec": {"duration": f"{bench.amount(3600)}s"}})
+        yield f"--profile={profile} --board=linux --max-object-bytes=9000000", _iter_pod_cases(bench, profile)
+    yield "--profile=kubernetes --nodes=30", _iter_cluster_cases(bench)
+    advance = Request("POST", ADVANCE, {"spec": {"duration": f"{bench.scale_count(3600)}s"}})
     yield "--clock=virtual --nodes=100", [("advancing 100 boards by an hour", [advance])]
 
 
-async def stalls(bench: Bench) -> list[Measurement]:
+async def measure_stalls(bench: Bench) -> list[Measurement]:
     """Measure another client's longest wait during each kind of expensive request."""
     results = []
-    for options, cases in _cases_by_server(bench):
+    for options, cases in _iter_cases_by_server(bench):
         async with (
-            bench.server(*options.split()) as server,
+            bench.run_server(*options.split()) as server,
             aiohttp.ClientSession(f"http://127.0.0.1:{server.port}") as session,
         ):
             results += [await _measure(server, session, *case) for case in cases]

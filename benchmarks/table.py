@@ -34,7 +34,7 @@ def format_cells(measurement: Measurement) -> tuple[str, ...]:
         measurement.title,
         format_value(measurement.value, measurement.unit),
         sign + format_value(measurement.goal, measurement.unit),
-        MARKS[measurement.goal_met],
+        MARKS[measurement.is_goal_met],
         format_value(measurement.baseline, measurement.unit),
         ratio,
         measurement.note,
@@ -50,7 +50,7 @@ def format_row(texts: Sequence[str], widths: Sequence[int]) -> str:
     return "| " + " | ".join(text.ljust(width) for text, width in zip(texts, widths, strict=True)) + " |"
 
 
-def table(measurements: Sequence[Measurement]) -> str:
+def format_table(measurements: Sequence[Measurement]) -> str:
     """Format the results as a Markdown table."""
     rows = [format_cells(measurement) for measurement in measurements]
     widths = [max(map(len, column)) for column in zip(HEADERS, *rows, strict=True)]
@@ -59,7 +59,7 @@ def table(measurements: Sequence[Measurement]) -> str:
 
 def to_json(measurements: Sequence[Measurement]) -> bytes:
     records = [
-        {**asdict(measurement), "goal_met": measurement.goal_met, "ratio": measurement.ratio}
+        {**asdict(measurement), "goal_met": measurement.is_goal_met, "ratio": measurement.ratio}
         for measurement in measurements
     ]
     return orjson.dumps(records, option=orjson.OPT_INDENT_2)

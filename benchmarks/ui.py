@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benchmarks.load import request, send_request
+from benchmarks.load import encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
 
@@ -58,7 +58,7 @@ def classify_processes(pid: int) -> dict[int, str]:
     return roles
 
 
-def cpu(pids: list[int]) -> float:
+def sum_cpu_seconds(pids: list[int]) -> float:
     """Return the total CPU seconds that the processes have used."""
     total = 0
     for pid in pids:
@@ -87,7 +87,7 @@ async def measure_updates(bench: Bench, server: Process, browser: Browser) -> li
         body = b'{"spec":{"unschedulable":%s}}' % (b"null" if number % 4 > 1 else b"true")
         path = f"/api/v1/nodes/{name}"
         started = time.time()
-        await send_request(server.port, request("PATCH", path, body, "application/merge-patch+json"))
+        await send_request(server.port, encode_request("PATCH", path, body, "application/merge-patch+json"))
         latencies.append(await asyncio.to_thread(browser.run, "return await window.seen") - 1000 * started)
     return latencies
 
@@ -96,18 +96,18 @@ async def measure_idle_cpu(bench: Bench, server: Process, kinds: dict[int, str])
     """Return the idle CPU usage in cores of the server, and of the browser processes by role."""
     groups = {kind: [pid for pid, role in kinds.items() if role == kind] for kind in sorted(set(kinds.values()))}
     seconds = 3.0 if bench.quick else IDLE_SECONDS
-    before, server_cpu = {kind: cpu(pids) for kind, pids in groups.items()}, server.cpu()
+    before, server_cpu = {kind: sum_cpu_seconds(pids) for kind, pids in groups.items()}, server.read_cpu_seconds()
     await asyncio.sleep(seconds)
-    usage = {kind: (cpu(pids) - before[kind]) / seconds for kind, pids in groups.items()}
-    return (server.cpu() - server_cpu) / seconds, usage
+    usage = {kind: (sum_cpu_seconds(pids) - before[kind]) / seconds for kind, pids in groups.items()}
+    return (server.read_cpu_seconds() - server_cpu) / seconds, usage
 
 
-async def page(bench: Bench) -> list[Measurement]:
+async def measure_ui(bench: Bench) -> list[Measurement]:
     """Run all web UI measurements."""
     from tests.support.browser import start_browser
 
     count = 20 if bench.quick else BOARDS
-    async with bench.server("--board", "esp32-s3", "--nodes", str(count)) as server:
+    async with bench.run_server("--board", "esp32-s3", "--nodes", str(count)) as server:
         await bench.settle(SETTLE_SECONDS)
         alone, _ = await measure_idle_cpu(bench, server, {})
         with tempfile.TemporaryDirectory() as folder, start_browser(Path(folder) / "profile", 1440, 1000) as browser:

@@ -11,14 +11,14 @@ MARK = b"~"
 
 
 class Watcher(asyncio.Protocol):
-    """One watch stream. `opened` is set when its headers arrive, and `cut` when its connection closes."""
+    """One watch stream. `opened` is set when its headers arrive, and `is_disconnected` when it closes."""
 
     def __init__(self, raw_request: bytes, group: WatcherGroup) -> None:
         self._request = raw_request
         self._group = group
         self._transport: asyncio.Transport | None = None
         self.opened = False
-        self.cut = False
+        self.is_disconnected = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)  # uvloop's transport is not a subclass
@@ -33,7 +33,7 @@ class Watcher(asyncio.Protocol):
             self._group.all_seen.set()
 
     def connection_lost(self, error: Exception | None) -> None:
-        self.cut = True
+        self.is_disconnected = True
         self._group.all_seen.set()
 
     def close(self) -> None:
@@ -77,12 +77,14 @@ class WatcherGroup:
     async def wait(self) -> None:
         """Wait for the expected events. Raise `RuntimeError` if a stream closes or the count is wrong."""
         await asyncio.wait_for(self.all_seen.wait(), 120.0)
-        if self.cut or self.marks != self.expected:
-            raise RuntimeError(f"{self.cut} streams were dropped, {self.marks} of {self.expected} events arrived")
+        if self.disconnected_count or self.marks != self.expected:
+            raise RuntimeError(
+                f"{self.disconnected_count} streams were dropped, {self.marks} of {self.expected} events arrived"
+            )
 
     @property
-    def cut(self) -> int:
-        return sum(watcher.cut for watcher in self.watchers)
+    def disconnected_count(self) -> int:
+        return sum(watcher.is_disconnected for watcher in self.watchers)
 
     def close(self) -> None:
         for watcher in self.watchers:

@@ -7,9 +7,17 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import count
 
-from benchmarks.bodies import CONFIG_MAPS, MERGE, PODS, config_map, create, create_nodes, pod
-from benchmarks.load import drive, request, send_request
-from benchmarks.measurement import Bench, Measurement, cost
+from benchmarks.bodies import (
+    CONFIG_MAPS,
+    MERGE,
+    PODS,
+    build_config_map,
+    build_pod,
+    encode_create_request,
+    generate_node_requests,
+)
+from benchmarks.load import drive, encode_request, send_request
+from benchmarks.measurement import Bench, Measurement, measure_cost
 from benchmarks.processes import Process
 from benchmarks.watchers import WatcherGroup
 
@@ -17,16 +25,16 @@ WATCHERS = 500
 DELIVERY_BUDGET = 0.05  # CPU milliseconds; less than evaluating 500 selectors would take
 
 
-async def deliver(
+async def measure_delivery(
     process: Process, group: WatcherGroup, writes: list[bytes], events_per_write: int, writers: int = 32
 ) -> tuple[float, float]:
     """Send writes and wait for all of their events. Return the CPU seconds and the elapsed seconds."""
     group.expect(len(writes) * events_per_write)
-    before, start = process.cpu(), time.perf_counter()
+    before, start = process.read_cpu_seconds(), time.perf_counter()
     await drive(process.port, writes, writers)
     await group.wait()
     seconds = time.perf_counter() - start
-    return process.cpu() - before, seconds
+    return process.read_cpu_seconds() - before, seconds
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +45,7 @@ class FanOutResult:
     rate: float
 
 
-async def fan_out(
+async def measure_fan_out(
     process: Process,
     build_writes: Callable[[], list[bytes]],
     watch: bytes,
@@ -48,10 +56,10 @@ async def fan_out(
     alone, watched, seconds = [], [], []
     for _ in range(runs):
         requests = build_writes()
-        alone.append((await cost(process, drive(process.port, requests, writers))).cpu)
+        alone.append((await measure_cost(process, drive(process.port, requests, writers))).cpu)
         group = WatcherGroup()
         await group.open(process.port, [watch] * WATCHERS)
-        used, elapsed = await deliver(process, group, build_writes(), WATCHERS, writers)
+        used, elapsed = await measure_delivery(process, group, build_writes(), WATCHERS, writers)
         group.close()
         watched.append(used)
         seconds.append(elapsed)
@@ -59,23 +67,25 @@ async def fan_out(
     return FanOutResult(1e6 * (min(watched) - min(alone)) / deliveries, deliveries / min(seconds))
 
 
-async def watch_all(bench: Bench) -> list[Measurement]:
+async def measure_unfiltered_watches(bench: Bench) -> list[Measurement]:
     """Measure 500 watchers of all ConfigMaps, with 32 concurrent writers and with one."""
-    events = bench.amount(400)
+    events = bench.scale_count(400)
     numbers = count()
 
-    def bodies() -> list[bytes]:
-        return [create(CONFIG_MAPS, config_map(f"map-{next(numbers)}")) for _ in range(events)]
+    def build_requests() -> list[bytes]:
+        return [encode_create_request(CONFIG_MAPS, build_config_map(f"map-{next(numbers)}")) for _ in range(events)]
 
-    async with bench.server() as server:
-        probe = await send_request(server.port, bodies()[0])
-        watch = request("GET", f"{CONFIG_MAPS}?watch=true&sendInitialEvents=false&resourceVersionMatch=NotOlderThan")
-        baseline_process = await bench.baseline()
-        emit, stream = request("POST", "/emit", probe), request("GET", "/stream")
+    async with bench.run_server() as server:
+        probe = await send_request(server.port, build_requests()[0])
+        watch = encode_request(
+            "GET", f"{CONFIG_MAPS}?watch=true&sendInitialEvents=false&resourceVersionMatch=NotOlderThan"
+        )
+        baseline_process = await bench.ensure_baseline()
+        emit, stream = encode_request("POST", "/emit", probe), encode_request("GET", "/stream")
         results = []
         for writers in (32, 1):
-            baseline = await fan_out(baseline_process, lambda: [emit] * events, stream, writers, bench.runs)
-            results.append((await fan_out(server, bodies, watch, writers, bench.runs), baseline))
+            baseline = await measure_fan_out(baseline_process, lambda: [emit] * events, stream, writers, bench.runs)
+            results.append((await measure_fan_out(server, build_requests, watch, writers, bench.runs), baseline))
     (many, many_baseline), (one, one_baseline) = results
     size = f"{len(probe) / 1000:.1f} KB per event"
     note = f"{size}; {many.rate:,.0f} deliveries/s, none dropped"
@@ -111,29 +121,29 @@ async def watch_all(bench: Bench) -> list[Measurement]:
     ]
 
 
-async def watch_node(bench: Bench) -> list[Measurement]:
+async def measure_per_node_watches(bench: Bench) -> list[Measurement]:
     """Measure the cost of a write that matches one of 500 per-node pod watches."""
-    writes = bench.amount(3000)
+    writes = bench.scale_count(3000)
     numbers = count()
 
-    def bodies() -> list[bytes]:
+    def build_requests() -> list[bytes]:
         marks = (next(numbers) for _ in range(writes))
         body = b'{"metadata":{"annotations":{"mark":"~%d"}}}'
-        return [request("PATCH", f"{PODS}/pod-{mark % WATCHERS}", body % mark, MERGE) for mark in marks]
+        return [encode_request("PATCH", f"{PODS}/pod-{mark % WATCHERS}", body % mark, MERGE) for mark in marks]
 
-    async with bench.server() as server:
-        await drive(server.port, create_nodes(WATCHERS), 8)
-        pods = (create(PODS, pod(f"pod-{n}", node=f"node-{n:04}")) for n in range(WATCHERS))
+    async with bench.run_server() as server:
+        await drive(server.port, generate_node_requests(WATCHERS), 8)
+        pods = (encode_create_request(PODS, build_pod(f"pod-{n}", node=f"node-{n:04}")) for n in range(WATCHERS))
         await drive(server.port, pods, 8)
-        await drive(server.port, bodies(), 32)
+        await drive(server.port, build_requests(), 32)
         alone, watched = [], []
         for _ in range(bench.runs):
-            alone.append((await cost(server, drive(server.port, bodies(), 32))).cpu)
-            revision = parse_resource_version(await send_request(server.port, request("GET", f"{PODS}?limit=1")))
+            alone.append((await measure_cost(server, drive(server.port, build_requests(), 32))).cpu)
+            revision = parse_resource_version(await send_request(server.port, encode_request("GET", f"{PODS}?limit=1")))
             path = f"{PODS}?watch=true&resourceVersion={revision}&fieldSelector=spec.nodeName%3Dnode-"
             group = WatcherGroup()
-            await group.open(server.port, [request("GET", f"{path}{number:04}") for number in range(WATCHERS)])
-            watched.append((await deliver(server, group, bodies(), 1))[0])
+            await group.open(server.port, [encode_request("GET", f"{path}{number:04}") for number in range(WATCHERS)])
+            watched.append((await measure_delivery(server, group, build_requests(), 1))[0])
             group.close()
     value, baseline = 1000 * min(watched) / writes, 1000 * min(alone) / writes
     title = "one write with 500 per-node pod watchers"

@@ -55,7 +55,7 @@ class AssumedSecretsController(Controller):
     name = "serviceaccount"
     watches = (PODS, ROLES, ROLE_BINDINGS)
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == PODS and (_get_account_name(obj) == "default" or "startTime" in (obj.get("status") or ())):
             return ()
         return (obj["metadata"]["namespace"],)
@@ -84,5 +84,5 @@ class AssumedSecretsController(Controller):
         if accounts := set(_iter_secret_creators(lister, namespace, (*bindings, *lister.list(CLUSTER_ROLE_BINDINGS)))):
             for job in lister.list(JOBS, namespace):
                 if _get_account_name(job["spec"]["template"]) in accounts:
-                    pods += lister.owned(PODS, job["metadata"]["uid"])
+                    pods += lister.list_owned(PODS, job["metadata"]["uid"])
         return pods

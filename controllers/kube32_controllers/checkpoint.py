@@ -27,7 +27,7 @@ from kube32_sim.client.runtime.controller import (
     Patch,
     ReconcileResult,
     Update,
-    object_reference,
+    build_object_reference,
 )
 from kube32_sim.scheduler.framework import Framework
 
@@ -44,7 +44,7 @@ class CheckpointController(Controller):
     def __init__(self, framework: Framework | None) -> None:
         self._framework = framework
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name = get_name(obj) if resource == CHECKPOINTS else get_annotations(obj).get(RESTORE_FROM)
         return (f"{obj['metadata']['namespace']}/{name}",) if name else ()
 
@@ -231,4 +231,4 @@ def _get_status_time(checkpoint: JsonObject, field: str) -> float:
 
 def _build_event(checkpoint: JsonObject, pod: JsonObject, reason: str, message: str) -> Emit:
     kind, text = "Warning" if reason.endswith("Failed") else "Normal", f"Checkpoint {get_name(checkpoint)}: {message}"
-    return Emit(object_reference("v1", "Pod", pod), kind, reason, text, COMPONENT)
+    return Emit(build_object_reference("v1", "Pod", pod), kind, reason, text, COMPONENT)

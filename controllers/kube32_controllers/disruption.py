@@ -21,7 +21,14 @@ from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM
 from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
-from kube32_sim.client.runtime.controller import Controller, Emit, Lister, ReconcileResult, Update, object_reference
+from kube32_sim.client.runtime.controller import (
+    Controller,
+    Emit,
+    Lister,
+    ReconcileResult,
+    Update,
+    build_object_reference,
+)
 
 COMPONENT = "controllermanager"
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
@@ -65,7 +72,7 @@ class UnknownScaleError(Exception):
 
 def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid, now: float) -> ReconcileResult:
     """Compute the status update and events for a budget, given the pods that it selects."""
-    reference = object_reference("policy/v1", "PodDisruptionBudget", budget)
+    reference = build_object_reference("policy/v1", "PodDisruptionBudget", budget)
     old = budget.get("status") or {}
     disrupted, requeue_at = build_disrupted_pod_map(pods, old.get("disruptedPods") or {}, now)
     events = [] if pods else [Emit(reference, "Normal", "NoPods", "No matching pods found", COMPONENT)]
@@ -205,7 +212,7 @@ class DisruptionController(Controller):
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == BUDGETS:
             return (f"{metadata['namespace']}/{metadata['name']}",)

@@ -36,7 +36,7 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     ReconcileResult,
     Update,
-    object_reference,
+    build_object_reference,
 )
 
 ENDPOINTS = Resource("", "v1", "endpoints")
@@ -100,7 +100,7 @@ class _ServiceEndpointCache:
 
 def _build_hints_event(service: JsonObject, family: str, state: str) -> Emit:
     event_type, suffix = ("Normal", "Enabled") if state == _HINTS_ENABLED else ("Warning", "Disabled")
-    reference, message = object_reference("v1", "Service", service), f"{state}, addressType: {family}"
+    reference, message = build_object_reference("v1", "Service", service), f"{state}, addressType: {family}"
     return Emit(reference, event_type, f"TopologyAwareHints{suffix}", message, "endpoint-slice-controller")
 
 
@@ -113,7 +113,7 @@ class EndpointsController(Controller):
     def __init__(self) -> None:
         self._selections: dict[str, dict[str, _ServiceEndpointCache]] = {}  # by namespace and name
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
         if resource == PODS:
             for service, selection in self._selections.get(namespace, {}).items():
@@ -172,7 +172,9 @@ class EndpointsController(Controller):
 
 
 def _list_owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonObject]:
-    return [obj for obj in lister.owned(SLICES, owner["metadata"]["uid"]) if get_labels(obj).get(MANAGED_BY) == manager]
+    return [
+        obj for obj in lister.list_owned(SLICES, owner["metadata"]["uid"]) if get_labels(obj).get(MANAGED_BY) == manager
+    ]
 
 
 def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:

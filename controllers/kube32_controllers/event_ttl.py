@@ -44,7 +44,7 @@ class EventTTLController(Controller):
         self._expiring: dict[str, dict[str, str]] = {}  # key -> Event name -> UID
         self._early_deadlines: dict[str, float] = {}  # for the keys of future-dated Events
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         key, name = self._build_expiry_key(obj), obj["metadata"]["name"]
         events = self._expiring.setdefault(key, {})
         current = lister.get(EVENTS, obj["metadata"].get("namespace", ""), name)

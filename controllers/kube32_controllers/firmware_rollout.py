@@ -18,7 +18,7 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    object_reference,
+    build_object_reference,
 )
 
 COMPONENT = "firmware-controller"
@@ -37,7 +37,7 @@ class FirmwareRolloutController(Controller):
         self._digests: dict[str, str] = {}  # by UID, of the rollouts at the last reconciliation
         self._started_at: dict[tuple[str, str], float] = {}  # for the current rollout UID and node
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         relevant = resource == FIRMWARE_ROLLOUTS or any(map(is_rollout_active, lister.list(FIRMWARE_ROLLOUTS)))
         return ("rollouts",) if relevant else ()
 
@@ -97,7 +97,10 @@ class FirmwareRolloutController(Controller):
         if failed:  # The failure is from an earlier rollout. The node clears it when its target is removed.
             actions = (_build_firmware_target_patch(node, None),)
         elif annotations.get(kube32.FIRMWARE_TARGET) != digest:
-            reference, text = object_reference("v1", "Node", node), f"Updating the firmware to image {digest[:12]}"
+            reference, text = (
+                build_object_reference("v1", "Node", node),
+                f"Updating the firmware to image {digest[:12]}",
+            )
             actions = (
                 _build_firmware_target_patch(node, digest),
                 Emit(reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT),
@@ -132,6 +135,6 @@ def _build_completion_actions(rollout: JsonObject, phase: str, message: str, **s
 
 
 def _build_event(rollout: JsonObject, outcome: str, message: str) -> Emit:
-    reference = object_reference(kube32.API_VERSION, "FirmwareRollout", rollout)
+    reference = build_object_reference(kube32.API_VERSION, "FirmwareRollout", rollout)
     kind = "Warning" if outcome == "Failed" else "Normal"
     return Emit(reference, kind, f"FirmwareRollout{outcome}", message, COMPONENT)

@@ -30,7 +30,7 @@ from kube32_sim.client.runtime.controller import (
     Patch,
     ReconcileResult,
     SweepingController,
-    object_reference,
+    build_object_reference,
 )
 from kube32_sim.client.runtime.lister import Store
 from kube32_sim.storage.interface import ObjectRevision
@@ -85,18 +85,18 @@ class GarbageCollector(SweepingController):
         self._absent_owners: dict[str, tuple[str, str]] = {}
         """The (group, name) of deleted owners by UID, so that they are recognized after their CRD is deleted too."""
         self._prune_threshold = PRUNE_THRESHOLD
-        self.source = AllResourcesSource(store, self.keys_for_event, self.initial_keys())
+        self.source = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         return self.source.drain()
 
-    def initial_keys(self) -> Iterator[str]:
+    def iter_initial_keys(self) -> Iterator[str]:
         """Yield the UIDs of existing objects that need to be checked at startup."""
         for group_resource in self._store.group_resources():
             for stored in self._store.list(group_resource):
                 yield from self._iter_affected_keys(stored)
 
-    def keys_for_event(self, event: Any) -> Iterator[str]:
+    def map_event_to_keys(self, event: Any) -> Iterator[str]:
         """Yield the UIDs to reconcile after a store event. This runs on every write and must be cheap."""
         stored, previous = event.stored, event.previous
         if event.type == "DELETED":
@@ -146,9 +146,9 @@ class GarbageCollector(SweepingController):
             return ReconcileResult(tuple(self._attempt_to_delete(stored, resource_type)))
         pending_finalizers = get_finalizers(stored.object())
         if ORPHAN in pending_finalizers:
-            return _limit_batch(self._orphan_dependents(stored, resource_type), now)
+            return _limit_batch(self._plan_orphaning(stored, resource_type), now)
         if FOREGROUND in pending_finalizers:
-            return _limit_batch(self._delete_dependents(stored, resource_type), now)
+            return _limit_batch(self._plan_foreground_deletion(stored, resource_type), now)
         return ReconcileResult()
 
     def _find_resource_type(self, stored: ObjectRevision) -> ResourceType | None:
@@ -159,7 +159,7 @@ class GarbageCollector(SweepingController):
         except KeyError:
             return None  # its CustomResourceDefinition was just deleted
 
-    def _orphan_dependents(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
+    def _plan_orphaning(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
         """Yield patches that remove the object from its dependents' owner references.
 
         If the object has no dependents left, yield a patch that removes its orphan finalizer instead.
@@ -172,7 +172,7 @@ class GarbageCollector(SweepingController):
         if not dependents:
             yield _build_remove_finalizer_patch(stored, resource_type, ORPHAN)
 
-    def _delete_dependents(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
+    def _plan_foreground_deletion(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
         blocking = False
         for dependent in self._store.by_owner(stored.uid):
             dependent_type = self._find_resource_type(dependent)
@@ -306,7 +306,7 @@ def _build_remove_finalizer_patch(stored: ObjectRevision, resource_type: Resourc
 
 
 def _build_invalid_namespace_event(stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject) -> Emit:
-    reference = object_reference(resource_type.api_version, resource_type.kind, stored.object())
+    reference = build_object_reference(resource_type.api_version, resource_type.kind, stored.object())
     identity = f"{owner['apiVersion']}/{owner['kind']}, namespace: {stored.namespace}, name: {owner['name']}"
     message = f'ownerRef [{identity}, uid: {owner["uid"]}] does not exist in namespace "{stored.namespace}"'
     return Emit(reference, "Warning", "OwnerRefInvalidNamespace", message, COMPONENT)

@@ -19,7 +19,7 @@ class IngressController(Controller):
     name = "ingress"
     watches = (INGRESSES, NODES)
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES and not _is_control_plane(obj):
             return ()
         ingresses = lister.list(INGRESSES) if resource == NODES else (obj,)

@@ -9,7 +9,14 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.ip_validation import parse_ip
 from kube32_sim.client import SERVICES, Resource
-from kube32_sim.client.runtime.controller import Controller, Emit, Lister, ReconcileResult, Update, object_reference
+from kube32_sim.client.runtime.controller import (
+    Controller,
+    Emit,
+    Lister,
+    ReconcileResult,
+    Update,
+    build_object_reference,
+)
 
 NETWORK = IPv4Network("198.18.0.0/15")  # reserved for testing by RFC 2544
 
@@ -32,7 +39,7 @@ class LoadBalancerController(Controller):
     name = "service-lb"
     watches = (SERVICES,)
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return (f"{obj['metadata']['namespace']}/{obj['metadata']['name']}",) if _needs_address(obj) else ()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -44,6 +51,6 @@ class LoadBalancerController(Controller):
         requested = parse_ip(service["spec"].get("loadBalancerIP", ""))
         address = requested or next(host for host in NETWORK.hosts() if str(host) not in used)
         status = {**service.get("status", {}), "loadBalancer": {"ingress": [{"ip": str(address), "ipMode": "VIP"}]}}
-        reference = object_reference("v1", "Service", service)
+        reference = build_object_reference("v1", "Service", service)
         event = Emit(reference, "Normal", "EnsuredLoadBalancer", "Ensured load balancer", "service-controller")
         return ReconcileResult((Update(SERVICES, namespace, {**service, "status": status}, "status"), event))

@@ -24,7 +24,7 @@ class MetricsApiServiceController(Controller):
     name = "horizontalpodautoscaling"
     watches = (API_SERVICES,)
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return (METRICS_API,) if get_name(obj) == METRICS_API else ()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:

@@ -41,7 +41,7 @@ class RemainingObjects:
     omitted: int = 0
 
     @property
-    def title(self) -> str:
+    def type_name(self) -> str:
         """The type's name in condition messages, such as `pods.` or `deployments.apps`."""
         return f"{self.resource_type.plural}.{self.resource_type.group}"
 
@@ -79,7 +79,7 @@ def _build_finalize_update(namespace: JsonObject) -> Update:
 
 
 def _describe_remaining_content(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
-    parts = (f"{kind.title} has {len(kind.objects) + kind.omitted} resource instances" for kind in content)
+    parts = (f"{kind.type_name} has {len(kind.objects) + kind.omitted} resource instances" for kind in content)
     return "True", "SomeResourcesRemain", f"Some resources are remaining: {', '.join(parts)}"
 
 
@@ -158,14 +158,14 @@ class NamespaceController(SweepingController):
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
-        self.source = AllResourcesSource(store, self.keys_for_event, self.initial_keys())
+        self.source = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
 
-    def initial_keys(self) -> Iterator[str]:
+    def iter_initial_keys(self) -> Iterator[str]:
         for stored in self._store.list(NAMESPACE_RESOURCE):
             if stored.deleting:
                 yield stored.name
 
-    def keys_for_event(self, event: Event) -> Iterable[str]:
+    def map_event_to_keys(self, event: Event) -> Iterable[str]:
         """Return a tuple with the name of the terminating namespace to reconcile after a store event, or ()."""
         stored = event.stored
         if stored.group_resource == NAMESPACE_RESOURCE:

@@ -27,7 +27,7 @@ REASON, MESSAGE = "DeletionByPodGC", "PodGC: node no longer exists"
 _Rank = tuple[bool, float, str, str]
 
 
-def gc_orphaned(pods: Iterable[JsonObject], missing_since: float, now: float) -> ReconcileResult:
+def plan_orphaned_pod_cleanup(pods: Iterable[JsonObject], missing_since: float, now: float) -> ReconcileResult:
     """Return the actions that fail and delete the pods of a node that no longer exists.
 
     Until the node has been missing for `QUARANTINE_SECONDS`, the result only requests a requeue.
@@ -69,14 +69,14 @@ def _build_force_deletion(pod: JsonObject, reason: str, message: str, trigger: O
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause)
 
 
-def gc_unscheduled_terminating(pod: JsonObject | None) -> ReconcileResult:
+def plan_unscheduled_pod_cleanup(pod: JsonObject | None) -> ReconcileResult:
     """Return a result that force-deletes the pod if it is terminating, unscheduled and not yet force-deleted."""
     if pod is None or not is_terminating(pod) or _is_force_deleted(pod) or pod["spec"].get("nodeName"):
         return ReconcileResult()
     return ReconcileResult((_build_force_deletion(pod, "NeverBound", "the pod was terminating and had no node"),))
 
 
-def gc_terminated(excess: Iterable[JsonObject], threshold: int) -> ReconcileResult:
+def plan_terminated_pod_cleanup(excess: Iterable[JsonObject], threshold: int) -> ReconcileResult:
     """Return a result that force-deletes the pods in `excess`. `threshold` is used only in the cause's message."""
     reason = f"the pod has finished, and the cluster has more than {threshold} finished pods"
     return ReconcileResult(tuple(_build_force_deletion(pod, "TooManyEnded", reason) for pod in excess))
@@ -99,7 +99,7 @@ class PodGarbageCollector(Controller):
         self._missing_since: dict[str, float] = {}  # by node name
         self._finished: dict[tuple[str, str], _Rank] = {}  # by namespace and name; omits terminating pods
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == NODES:
             return (f"node/{metadata['name']}",)
@@ -134,15 +134,15 @@ class PodGarbageCollector(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         kind, _, rest = key.partition("/")
         if kind == "finished":
-            return gc_terminated(self._iter_excess_pods(lister), self._terminated_threshold)
+            return plan_terminated_pod_cleanup(self._iter_excess_pods(lister), self._terminated_threshold)
         if kind == "pod":
             namespace, _, name = rest.partition("/")
-            return gc_unscheduled_terminating(lister.get(PODS, namespace, name))
+            return plan_unscheduled_pod_cleanup(lister.get(PODS, namespace, name))
         if lister.exists(NODES, "", rest):
             self._missing_since.pop(rest, None)
             return ReconcileResult()
         since = self._missing_since[rest] = min(now, self._missing_since.get(rest, now))  # the clock can go back
-        result = gc_orphaned(lister.by_field(PODS, "spec.nodeName", rest), since, now)
+        result = plan_orphaned_pod_cleanup(lister.list_by_field(PODS, "spec.nodeName", rest), since, now)
         if result == ReconcileResult():
             self._missing_since.pop(rest, None)
         return result

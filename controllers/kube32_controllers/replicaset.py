@@ -26,7 +26,7 @@ from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating, ready_condition
 from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS
-from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, object_reference
+from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, build_object_reference
 
 REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
@@ -71,7 +71,7 @@ class ReplicaSetController(AdoptingController):
         return ReconcileResult(tuple(actions), find_earliest_after(now, due))
 
     def _plan_pod_creations(self, owner: JsonObject, active: int, count: int) -> list[Action]:
-        metadata, reference = owner["metadata"], object_reference(self.api_version, self.kind, owner)
+        metadata, reference = owner["metadata"], build_object_reference(self.api_version, self.kind, owner)
         status = owner.get("status", {})
         scaled = metadata.get("generation") != status.get("observedGeneration")
         next_burst = active >= status.get("replicas", 0) + BURST
@@ -81,11 +81,14 @@ class ReplicaSetController(AdoptingController):
         return [build_pod_creation(pod, reference, self.component, emit_success=True, cause=cause) for pod in pods]
 
     def _plan_pod_deletions(self, owner: JsonObject, active: int, pods: Iterable[JsonObject]) -> list[Action]:
-        reference = object_reference(self.api_version, self.kind, owner)
+        reference = build_object_reference(self.api_version, self.kind, owner)
         cause = self._build_cause(owner, "ScaledDown", active)
         failed = Emit(reference, "Warning", "FailedDelete", "Error deleting: {error}", self.component)
         deletions = (build_pod_deletion_with_event(pod, reference, self.component, cause) for pod in pods)
-        return [replace(delete, continue_on_error=True, succeeded=event, failed=failed) for delete, event in deletions]
+        return [
+            replace(delete, continue_on_error=True, success_event=event, failure_event=failed)
+            for delete, event in deletions
+        ]
 
     def _build_cause(self, owner: JsonObject, reason: str, active: int) -> Cause:
         name, desired = owner["metadata"]["name"], owner["spec"]["replicas"]
@@ -98,7 +101,7 @@ class ReplicaSetController(AdoptingController):
         The pods of `owner` itself are included. Return [] if `owner` has no controller.
         """
         parent = get_controller_of(owner)
-        siblings = lister.owned(self.resource, parent["uid"]) if parent else ()
+        siblings = lister.list_owned(self.resource, parent["uid"]) if parent else ()
         return _filter_active(pod for sibling in siblings for pod in self.list_controlled(sibling, lister))
 
     def _count_pods(

@@ -65,12 +65,12 @@ class ResourceQuotaController(SweepingController):
         self._table = table
         self._quotas: dict[str, dict[str, JsonObject]] = {}  # by namespace and name
         initial = [self._cache_quota(stored) for stored in store.list(QUOTA_RESOURCE)]
-        self.source = AllResourcesSource(store, self.keys_for_event, initial)
+        self.source = AllResourcesSource(store, self.map_event_to_keys, initial)
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         return self.source.drain()
 
-    def keys_for_event(self, event: Any) -> Iterator[str]:
+    def map_event_to_keys(self, event: Any) -> Iterator[str]:
         """Yield the keys of the quotas that a store event affects."""
         stored = event.stored
         if stored.group_resource == QUOTA_RESOURCE:

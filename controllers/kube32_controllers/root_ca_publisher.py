@@ -22,7 +22,7 @@ class RootCAPublisher(Controller):
     def __init__(self, ca: str) -> None:
         self._data = {"ca.crt": ca}
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == NAMESPACES:
             return (metadata["name"],)

@@ -28,7 +28,7 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     SweepingController,
     Update,
-    object_reference,
+    build_object_reference,
 )
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key, get_scheduled_condition, needs_scheduling
 from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE, Decision, PluginSet
@@ -45,7 +45,7 @@ BATCH_SIZE = 64  # pods to evaluate before yielding to the event loop
 Attempt = tuple[str, int | None]  # (pod UID, generation)
 
 
-class Store(Protocol):
+class ListableStore(Protocol):
     """The store method that the scheduler needs to load its cache."""
 
     def list(self, group_resource: tuple[str, str], namespace: str = "") -> Sequence[Any]: ...
@@ -54,11 +54,11 @@ class Store(Protocol):
 def build_scheduled_event(pod: JsonObject, node: str) -> Emit:
     metadata = pod["metadata"]
     message = f"Successfully assigned {metadata.get('namespace', '')}/{metadata['name']} to {node}"
-    return Emit(object_reference("v1", "Pod", pod), "Normal", "Scheduled", message, COMPONENT)
+    return Emit(build_object_reference("v1", "Pod", pod), "Normal", "Scheduled", message, COMPONENT)
 
 
 def build_failed_scheduling_event(pod: JsonObject, message: str) -> Emit:
-    return Emit(object_reference("v1", "Pod", pod), "Warning", "FailedScheduling", message, COMPONENT)
+    return Emit(build_object_reference("v1", "Pod", pod), "Warning", "FailedScheduling", message, COMPONENT)
 
 
 def build_creation_events(pod: JsonObject) -> list[Emit]:
@@ -110,7 +110,7 @@ def build_bind_actions(
         build_scheduled_event(pod, node),
         Cause(COMPONENT, "Scheduled", placement=placement or Placement(node)),
     )
-    bind = Create(PODS, namespace, binding, succeeded=event, subresource="binding", name=name, cause=cause)
+    bind = Create(PODS, namespace, binding, success_event=event, subresource="binding", name=name, cause=cause)
     cleared = dict.fromkeys(("reason", "message") if status.get("reason") or status.get("message") else ())
     if reset and any(condition.get("type") != "PodScheduled" for condition in status.get("conditions") or ()):
         cleared["conditions"] = None
@@ -163,7 +163,7 @@ class Scheduler(SweepingController):
         self._has_backlog = False
         self._known_nodes: set[str] = set()
 
-    def load(self, store: Store) -> None:
+    def load(self, store: ListableStore) -> None:
         """Load the stored nodes and pods into the cache.
 
         The caller must subscribe `cache.observe` to the store before its next `await`, or the cache may miss writes.
@@ -200,7 +200,7 @@ class Scheduler(SweepingController):
             return "the node does not exist"
         return self.framework.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node]
 
-    def node_results(self, pod: JsonObject) -> dict[str, str]:
+    def explain_by_node(self, pod: JsonObject) -> dict[str, str]:
         """Return a dict that maps each node name, in sorted order, to the reason why the pod does not fit on that node.
 
         The reason is "" if the pod fits.
@@ -222,21 +222,27 @@ class Scheduler(SweepingController):
         """
         waiting = sorted(self.cache.waiting.values(), key=lambda pod: pod.order)
         self._attempt_counts = {
-            pod.attempt: self._attempt_counts[pod.attempt] for pod in waiting if pod.attempt in self._attempt_counts
+            pod.attempt_key: self._attempt_counts[pod.attempt_key]
+            for pod in waiting
+            if pod.attempt_key in self._attempt_counts
         }
         unchanged, self._last_sweep_position = self.cache.position == self._last_sweep_position, self.cache.position
         rejected = []
         for count, pod in enumerate(waiting, 1):
             if count % BATCH_SIZE == 0:
                 yield None
-            if unchanged and pod.attempt in self._attempt_counts and self.cache.position == self._last_sweep_position:
+            if (
+                unchanged
+                and pod.attempt_key in self._attempt_counts
+                and self.cache.position == self._last_sweep_position
+            ):
                 continue
             if self.cache.waiting.get(pod.key) is not pod:
                 continue
             decision = self.framework.schedule(pod)
             if decision.node is not None or decision.nominated:
                 yield pod.key
-            elif pod.attempt not in self._attempt_counts or decision.message != pod.message:
+            elif pod.attempt_key not in self._attempt_counts or decision.message != pod.message:
                 rejected.append(pod)
         yield from self._select_next_rejected_batch(rejected)
         if self.framework.plugins.reclaims_pods:
@@ -247,9 +253,9 @@ class Scheduler(SweepingController):
 
         The previous pass's nodes are checked too, because the cache omits finished pods.
         """
-        previous, self._known_nodes = self._known_nodes, self.cache.referenced_nodes()
+        previous, self._known_nodes = self._known_nodes, self.cache.collect_referenced_nodes()
         missing = sorted((previous | self._known_nodes).difference(self.cache.table.nodes))
-        return [get_pod_key(pod) for node in missing for pod in lister.by_field(PODS, "spec.nodeName", node)]
+        return [get_pod_key(pod) for node in missing for pod in lister.list_by_field(PODS, "spec.nodeName", node)]
 
     def _unbind_if_node_is_missing(self, pod: JsonObject, now: str) -> tuple[Action, ...]:
         """Return the actions that unbind a pod from a missing node and mark the pod as unschedulable.
@@ -296,7 +302,7 @@ class Scheduler(SweepingController):
                 pod, decision.node, self.framework.describe(decision), self.framework.plugins.reclaims_pods
             )
             return ReconcileResult((*self._reserve_volumes(namespace, decision), *bind))
-        tries = self._attempt_counts[record.attempt] = self._attempt_counts.get(record.attempt, 0) + 1
+        tries = self._attempt_counts[record.attempt_key] = self._attempt_counts.get(record.attempt_key, 0) + 1
         requeue_at = now + get_retry_period(tries, len(self.cache.waiting), self._retry_interval)
         if self._has_backlog and record.order == self._last_reported:
             requeue_at = now + self._interval
@@ -310,9 +316,9 @@ class Scheduler(SweepingController):
         """
         for name, volume in decision.volumes:
             if volume:
-                claim = self.cache.objects("PersistentVolumeClaim", namespace)[name]
-                spec = {"claimRef": object_reference("v1", "PersistentVolumeClaim", claim)}
-                reserved = self.cache.objects("PersistentVolume")[volume]["spec"].get("claimRef")
+                claim = self.cache.get_objects("PersistentVolumeClaim", namespace)[name]
+                spec = {"claimRef": build_object_reference("v1", "PersistentVolumeClaim", claim)}
+                reserved = self.cache.get_objects("PersistentVolume")[volume]["spec"].get("claimRef")
                 metadata = {} if reserved else {"annotations": {BOUND_BY_CONTROLLER: "yes"}}
                 yield Patch(VOLUMES, "", volume, {"metadata": metadata, "spec": spec})
             else:
@@ -360,7 +366,7 @@ def _plan_preemption(victim: JsonObject, preemptor: JsonObject, node: str, now: 
     return (
         replace(_build_status_update(victim, with_condition(status, target)), cause=cause),
         Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause),
-        Emit(object_reference("v1", "Pod", victim), "Normal", "Preempted", message, COMPONENT),
+        Emit(build_object_reference("v1", "Pod", victim), "Normal", "Preempted", message, COMPONENT),
     )
 
 

@@ -28,7 +28,7 @@ class ServiceAccountController(Controller):
     name = "serviceaccount"
     watches = (NAMESPACES, SERVICE_ACCOUNTS)
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == NAMESPACES:
             return (metadata["name"],)
@@ -91,7 +91,7 @@ class ServiceAccountTokenController(Controller):
         self._ca = ca
         self._key = key
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == SECRETS:
             return (f"{metadata['namespace']}/{metadata['name']}",) if obj.get("type") == TOKEN_SECRET_TYPE else ()

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import ceil
 
-from kube32_controllers.node_lifecycle.controller import ready_condition
+from kube32_controllers.node_lifecycle.controller import get_ready_condition
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
@@ -68,7 +68,7 @@ def _sum_cpu_by_zone(nodes: Iterable[JsonObject]) -> Counter[str]:
     for node in nodes:
         labels = get_labels(node)
         is_worker = labels.keys().isdisjoint((CONTROL_PLANE_LABEL, "node-role.kubernetes.io/master"))
-        if is_worker and ready_condition(node).get("status") == "True":
+        if is_worker and get_ready_condition(node).get("status") == "True":
             cpu = quantity.parse(node["status"].get("allocatable", {}).get("cpu", "0")).nanos
             if not cpu or not labels.get(ZONE_LABEL):
                 return Counter()

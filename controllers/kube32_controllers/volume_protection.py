@@ -141,7 +141,7 @@ class VolumeProtectionController(Controller):
     def __init__(self) -> None:
         self._pods = PodsByClaim()
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == PODS:
             self._pods.observe(obj, lister)

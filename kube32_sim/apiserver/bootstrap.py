@@ -356,7 +356,7 @@ async def ensure_default_roles(registry: Registry) -> None:
         obj = {**item.obj, "metadata": metadata}
         cached = _MANAGED_FIELDS_CACHE.entries.get((item.plural, request.key))
         if cached is None:
-            pipeline.fields.create(pipeline.manager_info(request), obj)
+            pipeline.fields.create(pipeline.build_manager_info(request), obj)
         else:
             metadata["managedFields"] = [{**cached, "time": now}]
         if use_cache and cached is None:

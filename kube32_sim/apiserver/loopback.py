@@ -37,7 +37,7 @@ from kube32_sim.storage.objects import Heartbeat, StoredObject
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
 
 
-class AdmittedHeartbeatWriter:
+class AdmissionAwareHeartbeatWriter:
     """A `HeartbeatWriter` that declines writes matched by a webhook or policy, so that they go through admission."""
 
     __slots__ = ("_dynamic", "_resource_type", "_writer", "revision")
@@ -49,7 +49,7 @@ class AdmittedHeartbeatWriter:
         self.revision = writer.revision
 
     def beat(self, timestamp: str) -> bool:
-        if self._dynamic.active:
+        if self._dynamic.is_active:
             subresource = "status" if self._resource_type.subresource("status") is not None else ""
             if self._dynamic.handles(self._resource_type, subresource, UPDATE):
                 return False
@@ -133,7 +133,7 @@ class LocalClient(HeartbeatClient):
     def _convert_write_result(self, resource_type: ResourceType, result: WriteResult) -> JsonObject:
         if result.stored is not None:
             return self._convert_stored_object(resource_type, result.stored)
-        return self._to_version(resource_type, orjson.loads(orjson.dumps(result.object())))
+        return self._to_version(resource_type, orjson.loads(orjson.dumps(result.get_object())))
 
     @staticmethod
     def _decode(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
@@ -172,7 +172,7 @@ class LocalClient(HeartbeatClient):
         await self._registry.ensure_fresh(resource_type)
         selection = _parse_selection(resource_type, namespace, label_selector, field_selector)
         if not resource_type.stored:
-            page = await self._registry.virtual.page(resource_type, selection)
+            page = await self._registry.virtual.list_page(resource_type, selection)
         else:
             revision = parse_resource_version(at)
             await self._wait_for_revision(revision)
@@ -229,7 +229,7 @@ class LocalClient(HeartbeatClient):
             error_event = WatchEvent("ERROR", errors.resource_version_too_old(error.requested, error.oldest).status())
         watcher.go_live()
 
-        async def events() -> AsyncIterator[WatchEvent]:
+        async def iter_events() -> AsyncIterator[WatchEvent]:
             if error_event is not None:
                 yield error_event
                 return
@@ -249,7 +249,7 @@ class LocalClient(HeartbeatClient):
                 await signal.wait()
 
         try:
-            yield events()
+            yield iter_events()
         finally:
             watcher.stop()
 
@@ -310,7 +310,9 @@ class LocalClient(HeartbeatClient):
         if entries and entries[-1]["manager"] != self._field_manager:
             return None  # another manager wrote last, so managedFields must be reordered
         writer = registry.store.heartbeat_writer(resource_type.group_resource, request.key, int(version), heartbeat)
-        return None if writer is None else AdmittedHeartbeatWriter(writer, resource_type, registry.dynamic_admission)
+        return (
+            None if writer is None else AdmissionAwareHeartbeatWriter(writer, resource_type, registry.dynamic_admission)
+        )
 
     async def patch(
         self,
@@ -353,5 +355,5 @@ class LocalClient(HeartbeatClient):
         backend = self._registry if resource_type.stored else self._registry.virtual
         result = await backend.delete(self._build_request(resource_type, namespace, name), delete_options)
         if result.removed and not resource_type.strategy.returns_deleted:
-            return build_success_status(resource_type, name, result.object())
+            return build_success_status(resource_type, name, result.get_object())
         return self._convert_write_result(resource_type, result)

@@ -27,7 +27,7 @@ def show_progress_bar(total: int, description: str, delay: float = 0.5) -> Itera
     Yields:
         A function that advances the bar by a number of steps.
     """
-    if total < 2 or not stderr_is_tty():
+    if total < 2 or not is_stderr_tty():
         yield lambda steps: None
         return
     progress = _create_progress()
@@ -67,7 +67,7 @@ def show_percent_bar(description: str) -> Iterator[Callable[[int, int], None]]:
         yield update
 
 
-def stderr_is_tty() -> bool:
+def is_stderr_tty() -> bool:
     """Return whether stderr is a terminal."""
     return sys.stderr is not None and sys.stderr.isatty()
 

@@ -19,11 +19,11 @@ _SPACE = re.compile(r"\s*")
 
 
 class Document(NamedTuple):
-    """A parsed document with its duplicate-key warnings. If parsing failed, `problem` holds the error."""
+    """A parsed document with its duplicate-key warnings. If parsing failed, `error_message` holds the error."""
 
     value: Any
     warnings: tuple[str, ...] = ()
-    problem: str = ""
+    error_message: str = ""
 
 
 def parse_documents(data: bytes) -> Iterator[Document]:
@@ -37,7 +37,7 @@ def parse_documents(data: bytes) -> Iterator[Document]:
         return
     for line, part in _split_yaml_stream(data):
         document = _parse_yaml_document(part, line)
-        if document.value is not None or document.problem:
+        if document.value is not None or document.error_message:
             yield document
 
 
@@ -108,7 +108,7 @@ def _parse_yaml_document(part: bytes, line: int) -> Document:
     try:
         value, repeated = yamltext.loads(part)
     except yamltext.YamlError as error:
-        return Document(None, problem=_offset_line_numbers(str(error), line))
+        return Document(None, error_message=_offset_line_numbers(str(error), line))
     return Document(value, tuple(_format_duplicate_warning(_offset_line_numbers(text, line)) for text in repeated))
 
 

@@ -64,7 +64,7 @@ class Manifest:
         return str(metadata.get("name") or metadata["generateName"])
 
     @property
-    def title(self) -> str:
+    def display_name(self) -> str:
         """The object's label in messages, such as `app.yaml, document 2 (Deployment web)`."""
         return f"{self.source} ({self.kind} {self.name})"
 
@@ -154,8 +154,8 @@ class _ManifestReader:
     def _add_documents(self, display_name: str, data: bytes) -> None:
         for number, document in enumerate(parse_documents(data), 1):
             source = f"{display_name}, document {number}"
-            if document.problem:
-                self.problems.append(f"{source}: {document.problem}")
+            if document.error_message:
+                self.problems.append(f"{source}: {document.error_message}")
             else:
                 self.add_value(document.value, source, document.warnings)
 
@@ -266,8 +266,8 @@ def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
 
 def _load_text(text: str | Path) -> Iterator[JsonObject]:
     for number, document in enumerate(parse_documents(str(text).encode()), 1):
-        if document.problem:
-            raise ValueError(f"document {number}: {document.problem}")
+        if document.error_message:
+            raise ValueError(f"document {number}: {document.error_message}")
         if not isinstance(document.value, dict):
             raise ValueError(f"document {number} is not an object")
         yield from _flatten(document.value)

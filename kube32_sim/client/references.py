@@ -26,7 +26,7 @@ class Reference(NamedTuple):
         return Resource(self.resource_type.group, self.resource_type.version, self.resource_type.plural)
 
     @property
-    def text(self) -> str:
+    def display_name(self) -> str:
         """The reference as shown in messages, such as `deployment/web in default`."""
         kind = f"{self.resource_type.singular}/{self.name}" if self.name else self.resource_type.plural
         if not self.resource_type.namespaced:

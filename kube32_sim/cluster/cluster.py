@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient
-from kube32_sim.apiserver.admission.webhook.dispatcher import Dispatcher
+from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
 from kube32_sim.apiserver.bootstrap import (
@@ -82,10 +82,10 @@ from kube32_sim.cluster.wiring import (
     load_faults,
     register_metrics_api,
     register_virtual_resources,
-    with_faults,
+    wrap_with_faults,
 )
 from kube32_sim.features.replay.buffer import RecordingBuffer
-from kube32_sim.features.strict.warnings import with_warnings
+from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import ServeOptions, parse_webhook_routes
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -281,7 +281,7 @@ class Cluster:
         registry = self.registry
         client = WebhookClient(registry.lookup, parse_webhook_routes(self.options.webhook_routes))
         registry.webhook_client = client
-        webhooks = Dispatcher(
+        webhooks = StoreWebhookDispatcher(
             table,
             self.store,
             registry.lookup,
@@ -314,11 +314,11 @@ class Cluster:
         self._tls_context = context
         rejections = RejectionCounter() if fork_state is None else fork_state.handler.rejections
         request_metrics, inflight = RequestMetrics(), InflightLimiter(options.limits)
-        sources = self._is_leader, rejections.counts, inflight.counts
+        sources = self._is_leader, rejections.counts, inflight.count_requests
         metrics = MetricsCollector(self.store, broadcaster, self.clock, request_metrics, self._metrics, *sources)
         computed = COMPUTED_RESOURCES if self.profile.api.computed_endpoints else ()
         crds, health_error = StoreCRDSource(self.store), lambda: self.store.health_error
-        parts = self.registry.table, metrics.text, lambda: self._ready, crds, computed, health_error
+        parts = self.registry.table, metrics.render_text, lambda: self._ready, crds, computed, health_error
         non_resource_handler = NonResourceHandler(*parts, liveness_error=lambda: self.store.connection_error)
         tokens = BearerTokenAuthenticator(
             self._users_by_token, self.clock.now, self.registry.lookup, self.registry.signing_key
@@ -335,8 +335,8 @@ class Cluster:
             request_metrics,
             inflight,
             middleware=[
-                partial(with_faults, self.faults),
-                *([partial(with_warnings, self.registry.blobs)] if self.profile.api.warn_about_boards else []),
+                partial(wrap_with_faults, self.faults),
+                *([partial(wrap_with_warnings, self.registry.blobs)] if self.profile.api.warn_about_boards else []),
             ],
             request_filter=self._enable_strict_mode(non_resource_handler) if self.profile.api.strict else None,
             audit=RecordingSink(self._recording_buffer, self.registry),
@@ -398,7 +398,7 @@ class Cluster:
             kubelets = LocalKubelets(
                 options, self.profile, self.store, self.client, self.clock, self.ids, resume=is_fork
             )
-            return ControllerManager(*parts, ca, key, self._metrics, kubelets.next_renewal_time), kubelets
+            return ControllerManager(*parts, ca, key, self._metrics, kubelets.get_next_renewal_time), kubelets
 
         if options.leader_election_enabled:
             parts = self.store, self.client, self.clock, self.ids, self.recorder, self.port
@@ -465,7 +465,7 @@ class Cluster:
         Raises:
             ApiError: The name or port is invalid or in use, or the fork limit is reached.
         """
-        async with self._forks.temporary_fork(name, port) as handle:
+        async with self._forks.open_temporary_fork(name, port) as handle:
             yield await handle.ensure_started()
 
     async def stop(self) -> None:
@@ -475,7 +475,7 @@ class Cluster:
 
     def watchers(self, group_resource: GroupResource | None = None) -> int:
         """Return the number of open HTTP watches and log streams, in total or for one resource."""
-        return len(self._streams) if group_resource is None else self._streams.count_for(group_resource)
+        return len(self._streams) if group_resource is None else self._streams.count_streams(group_resource)
 
     async def settle(self) -> None:
         """Run until no more work is due at the current time."""

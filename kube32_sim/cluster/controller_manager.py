@@ -120,7 +120,7 @@ def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
     )
 
 
-def node_timeouts(
+def build_node_timeouts(
     options: ServeOptions, next_renewal_time: Callable[[str], float | None] | None = None
 ) -> NodeTimeouts:
     not_ready, eviction = options.node_timeouts
@@ -192,7 +192,7 @@ class ControllerManager:
         if self._profile.controllers:
             self._add_auxiliary_controllers()
             self._add_on_demand_controllers()
-            self._add_core_controllers(ca, key, node_timeouts(options, next_renewal_time))
+            self._add_core_controllers(ca, key, build_node_timeouts(options, next_renewal_time))
             self._add_cleanup_controllers()
 
     def _add_auxiliary_controllers(self) -> None:

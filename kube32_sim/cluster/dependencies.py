@@ -117,7 +117,7 @@ async def build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSL
         # Clients validate certificates against real time, so do not use the virtual clock.
         now = RealClock().now()
         authority = await ensure_ca(store, now)
-        context, ca = tls.self_signed_context(
+        context, ca = tls.create_self_signed_context(
             list_certificate_hosts(options.host, options.allowed_hosts), now, authority
         )
     elif options.tls_cert is not None and options.tls_key is not None:

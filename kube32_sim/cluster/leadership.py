@@ -95,10 +95,10 @@ class LocalKubelets:
         if self._kubelets is not None:
             await self._kubelets.stop()
 
-    def next_renewal_time(self, node_name: str) -> float | None:
-        """Return `Kubelet.next_renewal_time` for a node, or None if its kubelet does not run in this process."""
+    def get_next_renewal_time(self, node_name: str) -> float | None:
+        """Return `Kubelet.get_next_renewal_time` for a node, or None if its kubelet does not run in this process."""
         kubelet = None if self._kubelets is None else self._kubelets.get(node_name)
-        return None if kubelet is None else kubelet.next_renewal_time()
+        return None if kubelet is None else kubelet.get_next_renewal_time()
 
     def _ensure_kubelet_group(self) -> KubeletGroup:
         if self._kubelets is None:

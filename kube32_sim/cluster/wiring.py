@@ -130,7 +130,7 @@ def load_faults(options: ServeOptions, clock: Clock) -> FaultScenarioResource:
     return faults
 
 
-def with_faults(faults: FaultScenarioResource, handler: HandlerFunc) -> HandlerFunc:
+def wrap_with_faults(faults: FaultScenarioResource, handler: HandlerFunc) -> HandlerFunc:
     """Wrap a request handler so that it injects the faults of the active scenario, if any."""
 
     # Not a coroutine function, so that requests pay for no extra coroutine while no scenario is active.
@@ -151,8 +151,8 @@ class RecordingSink:
         self._buffer, self._registry = buffer, registry
 
     @property
-    def enabled(self) -> bool:
-        return self._buffer.enabled
+    def is_enabled(self) -> bool:
+        return self._buffer.is_enabled
 
     async def record(self, context: RequestContext, code: int, response: object) -> None:
         from kube32_sim.features.replay.middleware import record
@@ -210,14 +210,14 @@ class LazyForkResource:
             self._quota = ForkQuota()
         return self._quota
 
-    def objects(self) -> Iterable[JsonObject]:
-        return () if self._resource is None else self._resource.objects()
+    def list_objects(self) -> Iterable[JsonObject]:
+        return () if self._resource is None else self._resource.list_objects()
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         return await self._forks.post(request, obj)
 
-    def pending_names(self) -> Collection[str]:
-        return self._forks.pending_names()
+    def get_pending_names(self) -> Collection[str]:
+        return self._forks.get_pending_names()
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         return await self._forks.create(request, obj)
@@ -226,13 +226,13 @@ class LazyForkResource:
         await self._forks.delete(request)
 
     @asynccontextmanager
-    async def temporary_fork(self, name: str, port: int) -> AsyncIterator[Fork[Any]]:
+    async def open_temporary_fork(self, name: str, port: int) -> AsyncIterator[Fork[Any]]:
         """Create a fork and delete it on exit. An empty name is replaced by a generated one."""
         resource_type = self._registry.table.by_path(FORKS.group, FORKS.version, FORKS.plural)
         assert resource_type is not None
         metadata = {"name": name} if name else {"generateName": "fork-"}
         manifest = {"metadata": metadata, "spec": {"port": port}}
-        created = (await self._registry.virtual.create(WriteRequest(resource_type, name=name), manifest)).object()[
+        created = (await self._registry.virtual.create(WriteRequest(resource_type, name=name), manifest)).get_object()[
             "metadata"
         ]
         try:

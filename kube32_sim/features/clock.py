@@ -44,7 +44,7 @@ class ClockResource:
         self._in_flight: set[asyncio.Task[float]] = set()
         self._stopped = False
 
-    def objects(self) -> Iterable[JsonObject]:
+    def list_objects(self) -> Iterable[JsonObject]:
         yield {"metadata": dict(self._metadata), "status": self._build_status(self._clock.now())}
 
     def _build_status(self, now: float) -> JsonObject:

@@ -51,19 +51,19 @@ class TopologyCounts:
             for node, count in nodes.items():
                 self.add(zone, node, count)
 
-    def any_in_domain(self, topology: str, node: Node) -> bool:
+    def has_pod_in_domain(self, topology: str, node: Node) -> bool:
         """Return whether a counted pod is in the node's topology domain."""
         nodes = self.zones.get(node.zone)
         return nodes is not None and (topology == ZONE or node.name in nodes)
 
     def select(self, topology: str, nodes: Iterable[Node], *, occupied: bool) -> list[Node]:
-        """Return the nodes for which `any_in_domain` equals `occupied`."""
+        """Return the nodes for which `has_pod_in_domain` equals `occupied`."""
         zones = self.zones
         if topology == ZONE:
             return [node for node in nodes if (node.zone in zones) is occupied]
         return [node for node in nodes if (node.name in zones.get(node.zone, ())) is occupied]
 
-    def nodes(self) -> Iterator[str]:
+    def iter_nodes(self) -> Iterator[str]:
         return chain.from_iterable(self.zones.values())
 
 
@@ -103,7 +103,7 @@ class AffinityTerm:
         return node.name in counts and (self.topology == NODE or len(counts) == 1)
 
     @property
-    def satisfied_anywhere(self) -> bool:
+    def is_satisfied_anywhere(self) -> bool:
         """Whether the first-replica exception applies: the term matches the pod itself but no bound pod."""
         return self.matches_self and not self.selected.counts.total
 
@@ -128,13 +128,13 @@ class AffinityFilter:
     blocked: list[tuple[str, TopologyCounts, str]]
     required: list[tuple[str, TopologyCounts]]
 
-    def reason(self, node: Node) -> str:
+    def find_rejection_reason(self, node: Node) -> str:
         """Return the reason for rejecting a node, or "" if it passes."""
         for topology, counts in self.required:
-            if not counts.any_in_domain(topology, node):
+            if not counts.has_pod_in_domain(topology, node):
                 return REASON_AFFINITY
         for topology, counts, reason in self.blocked:
-            if counts.any_in_domain(topology, node):
+            if counts.has_pod_in_domain(topology, node):
                 return reason
         return ""
 
@@ -244,7 +244,7 @@ def build_affinity_filter(affinity_info: PodAffinityInfo) -> AffinityFilter | No
             if counts.total:
                 blocked.append((topology, counts, REASON_EXISTING_ANTI_AFFINITY))
     required = [
-        (term.topology, term.selected.counts) for term in affinity_info.affinity_terms if not term.satisfied_anywhere
+        (term.topology, term.selected.counts) for term in affinity_info.affinity_terms if not term.is_satisfied_anywhere
     ]
     return AffinityFilter(affinity_info, blocked, required) if blocked or required else None
 
@@ -252,7 +252,7 @@ def build_affinity_filter(affinity_info: PodAffinityInfo) -> AffinityFilter | No
 def satisfies_affinity(affinity_info: PodAffinityInfo, node: Node) -> bool:
     """Return whether placing the pod on the node satisfies all affinity and anti-affinity terms."""
     rules = build_affinity_filter(affinity_info)
-    return rules is None or not rules.reason(node)
+    return rules is None or not rules.find_rejection_reason(node)
 
 
 def find_affinity_sensitive_nodes(affinity: AffinityFilter) -> set[str]:
@@ -260,7 +260,7 @@ def find_affinity_sensitive_nodes(affinity: AffinityFilter) -> set[str]:
     sensitive: set[str] = set()
     for topology, counts in [(topology, counts) for topology, counts, _ in affinity.blocked] + affinity.required:
         if topology == NODE:
-            sensitive.update(counts.nodes())
+            sensitive.update(counts.iter_nodes())
         else:
             sensitive.update(next(iter(nodes)) for nodes in counts.zones.values() if len(nodes) == 1)
     return sensitive

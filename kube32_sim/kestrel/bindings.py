@@ -72,11 +72,11 @@ class Bindings:
         self._sorted_pods.pop(name, None)
         self.table.drop(name)
 
-    def pods_on(self, node: str) -> dict[str, Pod]:
+    def get_pods_on_node(self, node: str) -> dict[str, Pod]:
         """Return the pods bound to a node, by name."""
         return self._pods_on[node]
 
-    def pods_in_victim_order(self, node: str) -> list[Pod]:
+    def list_pods_in_victim_order(self, node: str) -> list[Pod]:
         """Return a node's pods in victim selection order. The list is cached and must not be modified."""
         pods = self._sorted_pods.get(node)
         if pods is None:

@@ -45,7 +45,7 @@ class CandidateIndex:
 
     def _refresh(self) -> None:
         table = self._bindings.table
-        changed = table.changed_since(self._position)
+        changed = table.list_changed_since(self._position)
         if changed is None or not self._insert_rows(changed):
             self._build(8)
         elif self._position != table.position:
@@ -74,7 +74,7 @@ class CandidateIndex:
         self._layout = self._columns.layout
         self._indexed_nodes = set(self._columns.names)
         names, resources = self._columns.names, self._bindings.table.policy.fitted
-        counts = [len(self._bindings.pods_on(name)) for name in names]
+        counts = [len(self._bindings.get_pods_on_node(name)) for name in names]
         width_limit = max(MIN_WIDTH_LIMIT, 4 * sum(counts) // len(names))
         self._max_width = max(1, min(width_limit, MAX_CELLS // len(names)))
         self._width = min(max(width, *counts), self._max_width)
@@ -89,7 +89,7 @@ class CandidateIndex:
             self._write_row(row, name)
 
     def _write_row(self, row: int, name: str) -> None:
-        pods = self._bindings.pods_in_victim_order(name)
+        pods = self._bindings.list_pods_in_victim_order(name)
         if self._width < len(pods) and self._width < self._max_width:
             self._build(2 * len(pods))
             return
@@ -114,7 +114,9 @@ class CandidateIndex:
         self._refresh()
         return not self._overflowing and are_in_safe_range((pod.spec.priority,))
 
-    def lower_bounds(self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]) -> Iterator[PreemptionCost]:
+    def iter_lower_bounds(
+        self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]
+    ) -> Iterator[PreemptionCost]:
         """Return an iterator over lower bounds on each node's preemption cost, in ascending order.
 
         Nodes on which preemption is known not to help are omitted. `sensitive` names the nodes whose affinity result
@@ -123,9 +125,9 @@ class CandidateIndex:
         priority, request = pod.spec.priority, pod.spec.request
         eligible = self._priority[:, 0] < priority
         if eligible.any():
-            eligible &= self._columns.static_feasibility_mask(request)
+            eligible &= self._columns.compute_static_feasibility_mask(request)
             if rules is not None:
-                eligible &= ~self._columns.unresolvable_mask(rules)
+                eligible &= ~self._columns.compute_unresolvable_mask(rules)
         rows = np.flatnonzero(eligible)
         if not len(rows):
             return iter(())
@@ -148,7 +150,7 @@ class CandidateIndex:
             np.maximum(counts, -(-remaining // largest), out=counts)
         counts[unknown[chosen]] = 1
         if sensitive:
-            counts[self._columns.mask_of(sensitive)[rows]] = 1
+            counts[self._columns.build_mask(sensitive)[rows]] = 1
         return self._iter_sorted(self._priority[rows, last], counts, rows)
 
     def _iter_sorted(self, priorities: Matrix, counts: Matrix, rows: NDArray[np.intp]) -> Iterator[PreemptionCost]:

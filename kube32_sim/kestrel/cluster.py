@@ -42,11 +42,11 @@ class Cluster:
         self._binds = 0
         self._preemption = PreemptionEvaluator(self._bindings, self.picker)
 
-    def pods_on(self, node: str) -> Mapping[str, Pod]:
+    def get_pods_on_node(self, node: str) -> Mapping[str, Pod]:
         """Return the pods bound to a node, by name."""
-        return self._bindings.pods_on(node)
+        return self._bindings.get_pods_on_node(node)
 
-    def pending(self) -> list[Pod]:
+    def list_pending(self) -> list[Pod]:
         """Return the evicted pods that are waiting for a node, by priority and then age."""
         return sorted(self._pending.values(), key=get_reschedule_sort_key)
 
@@ -81,7 +81,7 @@ class Cluster:
     def retry_pending(self) -> list[tuple[str, str]]:
         """Try to schedule each pending pod without preemption, and return the new (pod, node) name pairs."""
         placed = []
-        for pod in self.pending():
+        for pod in self.list_pending():
             node = self.find_best_node(pod)
             if node is not None:
                 del self._pending[pod.name]

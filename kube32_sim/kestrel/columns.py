@@ -80,7 +80,7 @@ class NodeColumns:
         table = self._table
         if table.position == self._position:
             return
-        changed = table.changed_since(self._position)
+        changed = table.list_changed_since(self._position)
         if changed is None or not self._insert_rows(changed):
             self._build()
         else:
@@ -177,7 +177,7 @@ class NodeColumns:
         best = int(scores[row])
         return None if best == INFEASIBLE_SCORE else (best, self._table.nodes[self.names[row]])
 
-    def runner_up(self) -> tuple[int, str] | None:
+    def get_runner_up(self) -> tuple[int, str] | None:
         """Return the second-best score and its node's name, or None if only one node was feasible.
 
         Call this at most once after a successful `choose`.
@@ -187,7 +187,7 @@ class NodeColumns:
         row = int(scores.argmax())
         return None if scores[row] == INFEASIBLE_SCORE else (int(scores[row]), self.names[row])
 
-    def nodes_with_score(self, request: Request, score: int, affinity: AffinityFilter | None = None) -> list[str]:
+    def list_nodes_with_score(self, request: Request, score: int, affinity: AffinityFilter | None = None) -> list[str]:
         """Return the sorted names of the feasible nodes that have this score."""
         return [self.names[row] for row in np.flatnonzero(self._score_feasible_nodes(request, affinity) == score)]
 
@@ -218,7 +218,7 @@ class NodeColumns:
             scores[self.rows[name]] = compute_mean(*compute_free_percentages(self._policy, request, node))
         return scores
 
-    def reasons(self, request: Request, affinity: AffinityFilter | None = None) -> Counter[str]:
+    def count_rejections(self, request: Request, affinity: AffinityFilter | None = None) -> Counter[str]:
         """Count the rejected nodes by the reason of their first failing filter."""
         reasons = Counter(self._table.unschedulable_counts)
         remaining = ~self._unschedulable
@@ -231,10 +231,10 @@ class NodeColumns:
             remaining &= ~insufficient
         if affinity is not None:
             nodes = self._table.nodes
-            reasons.update(affinity.reason(nodes[self.names[row]]) for row in np.flatnonzero(remaining))
+            reasons.update(affinity.find_rejection_reason(nodes[self.names[row]]) for row in np.flatnonzero(remaining))
         return Counter({reason: count for reason, count in reasons.items() if reason and count})
 
-    def static_feasibility_mask(self, request: Request) -> Mask:
+    def compute_static_feasibility_mask(self, request: Request) -> Mask:
         mask: Mask = ~self._get_static_rejections(request)
         return mask
 
@@ -257,7 +257,7 @@ class NodeColumns:
         The order matches `filters.find_static_rejection_reason`. Callers check for unschedulable nodes separately.
         """
         if request.node_name:
-            yield REASON_NODE_NAME, ~self.mask_of(name for name in [request.node_name] if name in self.rows)
+            yield REASON_NODE_NAME, ~self.build_mask(name for name in [request.node_name] if name in self.rows)
         for item in request.selector:
             yield REASON_NODE_SELECTOR, ~self._get_label_mask(item)
         if self._policy.taints and self._taints.keys() != {()}:
@@ -269,7 +269,7 @@ class NodeColumns:
         if mask is None:
             if len(self._label_masks) >= MAX_CACHED_MASKS:
                 self._label_masks.clear()
-            mask = self._label_masks[item] = self.mask_of(self._table.label_candidates([item]))
+            mask = self._label_masks[item] = self.build_mask(self._table.find_label_candidates([item]))
         return mask
 
     def _apply_affinity(self, rejected: Mask, affinity: AffinityFilter) -> None:
@@ -277,7 +277,7 @@ class NodeColumns:
             if topology == ZONE:
                 rejected |= self._select_nodes_in_zones(counts.zones)
             else:
-                rejected[self._get_rows(counts.nodes())] = True
+                rejected[self._get_rows(counts.iter_nodes())] = True
         self._apply_required_affinity(rejected, affinity)
 
     def _apply_required_affinity(self, rejected: Mask, affinity: AffinityFilter) -> None:
@@ -285,9 +285,9 @@ class NodeColumns:
             if topology == ZONE:
                 rejected |= ~self._select_nodes_in_zones(counts.zones)
             else:
-                rejected |= ~self.mask_of(counts.nodes())
+                rejected |= ~self.build_mask(counts.iter_nodes())
 
-    def unresolvable_mask(self, affinity: AffinityFilter) -> Mask:
+    def compute_unresolvable_mask(self, affinity: AffinityFilter) -> Mask:
         """Return the mask of nodes that fail affinity even if their own pods are evicted."""
         rejected = np.zeros(len(self.names), np.bool_)
         for topology, counts, _ in affinity.blocked:
@@ -305,7 +305,7 @@ class NodeColumns:
         mask: Mask = flags[self._zone_ids]
         return mask
 
-    def mask_of(self, names: Iterable[str]) -> Mask:
+    def build_mask(self, names: Iterable[str]) -> Mask:
         mask = np.zeros(len(self.names), np.bool_)
         mask[self._get_rows(names)] = True
         return mask

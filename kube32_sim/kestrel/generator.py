@@ -79,7 +79,7 @@ def generate_pods(params: PodParams) -> Iterator[tuple[str, PodSpec]]:
     draw = LcgRandom(params.seed).draw
     groups = GroupTerms(params.prefix)
     for index in range(params.count):
-        labels, affinity, anti = groups.for_group(draw(params.groups))
+        labels, affinity, anti = groups.get(draw(params.groups))
         amounts = (1 + draw(params.cpu), 1 + draw(params.mem))
         priority = params.priorities[draw(len(params.priorities))]
         yield f"{params.prefix}-{index}", PodSpec(build_request(amounts), priority, labels, affinity, anti)
@@ -103,7 +103,7 @@ class GroupTerms:
         self._prefix = prefix
         self._cache: dict[int, tuple[Labels, tuple[Term, ...], tuple[Term, ...]]] = {}
 
-    def for_group(self, group: int) -> tuple[Labels, tuple[Term, ...], tuple[Term, ...]]:
+    def get(self, group: int) -> tuple[Labels, tuple[Term, ...], tuple[Term, ...]]:
         """Return a group's labels, affinity terms and anti-affinity terms."""
         terms = self._cache.get(group)
         if terms is None:

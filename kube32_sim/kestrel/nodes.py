@@ -35,7 +35,7 @@ class NodeTable:
         """The number of node changes so far."""
         return self._journal_offset + len(self._journal)
 
-    def changed_since(self, position: int) -> Iterable[str] | None:
+    def list_changed_since(self, position: int) -> Iterable[str] | None:
         """Return the names of the nodes changed after journal `position`, or None if those entries were discarded."""
         if position < self._journal_offset:
             return None
@@ -89,7 +89,7 @@ class NodeTable:
             for item in new.labels.items():
                 self._by_label.setdefault(item, set()).add(new.name)
 
-    def label_candidates(self, selector: Sequence[tuple[str, str]]) -> set[str]:
+    def find_label_candidates(self, selector: Sequence[tuple[str, str]]) -> set[str]:
         """Return the names of the nodes that may match a non-empty selector.
 
         Only the selector's rarest label is checked, so callers must check the other labels.

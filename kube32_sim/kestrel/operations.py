@@ -113,32 +113,32 @@ class OperationRunner:
     def retry_pending(self) -> list[list[str]]:
         return [list(placed) for placed in self._cluster.retry_pending()]
 
-    def where(self, name: Any) -> str:
+    def locate_pod(self, name: Any) -> str:
         node = self._get_pod(name).node
         return node.name if node is not None else "pending"
 
-    def node_status(self, name: Any) -> dict[str, Any]:
+    def get_node_status(self, name: Any) -> dict[str, Any]:
         node = self._cluster.table.nodes.get(name) if isinstance(name, str) else None
         if node is None:
             raise OperationError(NO_NODE)
         cpu, mem = (capacity - free for capacity, free in zip(node.capacity, node.free, strict=True))
-        return {"cpu_used": cpu, "mem_used": mem, "pods": sorted(self._cluster.pods_on(name))}
+        return {"cpu_used": cpu, "mem_used": mem, "pods": sorted(self._cluster.get_pods_on_node(name))}
 
-    def events(self, count: Any) -> list[str]:
+    def list_events(self, count: Any) -> list[str]:
         if type(count) is not int or count < 0:
             raise OperationError(INVALID_ARGUMENTS)
         log = self._cluster.log
         return log[max(0, len(log) - count) :]
 
-    def pending(self) -> list[str]:
-        return [pod.name for pod in self._cluster.pending()]
+    def list_pending(self) -> list[str]:
+        return [pod.name for pod in self._cluster.list_pending()]
 
-    def bulk_nodes(self, value: Any) -> int:
+    def bulk_add_nodes(self, value: Any) -> int:
         try:
             params = generator.parse_node_params(value)
         except InvalidParamsError:
             raise OperationError(INVALID_ARGUMENTS) from None
-        if _any_name_exists(params.prefix, params.count, self._cluster.table.nodes):
+        if _has_name_conflict(params.prefix, params.count, self._cluster.table.nodes):
             raise OperationError(NODE_EXISTS)
         for node in generator.generate_nodes(params):
             self._cluster.add_node(node)
@@ -151,7 +151,7 @@ class OperationRunner:
         except InvalidParamsError:
             raise OperationError(INVALID_ARGUMENTS) from None
         cluster = self._cluster
-        if _any_name_exists(params.prefix, params.count, cluster.pods):
+        if _has_name_conflict(params.prefix, params.count, cluster.pods):
             raise OperationError(POD_EXISTS)
         evictions = cluster.evictions
         results = self._submit_all(params)
@@ -160,10 +160,10 @@ class OperationRunner:
             "bound": bound,
             "unschedulable": params.count - bound,
             "evictions": cluster.evictions - evictions,
-            "pending": len(cluster.pending()),
+            "pending": len(cluster.list_pending()),
             "digest": compute_fingerprint(results),
             "final": compute_fingerprint(
-                (name, "-" if result == UNSCHEDULABLE else self.where(name)) for name, result in results
+                (name, "-" if result == UNSCHEDULABLE else self.locate_pod(name)) for name, result in results
             ),
         }
 
@@ -184,17 +184,17 @@ class OperationRunner:
         return pod
 
 
-BULK_OPERATIONS = (OperationRunner.bulk_nodes, OperationRunner.bulk_submit)
+BULK_OPERATIONS = (OperationRunner.bulk_add_nodes, OperationRunner.bulk_submit)
 OPERATIONS: dict[str, tuple[Callable[..., Any], int]] = {
     "add_node": (OperationRunner.add_node, 2),
     "submit": (OperationRunner.submit, 2),
     "delete_pod": (OperationRunner.delete_pod, 1),
-    "where": (OperationRunner.where, 1),
-    "node_status": (OperationRunner.node_status, 1),
-    "events": (OperationRunner.events, 1),
-    "pending": (OperationRunner.pending, 0),
+    "where": (OperationRunner.locate_pod, 1),
+    "node_status": (OperationRunner.get_node_status, 1),
+    "events": (OperationRunner.list_events, 1),
+    "pending": (OperationRunner.list_pending, 0),
     "retry_pending": (OperationRunner.retry_pending, 0),
-    "bulk_nodes": (OperationRunner.bulk_nodes, 1),
+    "bulk_nodes": (OperationRunner.bulk_add_nodes, 1),
     "bulk_submit": (OperationRunner.bulk_submit, 1),
 }
 """The method and the number of arguments of each operation, by operation name."""
@@ -205,7 +205,7 @@ def _check_name(name: Any) -> None:
         raise OperationError(INVALID_ARGUMENTS)
 
 
-def _any_name_exists(prefix: str, count: int, names: dict[str, Any]) -> bool:
+def _has_name_conflict(prefix: str, count: int, names: dict[str, Any]) -> bool:
     """Return whether `names` contains any of `<prefix>-0` to `<prefix>-<count - 1>`."""
     if count <= len(names):
         return any(f"{prefix}-{index}" in names for index in range(count))

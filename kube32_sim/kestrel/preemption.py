@@ -81,13 +81,13 @@ class PreemptionEvaluator:
         self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]
     ) -> Iterable[PreemptionCost]:
         """Return lower bounds on the cost of the candidate nodes, in ascending order."""
-        columns = self._picker.columns(pod.spec.request)
+        columns = self._picker.get_columns(pod.spec.request)
         if columns is not None and self._candidates is None:
             from kube32_sim.kestrel.candidates import CandidateIndex
 
             self._candidates = CandidateIndex(self._bindings, columns)
         if columns is not None and self._candidates is not None and self._candidates.supports(pod):
-            return self._candidates.lower_bounds(pod, rules, sensitive)
+            return self._candidates.iter_lower_bounds(pod, rules, sensitive)
         return self._iter_per_node_bounds(pod, rules, sensitive)
 
     def _iter_per_node_bounds(
@@ -99,11 +99,11 @@ class PreemptionEvaluator:
         candidates = [
             (pods[0].spec.priority, name)
             for name in names
-            if (pods := self._bindings.pods_in_victim_order(name)) and pods[0].spec.priority < priority
+            if (pods := self._bindings.list_pods_in_victim_order(name)) and pods[0].spec.priority < priority
         ]
         for lowest, name in sorted(candidates):
             if passes_static_filters(self._policy, pod.spec.request, nodes[name]):
-                self._picker.record_scan_cost(len(self._bindings.pods_on(name)))
+                self._picker.record_scan_cost(len(self._bindings.get_pods_on_node(name)))
                 yield PreemptionCost(lowest, 1, name)
 
     def _tighten_bound(
@@ -115,7 +115,7 @@ class PreemptionEvaluator:
         """
         if self._breaks_affinity(pod, bound.node):
             return None
-        pods = self._bindings.pods_in_victim_order(bound.node)
+        pods = self._bindings.list_pods_in_victim_order(bound.node)
         conflicting = [other.spec.priority for other in pods if conflicts_with(other.affinity_info)]
         if not conflicting:
             return bound
@@ -126,7 +126,7 @@ class PreemptionEvaluator:
 
     def _breaks_affinity(self, pod: Pod, name: str) -> bool:
         """Return whether freeing enough resources would evict the last pod that an affinity term requires."""
-        node, pods = self._bindings.table.nodes[name], self._bindings.pods_in_victim_order(name)
+        node, pods = self._bindings.table.nodes[name], self._bindings.list_pods_in_victim_order(name)
         for term in pod.affinity_info.affinity_terms:
             if term.matches_self or not term.depends_only_on(node):
                 continue
@@ -141,7 +141,9 @@ class PreemptionEvaluator:
         return False
 
     def _list_lower_priority_pods(self, pod: Pod, node: str) -> list[Pod]:
-        return [other for other in self._bindings.pods_in_victim_order(node) if other.spec.priority < pod.spec.priority]
+        return [
+            other for other in self._bindings.list_pods_in_victim_order(node) if other.spec.priority < pod.spec.priority
+        ]
 
     def _select_victims_by_requests(self, pod: Pod, name: str) -> list[Pod]:
         return select_victims_by_requests(

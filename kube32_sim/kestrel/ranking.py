@@ -22,7 +22,7 @@ class Ranking:
         self._reasons: Counter[str] = Counter()
         self._heap: list[tuple[int, str]] = []
 
-    def best(self) -> tuple[int, Node] | None:
+    def get_best(self) -> tuple[int, Node] | None:
         """Return the highest score and its node, or None if no node is feasible."""
         if self._table.position != self.position:
             self._refresh()
@@ -34,10 +34,10 @@ class Ranking:
             heappop(heap)
         return None
 
-    def runner_up(self) -> tuple[int, str] | None:
+    def get_runner_up(self) -> tuple[int, str] | None:
         """Return the second-best score and its node's name, or None if only one node is feasible.
 
-        Call this only directly after a successful `best`.
+        Call this only directly after a successful `get_best`.
         """
         heap, results = self._heap, self._results
         if len(heap) > 2:
@@ -51,14 +51,14 @@ class Ranking:
         heappush(heap, best)
         return second
 
-    def reasons(self) -> Counter[str]:
+    def count_rejections(self) -> Counter[str]:
         """Count the rejected nodes by reason."""
         if self._table.position != self.position:
             self._refresh()
         return +self._reasons
 
     def _refresh(self) -> None:
-        changed = self._table.changed_since(self.position)
+        changed = self._table.list_changed_since(self.position)
         if changed is None:
             self._build()
         else:

@@ -29,7 +29,7 @@ MAX_RANKINGS, MAX_RANKING_ENTRIES = 256, 250_000  # cached rankings, and node re
 MAX_RANKING_LAG = 16  # discard a ranking this many changes behind, or 1/64 of the node count if larger
 
 
-def numpy_loaded() -> bool:
+def is_numpy_loaded() -> bool:
     return "numpy" in sys.modules
 
 
@@ -59,51 +59,51 @@ class NodePicker:
     def choose(self, request: Request, affinity: AffinityFilter | None = None) -> tuple[int, Node] | None:
         """Return the highest score and its node, or None if no node is feasible."""
         if request.selector:
-            candidates = self._table.label_candidates(request.selector)
+            candidates = self._table.find_label_candidates(request.selector)
             if len(candidates) <= MAX_SCAN_NODES:
                 return self._scan((self._table.nodes[name] for name in candidates), request, affinity)
         if affinity is None:
             ranking = self._track_and_get_ranking(request)
             if ranking is not None:
                 self._last_backend = ranking
-                return ranking.best()
-        columns = self.columns(request)
+                return ranking.get_best()
+        columns = self.get_columns(request)
         if columns is not None:
             self._last_backend = columns
             return columns.choose(request, affinity)
         return self._scan(self._table.nodes.values(), request, affinity)
 
-    def runner_up(self) -> tuple[int, str] | None:
+    def get_runner_up(self) -> tuple[int, str] | None:
         """Return the second-best score and its node's name, or None if only one node was feasible.
 
         Call this at most once, directly after a successful `choose`.
         """
         if self._last_backend is not None:
-            return self._last_backend.runner_up()
+            return self._last_backend.get_runner_up()
         return self._runner_up
 
-    def reasons(self, request: Request, affinity: AffinityFilter | None = None) -> Counter[str]:
+    def count_rejections(self, request: Request, affinity: AffinityFilter | None = None) -> Counter[str]:
         """Count the rejected nodes by the reason of their first failing filter."""
         if request.selector:
-            candidates = self._table.label_candidates(request.selector)
+            candidates = self._table.find_label_candidates(request.selector)
             if len(candidates) <= MAX_SCAN_NODES:
                 return self._count_candidate_reasons(candidates, request, affinity)
         stats = self._stats.get(request)
         if affinity is None and stats is not None and stats.ranking is not None:
-            return stats.ranking.reasons()
-        columns = self.columns(request)
+            return stats.ranking.count_rejections()
+        columns = self.get_columns(request)
         if columns is not None:
-            return columns.reasons(request, affinity)
+            return columns.count_rejections(request, affinity)
         return self._count_reasons(self._table.nodes.values(), request, affinity)
 
-    def nodes_with_score(self, request: Request, score: int, affinity: AffinityFilter | None = None) -> list[str]:
+    def list_nodes_with_score(self, request: Request, score: int, affinity: AffinityFilter | None = None) -> list[str]:
         """Return the sorted names of the feasible nodes that have this score."""
-        columns = self.columns(request)
+        columns = self.get_columns(request)
         if columns is not None:
-            return columns.nodes_with_score(request, score, affinity)
+            return columns.list_nodes_with_score(request, score, affinity)
         nodes = self._table.nodes.values()
         matching = (node for node in nodes if evaluate_node(self._policy, request, node) == score)
-        return sorted(node.name for node in matching if affinity is None or not affinity.reason(node))
+        return sorted(node.name for node in matching if affinity is None or not affinity.find_rejection_reason(node))
 
     def _scan(
         self, nodes: Iterable[Node], request: Request, affinity: AffinityFilter | None
@@ -126,7 +126,13 @@ class NodePicker:
         reasons: Counter[str] = Counter()
         for node in nodes:
             value = evaluate_node(self._policy, request, node)
-            reason = value if isinstance(value, str) else affinity.reason(node) if affinity is not None else ""
+            reason = (
+                value
+                if isinstance(value, str)
+                else affinity.find_rejection_reason(node)
+                if affinity is not None
+                else ""
+            )
             if reason:
                 reasons[reason] += 1
         return reasons
@@ -154,7 +160,7 @@ class NodePicker:
         """Record a scan of `count` nodes or pods that NumPy would have avoided. See `NUMPY_IMPORT_THRESHOLD`."""
         self._avoidable_work += count
 
-    def columns(self, request: Request) -> NodeColumns | None:
+    def get_columns(self, request: Request) -> NodeColumns | None:
         """Return up-to-date node columns, or None if scanning is faster or 64-bit integers could overflow."""
         count = len(self._table.nodes)
         if count <= MAX_SCAN_NODES:
@@ -162,7 +168,7 @@ class NodePicker:
         if self._columns is None:
             saving = max(0, count - VECTOR_OVERHEAD)
             self.record_scan_cost(saving)
-            if self._avoidable_work < NUMPY_IMPORT_THRESHOLD and not (saving and numpy_loaded()):
+            if self._avoidable_work < NUMPY_IMPORT_THRESHOLD and not (saving and is_numpy_loaded()):
                 return None
             from kube32_sim.kestrel.columns import NodeColumns
 

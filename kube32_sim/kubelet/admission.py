@@ -46,7 +46,7 @@ class Rejection:
         return f"{self.reason} ({cause})" if self.reason == CAPABILITY_FAILURE else self.reason
 
 
-class Grant(NamedTuple):
+class ResourceGrant(NamedTuple):
     """The resources granted to an admitted pod.
 
     `units` are the pins, channels and buses that the pod holds exclusively. If there are any, `owner` is the pod's
@@ -64,27 +64,27 @@ class ResourceLedger:
 
     def __init__(self, node_type: NodeType) -> None:
         self._node_type = node_type
-        self._total = node_type.allocatable()
+        self._total = node_type.compute_allocatable()
         self._used: Amounts = {}
         self._owners: dict[Unit, str] = {}
 
-    def add(self, grant: Grant) -> None:
+    def add(self, grant: ResourceGrant) -> None:
         for name, amount in grant.amounts.items():
             self._used[name] = self._used.get(name, 0) + amount
         for unit in grant.units:
             self._owners[unit] = grant.owner
 
-    def remove(self, grant: Grant) -> None:
+    def remove(self, grant: ResourceGrant) -> None:
         for name, amount in grant.amounts.items():
             self._used[name] -= amount
         for unit in grant.units:
             del self._owners[unit]
 
-    def restore(self, pod: JsonObject) -> Grant:
+    def restore(self, pod: JsonObject) -> ResourceGrant:
         """Return the resources that an already running pod holds, without checking capacity or reserving them."""
-        return Grant(compute_effective_pod_requests(pod["spec"], _get_container_requests, {}))
+        return ResourceGrant(compute_effective_pod_requests(pod["spec"], _get_container_requests, {}))
 
-    def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
+    def check(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant | Rejection:
         """Return the resources to grant to a new pod, or a rejection if it does not fit. Nothing is reserved.
 
         The capacity of a resource that the node type does not define is read from the status of `node`.
@@ -98,7 +98,7 @@ class ResourceLedger:
                     return build_out_of_resource_rejection(name, requested, used, capacity)
         return grant
 
-    def allocatable(self, grants: Iterable[Grant]) -> Amounts:
+    def compute_allocatable(self, grants: Iterable[ResourceGrant]) -> Amounts:
         """Return the amounts for the node's `status.allocatable`. Only `BoardLedger` subtracts `grants` from them."""
         return dict(self._total)
 
@@ -109,10 +109,10 @@ class BoardLedger(ResourceLedger):
     If the board type is unknown, pins and buses are only counted instead of being tracked individually.
     """
 
-    def restore(self, pod: JsonObject) -> Grant:
+    def restore(self, pod: JsonObject) -> ResourceGrant:
         return self._allocate(pod, self._compute_memory_usage(pod["spec"]), read_claims(pod["spec"]), running=True)
 
-    def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
+    def check(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant | Rejection:
         memory = self._compute_memory_usage(pod["spec"])
         for name, needed in memory.items():
             if needed > self._total.get(name, 0):
@@ -134,7 +134,7 @@ class BoardLedger(ResourceLedger):
             return Rejection(CAPABILITY_FAILURE, "the pod's volume needs a microSD card, but the node has none")
         return grant
 
-    def allocatable(self, grants: Iterable[Grant]) -> Amounts:
+    def compute_allocatable(self, grants: Iterable[ResourceGrant]) -> Amounts:
         free = dict(self._total)
         for grant in grants:
             for name, amount in grant.amounts.items():
@@ -156,25 +156,25 @@ class BoardLedger(ResourceLedger):
             return dict.fromkeys(("memory", PSRAM), max(memory, psram))
         return {"memory": memory, PSRAM: psram}
 
-    def _allocate(self, pod: JsonObject, memory: Amounts, claims: HardwareClaims, *, running: bool) -> Grant:
+    def _allocate(self, pod: JsonObject, memory: Amounts, claims: HardwareClaims, *, running: bool) -> ResourceGrant:
         if not claims.named and not claims.counts:
-            return Grant(memory)
+            return ResourceGrant(memory)
         chip, metadata = self._node_type.chip, pod["metadata"]
         if chip is None:
-            for name, count in () if running else claims.totals().items():
+            for name, count in () if running else claims.count_by_resource().items():
                 if count > self._compute_free_amount(name):
                     raise FirewallError(
                         f"Insufficient {name}: requested {count}, available {self._compute_free_amount(name)}"
                     )
-            return Grant({**memory, **claims.totals()})
+            return ResourceGrant({**memory, **claims.count_by_resource()})
         allocator = UnitAllocator(self._node_type.name, chip, self._owners, running=running)
         counts = allocator.allocate(claims, get_annotations(pod))
         owner = f"{metadata.get('namespace', 'default')}/{metadata.get('name', '')}"
-        return Grant({**memory, **counts}, tuple(allocator.units), owner)
+        return ResourceGrant({**memory, **counts}, tuple(allocator.units), owner)
 
 
 def create_ledger(node_type: NodeType) -> ResourceLedger:
-    return BoardLedger(node_type) if node_type.reports_free else ResourceLedger(node_type)
+    return BoardLedger(node_type) if node_type.reports_free_resources else ResourceLedger(node_type)
 
 
 def get_grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
@@ -198,7 +198,7 @@ def compute_board_usage(pods: Iterable[JsonObject], node_type: NodeType | None =
             amounts = ledger.restore(pod).amounts
         else:
             memory, psram = _get_memory_requests(pod["spec"])
-            amounts = {"memory": memory, PSRAM: psram, **read_claims(pod["spec"]).totals()}
+            amounts = {"memory": memory, PSRAM: psram, **read_claims(pod["spec"]).count_by_resource()}
         for name, amount in amounts.items():
             used[name] = used.get(name, 0) + amount
     return used

@@ -23,13 +23,13 @@ STDIN_ONCE_SECONDS = 2.0  # lifetime of a stdinOnce container; long enough for a
 class PodBehavior:
     """The simulated behavior of a pod's containers. Times are in seconds.
 
-    If `forever` is set, containers that would exit by default, such as those of Jobs, keep running.
+    If `runs_forever` is set, containers that would exit by default, such as those of Jobs, keep running.
     """
 
     run_seconds: float | None = None
     exit_code: int = 0
     ready_after: float = 0.0
-    forever: bool = False
+    runs_forever: bool = False
 
 
 DEFAULT_BEHAVIOR = PodBehavior()
@@ -48,13 +48,13 @@ def parse_behavior(pod: JsonObject) -> PodBehavior:
     )
 
 
-def run_duration(pod: JsonObject, container: JsonObject, behavior: PodBehavior) -> float | None:
+def get_run_duration(pod: JsonObject, container: JsonObject, behavior: PodBehavior) -> float | None:
     """Return the seconds after which a container exits, or None if it runs forever.
 
     `kubectl run -i --restart=Never` waits for a `stdinOnce` container to exit. Attaching is unsupported, so such a
     container exits by itself unless the restart policy is Always.
     """
-    if behavior.run_seconds is not None or behavior.forever:
+    if behavior.run_seconds is not None or behavior.runs_forever:
         return behavior.run_seconds
     if is_job_or_hook_pod(pod["metadata"]):
         return TASK_SECONDS

@@ -23,14 +23,14 @@ class CachedPod:
         self.resource_version: str = pod["metadata"]["resourceVersion"]
         self.running = (pod.get("status") or {}).get("phase") == "Running"
 
-    def object(self) -> JsonObject:
+    def get_object(self) -> JsonObject:
         """Return the decoded pod, which must not be modified."""
         if self._decoded is None:
             self._decoded = orjson.loads(self.encoded)
         return self._decoded
 
     def compact(self) -> None:
-        """Release the decoded pod until the next call of `object`."""
+        """Release the decoded pod until the next call of `get_object`."""
         if not self.encoded:
             self.encoded = bytes(memoryview(orjson.dumps(self._decoded)))  # The copy drops orjson's spare capacity.
         self._decoded = None

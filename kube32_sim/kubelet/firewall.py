@@ -53,7 +53,7 @@ class HardwareClaims:
     needs_card: bool = False
     problem: str = ""
 
-    def totals(self) -> Counter[str]:
+    def count_by_resource(self) -> Counter[str]:
         """Count the requested pins, channels and buses by resource, excluding the pins that the buses occupy."""
         return Counter(self.counts) + Counter(resource for resource, _ in self.named)
 

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis import kube32
 from kube32_sim.client import BLOBS, Client
-from kube32_sim.client.runtime.controller import Emit, object_reference
+from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node_status import COMPONENT, NodeStatusManager
 
@@ -66,7 +66,7 @@ class FirmwareUpdater:
         target, failed = annotations.get(kube32.FIRMWARE_TARGET), annotations.get(kube32.FIRMWARE_FAILED)
         if _FALLBACK in annotations:
             return await self._confirm_or_roll_back(annotations)
-        if self._node.silent:
+        if self._node.is_write_blocked:
             return None
         if target and target not in (annotations.get(kube32.FIRMWARE_SHA256), failed):
             return await self._install(target, annotations)
@@ -105,7 +105,7 @@ class FirmwareUpdater:
         if now >= self._rollback_at and not self._aborted:
             self._aborted = True
             self._reboot()
-        if self._node.silent:
+        if self._node.is_write_blocked:
             self._step_ends_at = None
             return None if self._aborted else self._rollback_at
         if self._aborted:
@@ -143,5 +143,5 @@ class FirmwareUpdater:
     def _record_event(self, kind: str, reason: str, message: str) -> None:
         if self._node.node is not None:
             self._recorder.record(
-                Emit(object_reference("v1", "Node", self._node.node), kind, reason, message, COMPONENT)
+                Emit(build_object_reference("v1", "Node", self._node.node), kind, reason, message, COMPONENT)
             )

@@ -18,7 +18,7 @@ from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.admission import IGNORED_RESOURCES, compute_board_usage
-from kube32_sim.kubelet.node_types import PSRAM, NodeType, get_builtin_node_types, node_type_of
+from kube32_sim.kubelet.node_types import PSRAM, NodeType, detect_node_type, get_builtin_node_types
 
 
 @dataclass(frozen=True)
@@ -33,13 +33,13 @@ class ImportedNodeType(NodeType):
     is_board: bool = False
 
     @property
-    def reports_free(self) -> bool:
+    def reports_free_resources(self) -> bool:
         return self.is_board
 
-    def capacity(self) -> Amounts:
+    def compute_capacity(self) -> Amounts:
         return dict(self.total)
 
-    def allocatable(self) -> Amounts:
+    def compute_allocatable(self) -> Amounts:
         return dict(self.allocatable_amounts)
 
 
@@ -51,7 +51,7 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ())
         pods: The pods bound to the node. A real board subtracts the usage of running pods from its allocatable
             resources, so that usage is added back. Ignored for other nodes.
     """
-    if get_simulated_node_type(node) and (node_type := node_type_of(node)):
+    if get_simulated_node_type(node) and (node_type := detect_node_type(node)):
         return node_type.name
     status = node.get("status") or {}
     capacity = status.get("capacity") or {}
@@ -73,7 +73,7 @@ def get_annotated_node_type(node: JsonObject) -> NodeType | None:
 
 def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
     """Parse a runs-as annotation value into a node type. Return None if it is invalid."""
-    own_type = node_type_of(node)
+    own_type = detect_node_type(node)
     named = own_type if own_type and own_type.name == text else get_builtin_node_types().get(text)
     if named is not None:
         return named.with_role_of(node)

@@ -46,10 +46,10 @@ class ResetSchedule:
         self._boot_done_at: float | None = None
 
     @property
-    def booting(self) -> bool:
+    def is_booting(self) -> bool:
         return self._boot_done_at is not None
 
-    def next_due(self) -> float | None:
+    def get_next_due_time(self) -> float | None:
         """Return the time of the next reset or boot completion, if any."""
         return self._boot_done_at if self._boot_done_at is not None else self._next_reset_at
 
@@ -145,7 +145,7 @@ class Kubelet:
         self._tasks.clear()
         await self._recorder.stop()
 
-    def next_renewal_time(self) -> float | None:
+    def get_next_renewal_time(self) -> float | None:
         """Return the time at which the next Lease renewal is expected. It is in the past if a renewal is overdue.
 
         The result is infinity if a fault prevents renewals, and None if the node is unregistered, deleted or booting.
@@ -153,7 +153,7 @@ class Kubelet:
         fault = self._node.fault
         if fault.silent:
             return inf
-        if not self.registered.is_set() or self._node.node is None or self._node.booting:
+        if not self.registered.is_set() or self._node.node is None or self._node.is_booting:
             return None
         return min(self._renewing_since, self._renew_at) + (fault.seconds if fault.kind == "slow" else 0)
 
@@ -179,9 +179,9 @@ class Kubelet:
             if self._node.fault != self._fault:
                 await self._apply_fault(self._node.fault)
             await self._process_due_resets()
-            if self._running and self._node.node_type.chip:
+            if self._is_running and self._node.node_type.chip:
                 await try_call(self._firmware.sync, f"updating the firmware of {self.name}")
-            for number, entry in enumerate(self._pods.due() if self._running else (), 1):
+            for number, entry in enumerate(self._pods.list_due_pods() if self._is_running else (), 1):
                 if number > 1:
                     await self._throttle.take()
                 if self._node.fault != self._fault:
@@ -207,7 +207,7 @@ class Kubelet:
         self._pods.replace_all(pods.items)
         self._pods.resume_all()
         if self._resuming:
-            last_heartbeats = await self._node.resume(self._pods.allocatable())
+            last_heartbeats = await self._node.resume(self._pods.compute_allocatable())
             if last_heartbeats is not None:
                 reported, renewed = last_heartbeats
                 self._report_succeeded = reported > 0
@@ -215,7 +215,7 @@ class Kubelet:
                 self._renew_at = renewed + self._renew_interval
                 return
             self._resuming = False
-        await self._node.register(self._pods.allocatable())
+        await self._node.register(self._pods.compute_allocatable())
 
     def _jitter(self, interval: float) -> float:
         """Randomly shorten a first interval so that kubelets started together do not run in lockstep.
@@ -255,8 +255,8 @@ class Kubelet:
         await list_and_watch(self._client, self._clock, PODS, self._pod_selector, on_list, on_event)
 
     @property
-    def _running(self) -> bool:
-        return self._fault.kind != "stopped" and not self._resets.booting
+    def _is_running(self) -> bool:
+        return self._fault.kind != "stopped" and not self._resets.is_booting
 
     async def _process_due_resets(self) -> None:
         """Start a brownout reset or finish a boot, if either is due."""
@@ -272,7 +272,7 @@ class Kubelet:
     def _reboot(self) -> None:
         self._resets.start_boot(self._clock.now())
         self._pods.halt()
-        self._node.booting = True
+        self._node.is_booting = True
 
     async def _apply_fault(self, fault: NodeFault) -> None:
         """Handle a change of the node's injected fault, queue all pods for a sync and try to renew the Lease."""
@@ -282,13 +282,13 @@ class Kubelet:
             self._pods.power_cycle(since)
             self._firmware.on_reset()
         self._resets.on_fault_change(fault, self._clock.now())
-        self._node.booting = self._resets.booting
+        self._node.is_booting = self._resets.is_booting
         self._pods.requeue_all()
         await try_call(self._node.renew, f"renewing the lease of {self.name}")
 
     async def _wait_for_work(self) -> None:
-        due = self._resets.next_due()
-        for other in (self._pods.next_due(), self._firmware.due) if self._running else ():
+        due = self._resets.get_next_due_time()
+        for other in (self._pods.get_next_due_time(), self._firmware.due) if self._is_running else ():
             if due is None or (other is not None and other < due):
                 due = other
         at = self._report_at if due is None else min(due, self._report_at)
@@ -313,8 +313,8 @@ class Kubelet:
 
     async def _sync_pod(self, entry: PodEntry) -> None:
         await self._node.simulate_latency()
-        node, silent = self._node.node, self._node.silent
-        if await try_call(lambda: self._pods.sync(entry, node, silent=silent), f"syncing a pod on {self.name}"):
+        node, blocked = self._node.node, self._node.is_write_blocked
+        if await try_call(lambda: self._pods.sync(entry, node, defer_writes=blocked), f"syncing a pod on {self.name}"):
             entry.backoff = INITIAL_RETRY_DELAY
         else:
             entry.requeue(self._clock.now() + entry.backoff)
@@ -322,7 +322,7 @@ class Kubelet:
         entry.cached.compact()
 
     async def _report_node_status(self) -> None:
-        free, now = self._pods.allocatable(), self._clock.now()
+        free, now = self._pods.compute_allocatable(), self._clock.now()
         # The deadline is more than one interval away only if the clock was set back.
         not_due = now < self._report_at <= now + self._heartbeat.report_interval
         reported = self._node.reported

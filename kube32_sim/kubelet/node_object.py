@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_mi
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, HARDWARE_PREFIX, KIB, PSRAM, SD, NodeType, node_type_of
+from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, HARDWARE_PREFIX, KIB, PSRAM, SD, NodeType, detect_node_type
 from kube32_sim.version import GIT_VERSION, KUBE32_VERSION, PROVIDER, VERSION
 
 LEASE_NAMESPACE = "kube-node-lease"
@@ -69,7 +69,7 @@ def build_metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
     """
     meta = node["metadata"]
     labels, annotations = meta.get("labels") or {}, meta.get("annotations") or {}
-    previous = node_type_of(node)
+    previous = detect_node_type(node)
     old = build_node_labels(meta["name"], previous) if previous else {}
     new_labels = {key: None for key in old if labels.get(key) == old[key]} | build_node_labels(meta["name"], node_type)
     new_annotations = dict.fromkeys((*_FACTORY_FIRMWARE, BOARD_DEFINITION)) | _build_node_annotations(node_type)
@@ -118,7 +118,7 @@ def build_node_status(
 ) -> JsonObject:
     """Build the full node status, preserving the transition times of unchanged conditions in `node`."""
     status: JsonObject = {
-        "capacity": _format_resources(node_type, node_type.capacity()),
+        "capacity": _format_resources(node_type, node_type.compute_capacity()),
         "addresses": [
             {"type": "InternalIP", "address": addresses.format_node_ip(addresses.compute_node_cidr_index(name))}
         ],
@@ -137,7 +137,7 @@ def build_node_status(
 
 def build_heartbeat_conditions(node_type: NodeType, free: Mapping[str, int]) -> tuple[Condition, ...]:
     """Return the conditions that a kubelet reports with each heartbeat."""
-    if not node_type.reports_free:
+    if not node_type.reports_free_resources:
         return _LINUX_CONDITIONS
     full = "memory" in free and free["memory"] < MEMORY_PRESSURE_THRESHOLD
     return _FULL_BOARD_CONDITIONS if full else _BOARD_CONDITIONS
@@ -209,8 +209,8 @@ def _get_transition_time(before: JsonObject | None, status: str, now: float) -> 
 def _format_resources(node_type: NodeType, values: Mapping[str, int]) -> dict[str, str]:
     """Format a resource list with the `esp.io/` aliases that the node reports."""
     resources = format_amounts(values)
-    for name, alias in _ALIASES.items() if node_type.reports_free else ():
-        if name in resources and (node_type.fully_specified or alias in resources):
+    for name, alias in _ALIASES.items() if node_type.reports_free_resources else ():
+        if name in resources and (node_type.is_fully_specified or alias in resources):
             resources[alias] = resources[name]
     return resources
 

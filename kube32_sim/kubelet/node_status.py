@@ -15,7 +15,7 @@ from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.kube32 import FIRMWARE_TARGET
 from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, NodeFault, parse_fault, validate_sim_annotations
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
-from kube32_sim.client.runtime.controller import Emit, object_reference
+from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node_object import (
     LEASE_NAMESPACE,
@@ -71,7 +71,7 @@ class NodeStatusManager:
         self._lease: JsonObject | None = None  # as last written, with private metadata
         self.fault = NO_FAULT  # from the Node's annotation
         self.report_deferred = False  # some used resources are not reported yet
-        self.booting = False  # nothing is sent while booting
+        self.is_booting = False  # nothing is sent while booting
         self._boot_id = ""  # set from a reboot until it is reported
         self._node_heartbeat: HeartbeatWriter | None = None
         self._lease_heartbeat: HeartbeatWriter | None = None
@@ -85,7 +85,7 @@ class NodeStatusManager:
         """
         now = self._clock.now()
         try:
-            if not self.node_type.fully_specified:
+            if not self.node_type.is_fully_specified:
                 raise already_exists("", "nodes", self.name)
             node = await self._client.create(NODES, "", build_node(self.name, self.node_type, free, now))
         except ApiError as error:
@@ -101,7 +101,7 @@ class NodeStatusManager:
         self._set_lease(None)
         self._set_node(node)
         await self.renew()
-        reference = object_reference("v1", "Node", node)
+        reference = build_object_reference("v1", "Node", node)
         self._recorder.record(Emit(reference, "Normal", "Starting", "Starting kubelet.", COMPONENT))
         self._warnings = []
         self._warn_invalid_annotations(node)
@@ -136,7 +136,7 @@ class NodeStatusManager:
 
     async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
         """Update the labels and status of an existing Node, which may have had another node type."""
-        metadata = build_metadata_patch(node, self.node_type) if self.node_type.fully_specified else {}
+        metadata = build_metadata_patch(node, self.node_type) if self.node_type.is_fully_specified else {}
         if metadata:
             node = await self._client.patch(NODES, "", self.name, {"metadata": metadata})
         status = {"status": self._build_full_status(free, node, now)}
@@ -145,7 +145,7 @@ class NodeStatusManager:
     def _build_full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
         """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
         boot = {"bootID": self._boot_id} if self._boot_id else {}
-        if self.node_type.fully_specified:
+        if self.node_type.is_fully_specified:
             status = build_full_status_patch(node, self.node_type, free, now)
             status["nodeInfo"] |= boot
             return status
@@ -156,7 +156,7 @@ class NodeStatusManager:
 
         Return True without renewing if the Node is deleted, or if a boot or fault prevents writes.
         """
-        if self.node is None or self.silent:
+        if self.node is None or self.is_write_blocked:
             return True
         if self.fault.kind == "slow":
             return False
@@ -166,14 +166,14 @@ class NodeStatusManager:
     def report_nowait(self) -> bool:
         """Try to refresh the Node's heartbeat times synchronously. Return False if `report` must be used instead."""
         writer = self._node_heartbeat
-        if writer is None or self.silent or self.fault.kind == "slow" or self.reported is None:
+        if writer is None or self.is_write_blocked or self.fault.kind == "slow" or self.reported is None:
             return False
         return writer.beat(format_rfc3339(self._clock.now()))
 
     @property
-    def silent(self) -> bool:
+    def is_write_blocked(self) -> bool:
         """Whether a boot or a fault prevents the kubelet from writing to the API server."""
-        return self.booting or self.fault.silent
+        return self.is_booting or self.fault.silent
 
     async def simulate_latency(self) -> None:
         """Sleep for the configured delay if the node has the `slow` fault."""
@@ -182,7 +182,7 @@ class NodeStatusManager:
 
     async def on_boot(self) -> None:
         """Finish a reboot: generate a boot ID, force a full status report and renew the Lease."""
-        self.booting, self.reported = False, None
+        self.is_booting, self.reported = False, None
         self._boot_id = derive_boot_id(self.name, self._clock.now())
         await self.renew()
 
@@ -192,7 +192,7 @@ class NodeStatusManager:
         Nothing is written if the Node is deleted, or if a boot or fault prevents writes.
         """
         await self.simulate_latency()
-        if self.node is None or self.silent:
+        if self.node is None or self.is_write_blocked:
             return
         if self._lease is not None:
             with suppress(ApiError):  # A deleted or changed Lease is handled below.
@@ -232,7 +232,7 @@ class NodeStatusManager:
         boot or fault prevents writes.
         """
         await self.simulate_latency()
-        if self.node is None or self.silent:
+        if self.node is None or self.is_write_blocked:
             return
         now = self._clock.now()
         status = (
@@ -265,7 +265,7 @@ class NodeStatusManager:
         """Emit the events for a reboot, if a new boot ID was just reported."""
         boot, self._boot_id = self._boot_id, ""
         if boot:
-            reference = object_reference("v1", "Node", node)
+            reference = build_object_reference("v1", "Node", node)
             self._recorder.record(Emit(reference, "Normal", "Starting", "Starting kubelet.", COMPONENT))
             reason = f"Node {self.name} has been rebooted, boot id: {boot}"
             self._recorder.record(Emit(reference, "Warning", "Rebooted", reason, COMPONENT))
@@ -304,7 +304,9 @@ class NodeStatusManager:
         if self.report_deferred and _get_revision(node) > _get_revision(self.node):
             self.reported = None  # The scheduler treats any write as a status report, so report now.
             self._on_change()
-        if not self.node_type.reports_free and (changes := find_extended_capacity_changes(self.node or node, node)):
+        if not self.node_type.reports_free_resources and (
+            changes := find_extended_capacity_changes(self.node or node, node)
+        ):
             self.reported, self._capacity_changes = None, self._capacity_changes | changes
             self._on_change()
         fault = self.fault
@@ -335,12 +337,12 @@ class NodeStatusManager:
 
     def _warn_invalid_annotations(self, node: JsonObject) -> None:
         """Emit a warning event for each new annotation problem, unless a boot or fault prevents writes."""
-        if self.silent:
+        if self.is_write_blocked:
             return
         problems = validate_sim_annotations("Node", node["metadata"])
         for problem in problems:
             if problem not in self._warnings:
-                reference = object_reference("v1", "Node", node)
+                reference = build_object_reference("v1", "Node", node)
                 self._recorder.record(Emit(reference, "Warning", "InvalidAnnotation", problem, COMPONENT))
         self._warnings = problems
 

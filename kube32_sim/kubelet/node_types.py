@@ -72,7 +72,7 @@ class Chip:
     rmt_tx_pin: int | None
     rmt_rx_pin: int | None
 
-    def resources(self) -> dict[str, int]:
+    def get_extended_resources(self) -> dict[str, int]:
         """Return the amounts of the extended resources that the board has."""
         amounts = {
             "esp32.io/gpio": len(self.pins),
@@ -113,23 +113,25 @@ class NodeType:
     host_ip: str = ""
 
     @property
-    def fully_specified(self) -> bool:
+    def is_fully_specified(self) -> bool:
         """Whether this type defines the entire Node. False for imported types."""
         return bool(self.cores)
 
     @property
-    def reports_free(self) -> bool:
+    def reports_free_resources(self) -> bool:
         """Whether the kubelet subtracts running pods from allocatable, as only kube32 boards do."""
         return self.chip is not None
 
-    def capacity(self) -> dict[str, int]:
+    def compute_capacity(self) -> dict[str, int]:
         """Return the node's `status.capacity`, without the `esp.io/` aliases."""
-        others = self.chip.resources() if self.chip else {"ephemeral-storage": self.storage, "pods": MAX_PODS}
+        others = (
+            self.chip.get_extended_resources() if self.chip else {"ephemeral-storage": self.storage, "pods": MAX_PODS}
+        )
         return {"cpu": self.cores, "memory": self.memory, **others}
 
-    def allocatable(self) -> dict[str, int]:
+    def compute_allocatable(self) -> dict[str, int]:
         """Return the allocatable resources of a node without pods."""
-        amounts = self.capacity()
+        amounts = self.compute_capacity()
         amounts["memory"] -= self.reserved + (self.control_plane_reserved if self.control_plane else 0)
         if self.chip and self.chip.shared_pool:
             amounts[PSRAM] = amounts["memory"]
@@ -177,7 +179,7 @@ def load_node_types(board_file: Path | None) -> dict[str, NodeType]:
     return node_types
 
 
-def node_type_of(node: JsonObject) -> NodeType | None:
+def detect_node_type(node: JsonObject) -> NodeType | None:
     """Return the type and role of a simulated node or a real board, or None if the type is unknown."""
     name = get_node_type_name(node)
     definition = (node["metadata"].get("annotations") or {}).get(BOARD_DEFINITION, "")

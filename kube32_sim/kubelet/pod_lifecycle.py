@@ -25,7 +25,7 @@ from kube32_sim.kubelet.admission import (
     RETRY_SECONDS,
     Rejection,
 )
-from kube32_sim.kubelet.behavior import PodBehavior, parse_behavior, run_duration
+from kube32_sim.kubelet.behavior import PodBehavior, get_run_duration, parse_behavior
 
 INITIAL_BACKOFF = 10.0
 MAX_BACKOFF = 300.0
@@ -87,7 +87,7 @@ class PodState:
 
     started: float
     updated_at: float
-    init: tuple[ContainerState, ...]
+    init_containers: tuple[ContainerState, ...]
     containers: tuple[ContainerState, ...]
     stopping_since: float | None = None
     failure: Rejection | None = None
@@ -209,7 +209,7 @@ def fail_after_power_loss(state: PodState, stopped_at: float, now: float) -> tup
     """Return the failed, stopping state and the warning event of a pod whose node lost power at `stopped_at`."""
     lost = replace(
         state,
-        init=tuple(_power_off_container(container, stopped_at) for container in state.init),
+        init_containers=tuple(_power_off_container(container, stopped_at) for container in state.init_containers),
         containers=tuple(_power_off_container(container, stopped_at) for container in state.containers),
         stopping_since=now,
         failure=POWER_LOSS_FAILURE,
@@ -270,9 +270,11 @@ def restart_after_reset(
         events.extend(_build_start_events(container, init))
         return ContainerState(before.name, running_since=now, last_terminated=terminated, restarts=before.restarts + 1)
 
-    init = tuple(restart(*pair, init=True) for pair in zip(spec.get("initContainers") or (), state.init, strict=True))
+    init = tuple(
+        restart(*pair, init=True) for pair in zip(spec.get("initContainers") or (), state.init_containers, strict=True)
+    )
     containers = tuple(restart(*pair) for pair in zip(spec["containers"], state.containers, strict=True))
-    after = replace(state, init=init, containers=containers, updated_at=now)
+    after = replace(state, init_containers=init, containers=containers, updated_at=now)
     if after.is_terminal:
         return _stop_pod(after, now), ()
     return after, tuple(events)
@@ -296,7 +298,7 @@ def _iter_transition_times(pod: JsonObject, state: PodState, behavior: PodBehavi
     for spec, container in zip(pod["spec"]["containers"], state.containers, strict=True):
         if container.waiting_until is not None and state.stopping_since is None and not state.on_board:
             yield container.waiting_until
-        seconds = run_duration(pod, spec, behavior)
+        seconds = get_run_duration(pod, spec, behavior)
         if container.running_since is not None and seconds is not None:
             yield container.running_since + seconds
 
@@ -373,7 +375,7 @@ def _step_container(
     if container.waiting_until is not None and container.waiting_until <= now:
         events.extend(_build_start_events(spec))
         return replace(container, running_since=now, waiting_until=None, restarts=container.restarts + 1)
-    seconds = run_duration(pod, spec, behavior)
+    seconds = get_run_duration(pod, spec, behavior)
     if container.running_since is None or seconds is None or container.running_since + seconds > now:
         return container
     terminated = TerminatedState(behavior.exit_code, container.running_since, now)
@@ -436,7 +438,7 @@ def _stop_pod(state: PodState, now: float) -> PodState:
     code = EXIT_SIGKILL if state.on_board else EXIT_SIGTERM
     return replace(
         state,
-        init=tuple(_stop_container(container, now, code) for container in state.init),
+        init_containers=tuple(_stop_container(container, now, code) for container in state.init_containers),
         containers=tuple(_stop_container(container, now, code) for container in state.containers),
         updated_at=now,
         admit_at=None,
@@ -466,11 +468,13 @@ def build_killing_events(pod: JsonObject, state: PodState) -> Iterator[PodLifecy
     """Yield a Killing event for each running container."""
     spec = pod["spec"]
     specs = (*(spec.get("initContainers") or ()), *spec["containers"])
-    for index, (container, container_state) in enumerate(zip(specs, (*state.init, *state.containers), strict=True)):
+    for index, (container, container_state) in enumerate(
+        zip(specs, (*state.init_containers, *state.containers), strict=True)
+    ):
         if container_state.running_since is not None:
             message = f"Stopping container {container['name']}"
             yield PodLifecycleEvent(
-                "Normal", "Killing", message, _format_field_path(container, index < len(state.init))
+                "Normal", "Killing", message, _format_field_path(container, index < len(state.init_containers))
             )
 
 

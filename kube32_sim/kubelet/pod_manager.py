@@ -12,12 +12,12 @@ from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.sim.annotations import validate_sim_annotations
 from kube32_sim.client import PODS, Client, WatchEvent
-from kube32_sim.client.runtime.controller import Emit, object_reference
+from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.admission import (
-    Grant,
     Rejection,
+    ResourceGrant,
     ResourceLedger,
     check_image,
     create_ledger,
@@ -70,7 +70,7 @@ class PodEntry:
     """
 
     cached: CachedPod
-    grant: Grant | None = None
+    grant: ResourceGrant | None = None
     published: object = None
     due: float | None = 0.0
     state: PodState | None = None
@@ -83,7 +83,7 @@ class PodEntry:
     @property
     def pod(self) -> JsonObject:
         """The latest known revision of the pod."""
-        return self.cached.object()
+        return self.cached.get_object()
 
     def requeue(self, at: float | None) -> None:
         """Schedule a sync for the time `at`, unless `at` is None or an earlier sync is already scheduled."""
@@ -101,7 +101,7 @@ class PodManager:
         self._clock = clock
         self._recorder = recorder
         self._ledger = _create_ledger(node_type, rules)
-        self._on_board = node_type.reports_free
+        self._on_board = node_type.reports_free_resources
         self._rules = rules
         self._wasm_only = rules.wasm_only and self._on_board
         self._cidr_index = addresses.compute_node_cidr_index(name, linux=not self._on_board)
@@ -109,19 +109,19 @@ class PodManager:
         self._entries: dict[PodKey, PodEntry] = {}
         self._addresses: set[str] = set()
 
-    def allocatable(self) -> Amounts:
+    def compute_allocatable(self) -> Amounts:
         """Return the allocatable resources to report in the node's status.
 
         A board subtracts only pods whose stored phase is Running, because the scheduler accounts for the other pods.
         """
-        return self._ledger.allocatable(
+        return self._ledger.compute_allocatable(
             entry.grant for entry in self._entries.values() if entry.grant is not None and entry.cached.running
         )
 
-    def next_due(self) -> float | None:
+    def get_next_due_time(self) -> float | None:
         return min((entry.due for entry in self._entries.values() if entry.due is not None), default=None)
 
-    def due(self) -> list[PodEntry]:
+    def list_due_pods(self) -> list[PodEntry]:
         """Return the pods that are due for a sync, in arrival order."""
         now = self._clock.now()
         return [entry for entry in self._entries.values() if entry.due is not None and entry.due <= now]
@@ -198,7 +198,7 @@ class PodManager:
         return True
 
     def _observe(self, cached: CachedPod) -> None:
-        pod = cached.object()
+        pod = cached.get_object()
         entry = self._entries.get(_get_pod_key(pod))
         if entry is not None and _get_uid(entry.pod) != _get_uid(pod):
             self._forget(_get_pod_key(pod))
@@ -217,7 +217,7 @@ class PodManager:
     def _get_effective_pod(self, entry: PodEntry) -> JsonObject:
         return trim_pod_for_board(entry.pod) if self._on_board else entry.pod
 
-    def _set_grant(self, entry: PodEntry, grant: Grant | None) -> None:
+    def _set_grant(self, entry: PodEntry, grant: ResourceGrant | None) -> None:
         if entry.grant is not None:
             self._ledger.remove(entry.grant)
         if grant is not None:
@@ -237,8 +237,8 @@ class PodManager:
         self._set_grant(entry, None)
         self._addresses.discard(entry.ip)
 
-    async def sync(self, entry: PodEntry, node: JsonObject | None, *, silent: bool = False) -> None:
-        """Advance a pod and publish its status. If `silent`, defer all API writes."""
+    async def sync(self, entry: PodEntry, node: JsonObject | None, *, defer_writes: bool = False) -> None:
+        """Advance a pod and publish its status. If `defer_writes`, defer all API writes."""
         if self._entries.get(_get_pod_key(entry.pod)) is not entry:
             return  # The pod was deleted after it became due.
         entry.due = None
@@ -253,13 +253,13 @@ class PodManager:
                 return  # The pod changed during the requests.
             self._admit(entry, node, config_error)
         if entry.state is None:  # The pod was deleted before it started.
-            if not silent:
+            if not defer_writes:
                 await self._force_delete_pod(entry)
             return
         _warn_invalid_annotations(entry)
         step = self._advance(entry, entry.state)
         entry.requeue(step.requeue_at)
-        if not silent:
+        if not defer_writes:
             await self._publish(entry, step.state, step.can_delete)
 
     def _restore(self, entry: PodEntry) -> None:
@@ -281,7 +281,7 @@ class PodManager:
         pod, now = self._get_effective_pod(entry), self._clock.now()
         entry.ip = entry.ip or self._allocate_ip(pod)
         result = entry.grant or self._ledger.check(entry.pod, node)
-        if isinstance(result, Grant):
+        if isinstance(result, ResourceGrant):
             self._set_grant(entry, result)
             rejection = config_error or (check_image(pod) if self._wasm_only else None)
         else:
@@ -312,14 +312,17 @@ class PodManager:
                     await self._write_status(entry, state)
                     entry.published = inputs
             for event in entry.pending_events[-MAX_EVENTS_PER_SYNC:]:
-                reference = object_reference("v1", "Pod", entry.pod, event.field)
+                reference = build_object_reference("v1", "Pod", entry.pod, event.field)
                 self._recorder.record(Emit(reference, event.type, event.reason, event.message, COMPONENT))
             entry.pending_events.clear()
             if can_delete:
                 await self._force_delete_pod(entry)
         except ApiError as error:
             if error.code == 413:
-                reference, message = object_reference("v1", "Pod", entry.pod), f"Cannot update status: {error.message}"
+                reference, message = (
+                    build_object_reference("v1", "Pod", entry.pod),
+                    f"Cannot update status: {error.message}",
+                )
                 self._recorder.record(Emit(reference, "Warning", "FailedStatusUpdate", message, COMPONENT))
                 if can_delete:  # The final status may never fit, so it must not block the deletion.
                     await self._force_delete_pod(entry)
@@ -355,7 +358,7 @@ class PodManager:
 
 
 def _create_ledger(node_type: NodeType, rules: KubeletRules) -> ResourceLedger:
-    if node_type.reports_free or not rules.checks_placement:
+    if node_type.reports_free_resources or not rules.checks_placement:
         return create_ledger(node_type)
     from kube32_sim.kubelet.predicates import PredicateLedger  # Only the `kubernetes` profile needs it.
 

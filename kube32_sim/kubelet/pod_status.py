@@ -60,7 +60,7 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
             _build_container_status(
                 pod, state, spec, container, container.terminated is not None or container.running_since is not None
             )
-            for spec, container in zip(specs, state.init, strict=True)
+            for spec, container in zip(specs, state.init_containers, strict=True)
         ]
     status["containerStatuses"] = [
         _build_container_status(pod, state, spec, container, _is_ready(container, behavior, state))
@@ -87,7 +87,7 @@ def _build_rejected_container_statuses(pod: JsonObject, state: PodState, rejecti
         cause = waiting
     lists: JsonObject = {}
     reached = False
-    for kind, containers in (("initContainer", state.init), ("container", state.containers)):
+    for kind, containers in (("initContainer", state.init_containers), ("container", state.containers)):
         for spec, container in zip(pod["spec"].get(f"{kind}s") or (), containers, strict=True):
             status = _build_container_status(pod, state, spec, container, False) | {"imageID": "", "state": waiting}
             del status["containerID"]
@@ -106,8 +106,10 @@ def _waits_for_volumes(state: PodState) -> bool:
 
 def _is_initializing(state: PodState) -> bool:
     if _waits_for_volumes(state):
-        return bool(state.init)
-    return state.blocked is not None and any(container.name == state.blocked.container for container in state.init)
+        return bool(state.init_containers)
+    return state.blocked is not None and any(
+        container.name == state.blocked.container for container in state.init_containers
+    )
 
 
 def build_status_change_key(pod: JsonObject, state: PodState) -> object:
@@ -136,7 +138,7 @@ def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) ->
     state = PodState(
         started=_parse_time_or(status.get("startTime"), now),
         updated_at=now,
-        init=tuple(
+        init_containers=tuple(
             _restore_container(container, inits.get(container["name"]), now, is_sidecar(container))
             for container in spec.get("initContainers") or ()
         ),
@@ -162,7 +164,7 @@ def restore_pod_state(pod: JsonObject, now: float, *, on_board: bool = False) ->
         if unmounted or waiting.get("reason") in RETRY_SECONDS:
             return replace(
                 state,
-                init=tuple(ContainerState(container.name) for container in state.init),
+                init_containers=tuple(ContainerState(container.name) for container in state.init_containers),
                 containers=tuple(replace(container, running_since=None) for container in state.containers),
                 blocked=Rejection(FAILED_MOUNT, "")
                 if unmounted
@@ -195,7 +197,11 @@ def _mark_finished(state: PodState, now: float) -> PodState:
         else ContainerState(container.name, terminated=TerminatedState(0, state.started, now))
         for container in state.containers
     )
-    return replace(state, init=tuple(replace(c, running_since=None) for c in state.init), containers=terminated)
+    return replace(
+        state,
+        init_containers=tuple(replace(c, running_since=None) for c in state.init_containers),
+        containers=terminated,
+    )
 
 
 def _compute_phase(state: PodState) -> str:

@@ -11,8 +11,8 @@ from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.admission import (
     IGNORED_RESOURCES,
-    Grant,
     Rejection,
+    ResourceGrant,
     ResourceLedger,
     build_out_of_resource_rejection,
 )
@@ -31,19 +31,19 @@ class PredicateLedger(ResourceLedger):
         super().__init__(node_type)
         self._ports: Counter[HostPort] = Counter()
 
-    def add(self, grant: Grant) -> None:
+    def add(self, grant: ResourceGrant) -> None:
         super().add(grant)
         self._ports.update(grant.host_ports)
 
-    def remove(self, grant: Grant) -> None:
+    def remove(self, grant: ResourceGrant) -> None:
         super().remove(grant)
         self._ports.subtract(grant.host_ports)
 
-    def restore(self, pod: JsonObject) -> Grant:
+    def restore(self, pod: JsonObject) -> ResourceGrant:
         constraints = _read_constraints(pod)
-        return Grant(constraints.requests, host_ports=constraints.host_ports)
+        return ResourceGrant(constraints.requests, host_ports=constraints.host_ports)
 
-    def check(self, pod: JsonObject, node: JsonObject | None = None) -> Grant | Rejection:
+    def check(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant | Rejection:
         grant = super().check(pod, node)
         if node is None or isinstance(grant, Rejection):
             return grant

@@ -11,7 +11,7 @@ from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
 from kube32_sim.kubelet.node_status import get_node_fault
-from kube32_sim.kubelet.node_types import NodeType, node_type_of
+from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.options import BOARDS, NODE_PREFIX, ServeOptions
 from kube32_sim.storage.interface import Store
 
@@ -54,7 +54,7 @@ def iter_running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType
 def _resolve_node_type(store: Store, node: JsonObject) -> NodeType | None:
     annotations = node["metadata"].get("annotations") or {}
     pods = (stored.object() for stored in store.by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
-    own_type = node_type_of(node) if get_simulated_node_type(node) else None
+    own_type = detect_node_type(node) if get_simulated_node_type(node) else None
     return own_type or parse_runs_as_annotation(annotations.get(RUNS_AS) or format_runs_as_annotation(node, pods), node)
 
 

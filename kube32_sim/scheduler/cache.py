@@ -37,22 +37,22 @@ class UnsupportedTerm(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Requirements:
+class PodRequirements:
     """A pod's scheduling requirements.
 
     Attributes:
         spec: Input of the plugins.
         usage: Amounts that a board deducts from its report while the pod runs.
-        unsupported: Reason why the plugins cannot schedule the pod, if any.
-        uncountable: Field that makes the pod's resource usage unknown, if any. If set, its node accepts no more pods.
+        unsupported_reason: Reason why the plugins cannot schedule the pod, if any.
+        uncountable_field: Field that makes the pod's resource usage unknown. If set, its node accepts no more pods.
         unsupported_terms: Anti-affinity terms that are missing from `spec`.
         ordinary_spec: Replaces `spec` on nodes that are not boards, where the pod may reserve more memory.
     """
 
     spec: PodSpec
     usage: Amounts
-    unsupported: str = ""
-    uncountable: str = ""
+    unsupported_reason: str = ""
+    uncountable_field: str = ""
     unsupported_terms: tuple[UnsupportedTerm, ...] = ()
     ordinary_spec: PodSpec | None = None
 
@@ -76,7 +76,7 @@ class PodInfo:
     revision: int
     node: str
     nominated: str
-    requirements: Requirements
+    requirements: PodRequirements
     unsettled: bool
     pending: bool
     terminating: bool
@@ -85,7 +85,7 @@ class PodInfo:
     seq: int = 0
 
     @property
-    def attempt(self) -> tuple[str, int | None]:
+    def attempt_key(self) -> tuple[str, int | None]:
         """The pod's UID and generation, which key its retry count so that a spec change starts a new count."""
         return self.uid, self.generation
 
@@ -96,11 +96,11 @@ class NodeInfo:
 
     node: Node
     revision: int = 0
-    reports_free: bool = False
+    reports_free_resources: bool = False
 
     def accounts_for(self, pod: PodInfo) -> bool:
         """Return whether the pod's usage is already subtracted from the allocatable amounts that the node reported."""
-        return self.reports_free and not pod.unsettled and pod.revision <= self.revision
+        return self.reports_free_resources and not pod.unsettled and pod.revision <= self.revision
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +119,7 @@ class ResourceModel:
     policy: SchedulingPolicy
     resources: tuple[str, ...]
     read_node: Callable[[JsonObject], Node]
-    read_pod: Callable[[JsonObject, PodInfo | None], Requirements]
+    read_pod: Callable[[JsonObject, PodInfo | None], PodRequirements]
     schedules_all_pods: bool = False
     capacity_is_allocatable: bool = False
     load_order: Callable[[JsonObject], tuple[str, str]] | None = None
@@ -258,7 +258,7 @@ class SchedulerCache:
             namespace, _, name = stored.key.rpartition("/")
             self._set_object(kind, namespace, name, None if event.type == "DELETED" else stored.object())
 
-    def objects(self, kind: str, namespace: str = "") -> Mapping[str, JsonObject]:
+    def get_objects(self, kind: str, namespace: str = "") -> Mapping[str, JsonObject]:
         """Return the objects of a related kind in one namespace, by name."""
         return self._objects.get((kind, namespace), {})
 
@@ -286,7 +286,7 @@ class SchedulerCache:
         old, self._nodes[name] = self._nodes.get(name), info
         if old is None or old.node.labels != info.node.labels:
             self._domains.clear()
-        if old is None or old.reports_free or info.reports_free or old.node != info.node:
+        if old is None or old.reports_free_resources or info.reports_free_resources or old.node != info.node:
             self._rebuild_node_entry(info)
         if old is not None:
             self.on_rollback(self.set_node, old)
@@ -298,7 +298,7 @@ class SchedulerCache:
     def drop_node(self, name: str) -> None:
         old = self._nodes.pop(name, None)
         if old is not None:
-            for pod in list(self.bindings.pods_on(name).values()):
+            for pod in list(self.bindings.get_pods_on_node(name).values()):
                 self._unbind(pod)
             self.bindings.drop_node(name)
             self._outdated.discard(name)
@@ -306,11 +306,11 @@ class SchedulerCache:
             self.position += 1
             self.on_rollback(self.set_node, old)
 
-    def referenced_nodes(self) -> set[str]:
+    def collect_referenced_nodes(self) -> set[str]:
         """Return the names of all nodes, including missing ones that still have unfinished pods."""
         return self._nodes.keys() | self._assigned.keys()
 
-    def topology_domains(self, label: str) -> dict[str | None, list[str]]:
+    def get_topology_domains(self, label: str) -> dict[str | None, list[str]]:
         """Return sorted node names, grouped by the nodes' value of a label.
 
         Nodes without the label are listed under None, except that a missing hostname label defaults to the node name.
@@ -329,10 +329,10 @@ class SchedulerCache:
         for pod in self._assigned.get(node.name, {}).values():
             if info.accounts_for(pod):
                 credits.append(pod.requirements.usage)
-            elif info.reports_free and not pod.unsettled:
+            elif info.reports_free_resources and not pod.unsettled:
                 self._outdated.add(node.name)
-            if pod.requirements.uncountable:
-                uncountable.append(f"{pod.key}: {pod.requirements.uncountable}")
+            if pod.requirements.uncountable_field:
+                uncountable.append(f"{pod.key}: {pod.requirements.uncountable_field}")
         free = tuple(map(sum, zip(node.free, *credits, strict=True))) if credits else node.free
         capacity = free if self.model.capacity_is_allocatable else node.capacity
         reason = node.unschedulable_reason
@@ -389,11 +389,11 @@ class SchedulerCache:
     def drop_pod(self, key: str) -> None:
         self._set_pod(key, None)
 
-    def assigned_pod(self, key: str) -> Pod | None:
+    def get_assigned_pod(self, key: str) -> Pod | None:
         """Return a stored pod's binding, or None unless the pod is bound or nominated to an existing node."""
         pod = self.pods.get(key)
         node = (pod.node or pod.nominated) if pod else ""
-        return self.bindings.pods_on(node).get(key) if node in self._nodes else None
+        return self.bindings.get_pods_on_node(node).get(key) if node in self._nodes else None
 
     def _set_pod(self, key: str, new: PodInfo | None) -> None:
         """Add or replace a pod in every index, or remove it if `new` is None."""
@@ -412,7 +412,7 @@ class SchedulerCache:
                     del self._assigned[source]
             if info := self._nodes.get(source):
                 if rebind:
-                    self._unbind(self.bindings.pods_on(source)[key])
+                    self._unbind(self.bindings.get_pods_on_node(source)[key])
                 self._adjust_capacity(info, old, -1)
         if new is not None:
             self.pods[key] = new
@@ -434,7 +434,7 @@ class SchedulerCache:
         If the node's report already accounts for the pod, its usage is credited back so that it is not subtracted
         twice.
         """
-        if pod.requirements.uncountable:
+        if pod.requirements.uncountable_field:
             self._rebuild_node_entry(info)
         elif info.accounts_for(pod):
             node, usage = self.table.nodes[info.node.name], pod.requirements.usage
@@ -442,11 +442,11 @@ class SchedulerCache:
                 node.capacity = tuple(total + sign * used for total, used in zip(node.capacity, usage, strict=True))
             (self.table.release if sign > 0 else self.table.reserve)(node, usage)
             self.position += 1
-        elif info.reports_free and not pod.unsettled:
+        elif info.reports_free_resources and not pod.unsettled:
             self._outdated.add(info.node.name)
 
     def _bind_stored(self, pod: PodInfo, node: Node) -> None:
-        ordinary = None if self._nodes[node.name].reports_free else pod.requirements.ordinary_spec
+        ordinary = None if self._nodes[node.name].reports_free_resources else pod.requirements.ordinary_spec
         spec = get_effective_spec(ordinary or pod.requirements.spec, node)
         self._bind(Pod(pod.key, spec, self.bindings.affinity.get_info(spec), pod.seq), node.name)
 

@@ -119,7 +119,7 @@ class Framework:
         """
         if reason := self._run_pre_filters(pod):
             return Decision(None, reason)
-        reservation = self.cache.assigned_pod(pod.key)
+        reservation = self.cache.get_assigned_pod(pod.key)
         if reservation is None:
             return self.decide(pod.requirements.spec)
         nominated = reservation.node
@@ -132,7 +132,7 @@ class Framework:
         if reason := self._run_pre_filters(pod):
             return {node.name: reason for node in nodes}
         with self.cache.transaction():
-            if reservation := self.cache.assigned_pod(pod.key):
+            if reservation := self.cache.get_assigned_pod(pod.key):
                 self.cache.forget(reservation)
             rejected = self.run_filters(pod.requirements.spec, nodes)
         return {node.name: rejected.get(node.name, "") for node in nodes}
@@ -154,7 +154,7 @@ class Framework:
             self._last_failure = cache.position, spec, decision
         return decision
 
-    def affinity(self, spec: PodSpec) -> AffinityFilter | None:
+    def build_affinity_filter(self, spec: PodSpec) -> AffinityFilter | None:
         """Return the inter-pod constraints that currently apply to a pod.
 
         Return None if there are none, or if the scheduling policy does not use Kestrel's affinity index.
@@ -171,7 +171,7 @@ class Framework:
 
     def run_filters(self, spec: PodSpec, nodes: Collection[Node]) -> dict[str, str]:
         """Return the reason of the first failing filter for each rejected node."""
-        state, rejected = CycleState(self.cache, spec, self.affinity(spec)), dict[str, str]()
+        state, rejected = CycleState(self.cache, spec, self.build_affinity_filter(spec)), dict[str, str]()
         for plugin in self.plugins.filters:
             if reasons := plugin(state, nodes):
                 rejected.update(reasons)
@@ -180,7 +180,7 @@ class Framework:
 
     def evaluate(self, spec: PodSpec, nodes: Collection[Node]) -> tuple[dict[str, int], dict[str, str]]:
         """Return the total scores of the feasible nodes and the reasons of the rejected nodes."""
-        state, rejected = CycleState(self.cache, spec, self.affinity(spec)), self.run_filters(spec, nodes)
+        state, rejected = CycleState(self.cache, spec, self.build_affinity_filter(spec)), self.run_filters(spec, nodes)
         feasible = [node for node in nodes if node.name not in rejected]
         totals = {node.name: 0 for node in feasible}
         for plugin, weight in self.plugins.scores:
@@ -188,7 +188,7 @@ class Framework:
                 totals[name] += weight * score
         return totals, rejected
 
-    def plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
+    def compute_plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
         """Return the weighted scores by plugin name and feasible node. The base implementation returns `{}`."""
         return {}
 
@@ -199,7 +199,7 @@ class Framework:
     def select_node(self, spec: PodSpec) -> tuple[int, Node] | None:
         """Return the highest score and its node, or None if no node is feasible. Ties are broken by name."""
         if self.plugins.vectorized:
-            return self.cache.picker.choose(spec.request, self.affinity(spec))
+            return self.cache.picker.choose(spec.request, self.build_affinity_filter(spec))
         scores, _ = self.evaluate(spec, self.cache.table.nodes.values())
         best = min(scores, key=lambda name: (-scores[name], name), default=None)
         return None if best is None else (scores[best], self.cache.table.nodes[best])
@@ -207,21 +207,21 @@ class Framework:
     def count_rejections(self, spec: PodSpec) -> Counter[str]:
         """Count the rejected nodes by reason."""
         if self.plugins.vectorized:
-            return self.cache.picker.reasons(spec.request, self.affinity(spec))
+            return self.cache.picker.count_rejections(spec.request, self.build_affinity_filter(spec))
         return Counter(self.run_filters(spec, self.cache.table.nodes.values()).values())
 
-    def nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
+    def list_nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
         """Return the sorted names of the feasible nodes that have this score."""
         if self.plugins.vectorized:
-            return self.cache.picker.nodes_with_score(spec.request, score, self.affinity(spec))
+            return self.cache.picker.list_nodes_with_score(spec.request, score, self.build_affinity_filter(spec))
         scores, _ = self.evaluate(spec, self.cache.table.nodes.values())
         return sorted(name for name in scores if scores[name] == score)
 
-    def runner_up(self) -> tuple[int, str] | None:
+    def get_runner_up(self) -> tuple[int, str] | None:
         """Return the second-best score and node of the last selection, or None if only one node was feasible."""
-        return self.cache.picker.runner_up()
+        return self.cache.picker.get_runner_up()
 
     def describe(self, decision: Decision) -> Placement:
         """Convert the most recent decision into the record that `why` reports."""
-        runner_up = None if decision.score is None else self.runner_up()
+        runner_up = None if decision.score is None else self.get_runner_up()
         return Placement(decision.node or "", decision.score, runner_up, decision.message)

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
 from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, build_request
 from kube32_sim.kestrel.policies import KESTREL
-from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel, SchedulerCache
+from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, PodRequirements, ResourceModel, SchedulerCache
 from kube32_sim.scheduler.framework import PluginSet
 from kube32_sim.scheduler.kube32 import get_container_memory
 from kube32_sim.scheduler.plugins.inter_pod_affinity import check_topology, filter_inter_pod_affinity
@@ -65,10 +65,10 @@ class Translator:
 
     releases_pods = False
 
-    def node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
+    def translate_node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
         return translate_node(obj)
 
-    def pod(self, obj: JsonObject) -> Translation:
+    def translate_pod(self, obj: JsonObject) -> Translation:
         return translate_pod(obj)
 
 
@@ -167,7 +167,7 @@ class CachingTranslator(Translator):
     def __init__(self) -> None:
         self._cache: dict[int, tuple[JsonObject, Translation]] = {}
 
-    def pod(self, obj: JsonObject) -> Translation:
+    def translate_pod(self, obj: JsonObject) -> Translation:
         cached = self._cache.get(id(obj))
         if cached is None:
             cached = self._cache[id(obj)] = obj, translate_pod(obj)
@@ -241,16 +241,16 @@ def _read_node(obj: JsonObject) -> Node:
     return node
 
 
-def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
+def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
     if previous is not None and _can_reuse_requirements(previous, pod):
         old, labels = previous.requirements, build_labels_with_namespace(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
     result = translate_pod(pod)
-    return Requirements(
+    return PodRequirements(
         result.spec,
         usage=(0, compute_effective_pod_requests(pod["spec"], get_container_memory).get("memory", 0)),
-        unsupported="; ".join(map(str, validate_new_pod(pod, result))),
-        uncountable=result.accounting_problems[0].field if result.accounting_problems else "",
+        unsupported_reason="; ".join(map(str, validate_new_pod(pod, result))),
+        uncountable_field=result.accounting_problems[0].field if result.accounting_problems else "",
         unsupported_terms=result.unsupported_terms,
     )
 
@@ -264,7 +264,7 @@ def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
     status = pod.get("status") or {}
     containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
     return not (
-        previous.requirements.uncountable
+        previous.requirements.uncountable_field
         or previous.node not in ("", pod["spec"].get("nodeName"))
         or status.get("nodeAllocatableResourceClaimStatuses")
         or any(container.get("resources") or container.get("allocatedResources") for container in containers)
@@ -276,8 +276,8 @@ def check_supported(cache: SchedulerCache, pod: PodInfo) -> str:
 
     A pod is rejected if it uses unsupported fields, or if a bound pod's unsupported anti-affinity term may select it.
     """
-    if pod.requirements.unsupported or not cache.unsupported:
-        return pod.requirements.unsupported
+    if pod.requirements.unsupported_reason or not cache.unsupported:
+        return pod.requirements.unsupported_reason
     labels = dict(pod.requirements.spec.labels)
     identity = {"metadata": {"namespace": labels.pop(NAMESPACE), "labels": labels}}
     for key, other in sorted(cache.unsupported.items()):

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceCheck
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.cache import PodInfo, Requirements, ResourceModel
+from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
 from kube32_sim.scheduler.framework import PluginSet
 from kube32_sim.scheduler.plugins.gpio import NAMED_BUSES, filter_gpio, filter_peripherals
 from kube32_sim.scheduler.plugins.node_constraints import filter_node_name, filter_node_selector, filter_unschedulable
@@ -68,12 +68,12 @@ def _decode_request(encoded: bytes, node_name: str) -> Request:
 
 
 @lru_cache(maxsize=4096)
-def _intern_requirements(request: Request) -> Requirements:
-    """Return the `Requirements` for a request, cached so that pods with equal requests share one instance."""
-    return Requirements(PodSpec(request), request.amounts)
+def _intern_requirements(request: Request) -> PodRequirements:
+    """Return the `PodRequirements` for a request, cached so that pods with equal requests share one instance."""
+    return PodRequirements(PodSpec(request), request.amounts)
 
 
-def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
+def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
     if previous:
         return previous.requirements
     spec = pod.get("spec") or {}

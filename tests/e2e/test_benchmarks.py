@@ -12,7 +12,7 @@ import pytest
 from benchmarks import kube_apiserver, scale
 from benchmarks.kube_apiserver import Sample
 from benchmarks.measurement import Measurement
-from benchmarks.table import table
+from benchmarks.table import format_table
 from tests.support.waiting import WORKLOAD_TIMEOUT
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -79,7 +79,7 @@ def test_table_marks_met_and_missed_goals() -> None:
     missed = Measurement("a", "slow", 2.0, "ms", 1.0, baseline=0.5)
     met = Measurement("b", "many", 2.0, "/s", 1.0, higher_is_better=True, baseline=4.0)
     plain = Measurement("c", "no goal", 2.0, "ms")
-    assert (missed.goal_met, met.goal_met, plain.goal_met) == (False, True, None)
+    assert (missed.is_goal_met, met.is_goal_met, plain.is_goal_met) == (False, True, None)
     assert (missed.ratio, met.ratio, plain.ratio) == (4.0, 2.0, None)
-    marks = [line.split("|")[4].strip() for line in table([missed, met, plain]).splitlines()[2:]]
+    marks = [line.split("|")[4].strip() for line in format_table([missed, met, plain]).splitlines()[2:]]
     assert marks == ["MISSED", "met", ""]

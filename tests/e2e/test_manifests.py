@@ -88,8 +88,8 @@ def test_fleet_nodes_match_their_node_type() -> None:
     for node in nodes:
         metadata, status = node["metadata"], node["status"]
         node_type = get_builtin_node_types()[metadata["labels"]["kube32.io/board"]]
-        assert status["capacity"].items() <= format_amounts(node_type.capacity()).items()
-        assert status["allocatable"].items() <= format_amounts(node_type.allocatable()).items()
+        assert status["capacity"].items() <= format_amounts(node_type.compute_capacity()).items()
+        assert status["allocatable"].items() <= format_amounts(node_type.compute_allocatable()).items()
         assert metadata["labels"].items() - build_node_labels(metadata["name"], node_type).items() == {
             ("site", "greenhouse")
         }

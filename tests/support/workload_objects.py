@@ -112,14 +112,14 @@ class FakeLister:
         objects = self.objects.get(resource, [])
         return [obj for obj in objects if not namespace or obj["metadata"].get("namespace", "") == namespace]
 
-    def owned(self, resource, uid):
+    def list_owned(self, resource, uid):
         return [
             obj
             for obj in self.list(resource)
             if any(owner["uid"] == uid for owner in obj["metadata"].get("ownerReferences", []))
         ]
 
-    def by_field(self, resource, field, value):
+    def list_by_field(self, resource, field, value):
         assert field == "spec.nodeName"
         return [obj for obj in self.list(resource) if obj["spec"].get("nodeName", "") == value]
 

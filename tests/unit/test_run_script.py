@@ -37,7 +37,7 @@ def installed(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     def create_venv() -> list[str]:
         steps.append("new")
         for group in ("runtime", "dev"):
-            run.stamp(group).unlink(missing_ok=True)
+            run.get_stamp_path(group).unlink(missing_ok=True)
         return ["pip"]
 
     monkeypatch.setattr(run, "create_venv", create_venv)
@@ -51,41 +51,41 @@ def installed(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 
 def test_up_to_date_venv_is_not_reinstalled(clone: Path, installed: list[str]) -> None:
-    run.prepare("runtime")
-    run.prepare("runtime")
+    run.ensure_dependencies("runtime")
+    run.ensure_dependencies("runtime")
     assert installed == ["new", "runtime.txt", "project"]
 
 
 def test_test_tools_are_added_without_rebuilding_the_venv(clone: Path, installed: list[str]) -> None:
-    run.prepare("runtime")
-    run.prepare("dev")
-    run.prepare("runtime")
+    run.ensure_dependencies("runtime")
+    run.ensure_dependencies("dev")
+    run.ensure_dependencies("runtime")
     assert installed == ["new", "runtime.txt", "project", "dev.txt"]
 
 
 def test_dev_venv_also_serves_runtime_commands(clone: Path, installed: list[str]) -> None:
-    run.prepare("dev")
-    run.prepare("runtime")
+    run.ensure_dependencies("dev")
+    run.ensure_dependencies("runtime")
     assert installed == ["new", "dev.txt", "project"]
 
 
 @pytest.mark.parametrize("file", ["pyproject.toml", "requirements/runtime.txt", "requirements/dev.txt"])
 def test_changed_dependencies_rebuild_the_venv_with_test_tools(file: str, clone: Path, installed: list[str]) -> None:
-    run.prepare("dev")
+    run.ensure_dependencies("dev")
     (clone / file).write_text("changed")
-    run.prepare("runtime")
+    run.ensure_dependencies("runtime")
     assert installed == ["new", "dev.txt", "project"] * 2
 
 
 def test_failed_dev_installation_is_retried_and_keeps_the_runtime_venv(
     installed: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    run.prepare("runtime")
+    run.ensure_dependencies("runtime")
     monkeypatch.setattr(run, "install", lambda pip, arguments: sys.exit("no network"))
     for _ in range(2):
         with pytest.raises(SystemExit, match="no network"):
-            run.prepare("dev")
-    run.prepare("runtime")
+            run.ensure_dependencies("dev")
+    run.ensure_dependencies("runtime")
     assert installed.count("new") == 1
 
 
@@ -94,15 +94,15 @@ def test_waiting_process_reports_the_lock_holder(clone: Path, installed: list[st
     source = (
         f"import run; run.CLONE, run.VENV = {str(clone)!r}, {run.VENV!r}\n"
         "run.install = lambda pip, arguments: print('installed')\n"
-        "run.prepare('runtime')\n"
+        "run.ensure_dependencies('runtime')\n"
     )
-    with run.install_lock():
+    with run.hold_install_lock():
         other = subprocess.Popen(
             [sys.executable, "-c", source], cwd=CLONE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
         )
         assert other.stderr
         message = other.stderr.readline()
-        run.stamp("runtime").write_text(run.fingerprint())
+        run.get_stamp_path("runtime").write_text(run.compute_fingerprint())
     out, err = other.communicate()
     assert message == f"run.py: waiting for another run.py (pid {os.getpid()}) to finish installing\n"
     assert (other.returncode, out, err) == (0, "", "")
@@ -110,7 +110,7 @@ def test_waiting_process_reports_the_lock_holder(clone: Path, installed: list[st
 
 def locked_versions(group: str) -> set[tuple[str, str]]:
     """Return the (name, version) pairs that a lock file pins with a hash."""
-    text = Path(run.lock_file(group)).read_text()
+    text = Path(run.get_lock_file(group)).read_text()
     return set(re.findall(r"^([\w-]+)==(\S+) .*\n +--hash=sha256:", text, re.M))
 
 
@@ -138,15 +138,15 @@ def test_docs_lock_file_agrees_with_dev_on_shared_packages() -> None:
 
 @pytest.mark.parametrize("group", ["runtime", "dev", "docs"])
 def test_lock_file_contains_no_url_or_absolute_path(group: str) -> None:
-    assert re.findall(r"\S*://\S*|\s/\S+", Path(run.lock_file(group)).read_text()) == []
+    assert re.findall(r"\S*://\S*|\s/\S+", Path(run.get_lock_file(group)).read_text()) == []
 
 
 def test_fingerprint_depends_on_interpreter_and_location(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    first = run.fingerprint()
+    first = run.compute_fingerprint()
     monkeypatch.setattr(sys, "version", "3.99")
-    second = run.fingerprint()
+    second = run.compute_fingerprint()
     monkeypatch.setattr(run, "CLONE", str(CLONE))
-    assert len({first, second, run.fingerprint()}) == 3
+    assert len({first, second, run.compute_fingerprint()}) == 3
 
 
 @pytest.mark.parametrize(
@@ -170,7 +170,7 @@ def test_main_forwards_arguments_to_command(
 
     monkeypatch.setenv(run.PROGRAM, "")
     monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")
-    monkeypatch.setattr(run, "prepare", prepared.append)
+    monkeypatch.setattr(run, "ensure_dependencies", prepared.append)
     monkeypatch.setattr(run, "execute", stop)
     monkeypatch.setattr("subprocess.call", lambda command: prepared.append("programs") or 0)
     monkeypatch.setattr("os.chdir", lambda folder: None)
@@ -184,7 +184,7 @@ def test_main_forwards_arguments_to_command(
 def test_pytest_still_runs_if_programs_cannot_be_installed(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(run, "prepare", lambda group: None)
+    monkeypatch.setattr(run, "ensure_dependencies", lambda group: None)
     monkeypatch.setattr(run, "execute", sys.exit)
     monkeypatch.setattr("subprocess.call", lambda command: 1)
     monkeypatch.chdir(CLONE)
@@ -196,13 +196,13 @@ def test_pytest_still_runs_if_programs_cannot_be_installed(
 def test_version_key_prefers_newest_stable_pip() -> None:
     names = ["pip-9.0.3-py2.py3-none-any.whl", "pip-9.0.1.tar.gz", "pip-25.1-py3-none-any.whl"]
     names += ["pip-26.0b1-py3-none-any.whl", "pip-25.0.1-py3-none-any.whl"]
-    assert max(names, key=run.version) == "pip-25.1-py3-none-any.whl"
+    assert max(names, key=run.parse_wheel_version) == "pip-25.1-py3-none-any.whl"
 
 
 def test_unwritable_venv_directory_is_reported(clone: Path) -> None:
     (clone / ".venv").touch()
     with pytest.raises(SystemExit, match="cannot write to"):
-        run.prepare("runtime")
+        run.ensure_dependencies("runtime")
 
 
 def test_help_works_without_dependencies() -> None:

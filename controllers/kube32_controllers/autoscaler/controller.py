@@ -27,7 +27,7 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    object_reference,
+    build_object_reference,
 )
 
 COMPONENT, KIND = "horizontal-pod-autoscaler", "HorizontalPodAutoscaler"
@@ -65,7 +65,7 @@ class ScalingError(Exception):
 
 
 @dataclass(slots=True)
-class Evaluation:
+class AutoscalerEvaluation:
     """One evaluation of an autoscaler, which collects the new status and the actions."""
 
     autoscaler: JsonObject
@@ -81,7 +81,7 @@ class Evaluation:
         self.status = with_condition(self.status, {**condition, "lastTransitionTime": format_rfc3339(self.now)})
 
     def emit(self, event_type: str, reason: str, message: str) -> None:
-        reference = object_reference("autoscaling/v2", KIND, self.autoscaler)
+        reference = build_object_reference("autoscaling/v2", KIND, self.autoscaler)
         self.actions.append(Emit(reference, event_type, reason, message, COMPONENT))
 
 
@@ -94,9 +94,9 @@ class AutoscalerController(Controller):
 
     def __init__(self, table: ResourceTable, read_usage: PodUsage) -> None:
         self._table, self._read_usage = table, read_usage
-        self._latest: dict[str, Evaluation] = {}
+        self._latest: dict[str, AutoscalerEvaluation] = {}
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return (f"{obj['metadata']['namespace']}/{get_name(obj)}",)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -111,7 +111,7 @@ class AutoscalerController(Controller):
             history = last.history
             if last.status.get("lastScaleTime") != status.get("lastScaleTime"):
                 del history.changes[-1:]  # The API rejected the change.
-        run = self._latest[key] = Evaluation(autoscaler, now, history, dict(status))
+        run = self._latest[key] = AutoscalerEvaluation(autoscaler, now, history, dict(status))
         try:
             self._evaluate(run, lister)
         except ScalingError as error:
@@ -122,7 +122,7 @@ class AutoscalerController(Controller):
             (*run.actions, build_status_patch(AUTOSCALERS, autoscaler, **run.status)), now + SYNC_PERIOD
         )
 
-    def _evaluate(self, run: Evaluation, lister: Lister) -> None:
+    def _evaluate(self, run: AutoscalerEvaluation, lister: Lister) -> None:
         spec, metadata = run.autoscaler["spec"], run.autoscaler["metadata"]
         resource, scale = self._get_scale(spec["scaleTargetRef"], metadata["namespace"], lister)
         current = scale["spec"].get("replicas", 0)
@@ -170,7 +170,7 @@ class AutoscalerController(Controller):
                 detail = error.message
         raise ScalingError("AbleToScale", "FailedGetScale", detail)
 
-    def _select_pods(self, run: Evaluation, scale: JsonObject, lister: Lister) -> list[JsonObject]:
+    def _select_pods(self, run: AutoscalerEvaluation, scale: JsonObject, lister: Lister) -> list[JsonObject]:
         text, namespace = scale["status"].get("selector"), run.autoscaler["metadata"]["namespace"]
         if not text:
             raise ScalingError("ScalingActive", "InvalidSelector", "selector is required")
@@ -191,7 +191,7 @@ class AutoscalerController(Controller):
             raise ScalingError("ScalingActive", "AmbiguousSelector", detail)
         return pods
 
-    def _propose_replicas(self, run: Evaluation, pods: Sequence[JsonObject], current: int) -> Proposal:
+    def _propose_replicas(self, run: AutoscalerEvaluation, pods: Sequence[JsonObject], current: int) -> Proposal:
         """Evaluate the autoscaler's metrics and return the proposal with the most replicas.
 
         Raises:
@@ -229,7 +229,7 @@ def _describe_metric(metric: JsonObject) -> str:
     return str(metric["type"]).lower()
 
 
-def _normalize_desired_replicas(run: Evaluation, current: int, proposed: int) -> int:
+def _normalize_desired_replicas(run: AutoscalerEvaluation, current: int, proposed: int) -> int:
     """Return the proposed replica count after applying the stabilization windows and scaling limits.
 
     Also set the AbleToScale and ScalingLimited conditions.

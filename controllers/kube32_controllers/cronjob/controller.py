@@ -25,7 +25,7 @@ from kube32_sim.client.runtime.controller import (
     Emit,
     Lister,
     ReconcileResult,
-    object_reference,
+    build_object_reference,
 )
 
 COMPONENT = "cronjob-controller"
@@ -43,7 +43,7 @@ class CronJobController(Controller):
     watches = (CRON_JOBS, JOBS)
     event_driven = True
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         namespace, owner = obj["metadata"]["namespace"], get_controller_of(obj)
         if resource == CRON_JOBS:
             return (f"{namespace}/{get_name(obj)}",)
@@ -55,7 +55,7 @@ class CronJobController(Controller):
         if cron_job is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()
         metadata, spec, status = cron_job["metadata"], cron_job["spec"], cron_job.get("status", {})
-        jobs = filter_owned_pods(lister.owned(JOBS, metadata["uid"]), "CronJob", metadata)
+        jobs = filter_owned_pods(lister.list_owned(JOBS, metadata["uid"]), "CronJob", metadata)
         schedule = parse_schedule(spec["schedule"], spec.get("timeZone", ""))
         last = parse_time(status.get("lastScheduleTime") or metadata["creationTimestamp"])
         due, missed = find_most_recent_time(schedule, max(last, now - spec.get("startingDeadlineSeconds", inf)), now)
@@ -91,7 +91,7 @@ def _plan_status_update(cron_job: JsonObject, jobs: Sequence[JsonObject], due: f
     scheduled = status.get("lastScheduleTime")
     for uid, job in by_uid.items():
         if due is not None and get_name(job) == _format_job_name(cron_job, due):
-            references.setdefault(uid, object_reference("batch/v1", "Job", job))
+            references.setdefault(uid, build_object_reference("batch/v1", "Job", job))
             scheduled = format_rfc3339(due)
     active, events = [], []
     for uid, reference in references.items():
@@ -154,7 +154,14 @@ def _build_job_deletion(cron_job: JsonObject, job: JsonObject, reason: str, mess
     failed = _build_event(cron_job, "FailedDelete", "Deleted job: {error}", "Warning")
     cause, optional = _build_cause(cron_job, reason, message), bool(_get_job_outcome(job))
     return Delete(
-        JOBS, namespace, name, uid, continue_on_error=optional, succeeded=succeeded, failed=failed, cause=cause
+        JOBS,
+        namespace,
+        name,
+        uid,
+        continue_on_error=optional,
+        success_event=succeeded,
+        failure_event=failed,
+        cause=cause,
     )
 
 
@@ -171,4 +178,4 @@ def _build_cause(cron_job: JsonObject, reason: str, message: str) -> Cause:
 
 
 def _build_event(cron_job: JsonObject, reason: str, message: str, event_type: str = "Normal") -> Emit:
-    return Emit(object_reference("batch/v1", "CronJob", cron_job), event_type, reason, message, COMPONENT)
+    return Emit(build_object_reference("batch/v1", "CronJob", cron_job), event_type, reason, message, COMPONENT)

@@ -35,7 +35,15 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
-from kube32_sim.client.runtime.controller import Action, Create, Emit, Lister, Patch, ReconcileResult, object_reference
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Create,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    build_object_reference,
+)
 
 MAX_BACKOFF = 900.0
 MAX_CREATIONS = 10
@@ -90,7 +98,7 @@ class _DaemonSetSync:
         backoff: NodeBackoff,
     ) -> None:
         self._daemonset, self._now, self._hash, self._backoff = daemonset, now, revision_hash, backoff
-        self._reference = object_reference("apps/v1", "DaemonSet", daemonset)
+        self._reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
         self._labels = build_revision_labels(daemonset, revision_hash).items()
         self._nodes, self._matching = set(map(get_name, nodes)), match_nodes(daemonset, nodes)
         self._desired = [node for node, should_run in self._matching.items() if should_run]
@@ -229,12 +237,12 @@ class DaemonSetController(AdoptingController):
         self._nodes = NodeTracker(taints=True)
         self._backoffs: dict[str, NodeBackoff] = {}
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:
-            return self._nodes.affected_keys(obj, lister)
+            return self._nodes.observe_node(obj, lister)
         if resource == CONTROLLER_REVISIONS and get_controller_of(obj) is None:
             return ()
-        return super().keys(resource, obj, lister)
+        return super().map_to_keys(resource, obj, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         owner = get_workload(DAEMONSETS, key, lister)

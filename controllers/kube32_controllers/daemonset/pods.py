@@ -9,7 +9,7 @@ from kube32_controllers.util.daemons import HASH_LABEL
 from kube32_controllers.util.pod_control import build_pod_from_template
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client.runtime.controller import object_reference
+from kube32_sim.client.runtime.controller import build_object_reference
 from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector
 
 _TOLERATED = {
@@ -59,7 +59,7 @@ def build_revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str
 def build_daemon_pod(daemonset: JsonObject, node: str, revision_hash: str) -> JsonObject:
     """Build a DaemonSet pod that is pinned to `node` by replacing the template's required node affinity."""
     reference, labels = (
-        object_reference("apps/v1", "DaemonSet", daemonset),
+        build_object_reference("apps/v1", "DaemonSet", daemonset),
         build_revision_labels(daemonset, revision_hash),
     )
     pod = build_pod_from_template(daemonset["spec"]["template"], reference, f"{get_name(daemonset)}-"[:253], labels)

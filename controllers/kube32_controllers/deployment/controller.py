@@ -43,7 +43,7 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    object_reference,
+    build_object_reference,
 )
 
 COMPONENT = "deployment-controller"
@@ -87,7 +87,7 @@ class _DeploymentSync:
         if new and (update := self._build_new_replica_set_patch(new)):
             return ReconcileResult((update,))
         status.observe_pause()
-        if new and status.reason is None:
+        if new and status.progressing_reason is None:
             status.set_progressing("True", "FoundNewReplicaSet", f'Found new replica set "{get_name(new)}"')
         paused = deployment["spec"].get("paused")
         if paused or scaling.was_scaled(deployment, self._all):
@@ -101,7 +101,7 @@ class _DeploymentSync:
         from_zero = new is not None and parse_int_annotation(new, DESIRED_REPLICAS) == 0
         actions = list(self._plan_scaling(scaling.compute_rollout_sizes(deployment, new, old), rollout=not from_zero))
         return self._build_result(
-            actions + self._plan_history_cleanup() if status.complete else actions, status.times_out_at
+            actions + self._plan_history_cleanup() if status.is_complete else actions, status.times_out_at
         )
 
     def _build_result(self, actions: list[Action], requeue_at: float | None = None) -> ReconcileResult:
@@ -186,7 +186,9 @@ class _DeploymentSync:
         return self._build_event("Normal", "ScalingReplicaSet", message)
 
     def _build_event(self, event_type: str, reason: str, message: str) -> Emit:
-        return Emit(object_reference("apps/v1", "Deployment", self._deployment), event_type, reason, message, COMPONENT)
+        return Emit(
+            build_object_reference("apps/v1", "Deployment", self._deployment), event_type, reason, message, COMPONENT
+        )
 
     def _build_cause(self, reason: str, predicate: str) -> Cause:
         message = f"Deployment {get_name(self._deployment)} {predicate}"

@@ -28,12 +28,12 @@ class StatusBuilder:
             self._conditions.pop(PROGRESSING, None)
 
     @property
-    def reason(self) -> str | None:
+    def progressing_reason(self) -> str | None:
         """The reason of the Progressing condition, or None if the condition is absent."""
         return self._conditions.get(PROGRESSING, {}).get("reason")
 
     @property
-    def complete(self) -> bool:
+    def is_complete(self) -> bool:
         """Whether all replicas are updated and available, and no old ones remain."""
         counters = ("replicas", "updatedReplicas", "availableReplicas")
         return all(self._status[counter] == sum_desired_replicas(self._deployment) for counter in counters)
@@ -45,7 +45,11 @@ class StatusBuilder:
         None if there is no Progressing condition, or if the rollout has already completed or timed out.
         """
         since = self._conditions.get(PROGRESSING, {}).get("lastUpdateTime")
-        return parse_time(since) + self._deadline + 1 if since and self.reason not in (COMPLETE, TIMED_OUT) else None
+        return (
+            parse_time(since) + self._deadline + 1
+            if since and self.progressing_reason not in (COMPLETE, TIMED_OUT)
+            else None
+        )
 
     def build(self) -> JsonObject:
         """Return the status, omitting empty fields and zero counts other than `terminatingReplicas`."""
@@ -63,9 +67,9 @@ class StatusBuilder:
     def observe_pause(self) -> None:
         """Record in the Progressing condition that the Deployment has been paused or resumed."""
         paused = self._deployment["spec"].get("paused")
-        if paused and self.reason != TIMED_OUT:
+        if paused and self.progressing_reason != TIMED_OUT:
             self.set_progressing("Unknown", PAUSED, "Deployment is paused")
-        elif not paused and self.reason == PAUSED:
+        elif not paused and self.progressing_reason == PAUSED:
             self.set_progressing("Unknown", "DeploymentResumed", "Deployment is resumed")
 
     def count_replicas(self, new: JsonObject | None, replica_sets: Sequence[JsonObject]) -> None:
@@ -87,8 +91,8 @@ class StatusBuilder:
     def observe_rollout(self, new: JsonObject | None, old: Sequence[JsonObject]) -> None:
         """Update the Progressing condition, and copy the ReplicaFailure condition from the ReplicaSets."""
         subject = f'ReplicaSet "{get_name(new)}"' if new else f'Deployment "{get_name(self._deployment)}"'
-        if self.reason != COMPLETE or _count_old_replicas(self._status):
-            if self.complete:
+        if self.progressing_reason != COMPLETE or _count_old_replicas(self._status):
+            if self.is_complete:
                 self.set_progressing("True", COMPLETE, f"{subject} has successfully progressed.")
             elif self._has_progressed():
                 self.set_progressing("True", "ReplicaSetUpdated", f"{subject} is progressing.", refresh=True)

@@ -28,7 +28,7 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    object_reference,
+    build_object_reference,
 )
 
 COMPONENT = "device-controller"
@@ -69,7 +69,7 @@ class DeviceController(Controller):
         self._states: dict[str, _DeviceState] = {}
         self._subscribers: dict[str, set[str]] = {}  # Device key -> names of pods that may subscribe to it
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name, namespace = get_name(obj), obj["metadata"].get("namespace")
         if resource == NODES:
             devices = (device for device in lister.list(DEVICES) if device["spec"].get("nodeName", name) == name)
@@ -246,7 +246,7 @@ def _build_phase_events(device: JsonObject, result: _DriverResult) -> list[Emit]
 
 
 def _build_event(device: JsonObject, reason: str, message: str) -> Emit:
-    return Emit(object_reference(API_VERSION, "Device", device), "Normal", reason, message, COMPONENT)
+    return Emit(build_object_reference(API_VERSION, "Device", device), "Normal", reason, message, COMPONENT)
 
 
 def _build_cause(device: JsonObject, reason: str, predicate: str) -> Cause:

@@ -83,7 +83,7 @@ class DeviceDiscoveryController(Controller):
     name = "device-discovery"
     watches = (NODES, DEVICES)
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return (get_name(obj) if resource == NODES else _get_node_name(obj),)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from kube32_controllers.job.indexes import NO_INDEXES, IndexSet, format_indexes, parse_indexes, to_index_set
 from kube32_controllers.job.pods import JobPods, get_completion_index, is_indexed
 from kube32_controllers.job.policies import (
-    failed_indexes,
     find_fail_job_message,
+    find_failed_indexes,
     match_pod_failure_policy,
     match_success_policy,
 )
@@ -48,7 +48,7 @@ class JobCounts:
     completed: IndexSet = NO_INDEXES  # for Indexed Jobs
     failed_indexes: IndexSet = NO_INDEXES  # never retried
 
-    def index_status(self) -> JsonObject:
+    def build_index_status(self) -> JsonObject:
         """Return the non-empty completedIndexes and failedIndexes status fields."""
         texts = {
             "completedIndexes": format_indexes(self.completed),
@@ -56,10 +56,12 @@ class JobCounts:
         }
         return {name: text for name, text in texts.items() if text}
 
-    def tracking_status(self) -> JsonObject:
+    def build_tracking_status(self) -> JsonObject:
         """Return the status fields that record finished pods before their finalizers are removed."""
         uncounted = {"succeeded": list(self.uncounted_succeeded), "failed": list(self.uncounted_failed)}
-        return {"uncountedTerminatedPods": {key: uids for key, uids in uncounted.items() if uids}} | self.index_status()
+        return {
+            "uncountedTerminatedPods": {key: uids for key, uids in uncounted.items() if uids}
+        } | self.build_index_status()
 
 
 def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonObject]) -> JobCounts:
@@ -71,11 +73,11 @@ def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonO
     failed = status.get("failed", 0) + len(failures)
     if is_indexed(job):
         previous = parse_indexes(status.get("completedIndexes", ""))
-        completed = (previous | to_index_set(map(get_completion_index, observed.succeeded))).below(
+        completed = (previous | to_index_set(map(get_completion_index, observed.succeeded))).select_below(
             job["spec"]["completions"]
         )
         # The pods that are deleted because the Job has failed do not fail their indexes.
-        indexes = failed_indexes(job, () if find_true_condition(status, "FailureTarget") else pods)
+        indexes = find_failed_indexes(job, () if find_true_condition(status, "FailureTarget") else pods)
         return JobCounts(len(completed), failed, (), failures, completed, indexes)
     successes = _merge_uids(recorded.get("succeeded", []), observed.succeeded)
     return JobCounts(status.get("succeeded", 0) + len(successes), failed, successes, failures)

@@ -28,9 +28,9 @@ from kube32_controllers.job.pods import (
     get_completion_index,
     has_tracking_finalizer,
     is_indexed,
-    only_replace_failed_pods,
     plan_orphan_cleanup,
     plan_uncounted_deletions,
+    replaces_only_failed_pods,
     sort_for_deletion,
 )
 from kube32_controllers.job.policies import (
@@ -70,7 +70,7 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    object_reference,
+    build_object_reference,
 )
 
 CONTROLLER_NAME = "kubernetes.io/job-controller"
@@ -98,17 +98,17 @@ def reconcile_job(
         failed_pods.update((pod["metadata"]["uid"], pod) for pod in observed.failed)
         owned = [*(pod for pod in owned if pod["metadata"]["uid"] not in failed_pods), *failed_pods.values()]
     counts = count_finished_pods(job, observed, owned)
-    reference = object_reference("batch/v1", "Job", job)
+    reference = build_object_reference("batch/v1", "Job", job)
     outcome = determine_outcome(job, observed, counts, owned, now)
     status, events = _calculate_status(job, reference, observed, counts, outcome, now)
-    actions = _track_status_and_remove_finalizers(job, reference, observed, counts, status)
+    actions = _plan_status_and_finalizer_patches(job, reference, observed, counts, status)
     if "deletionTimestamp" in job["metadata"] and not observed.finished:
         actions += map(
             build_remove_finalizer_patch, filter(has_tracking_finalizer, observed.active + observed.terminating)
         )
     requeue_times: list[float | None] = []
     if outcome is not None:
-        actions += _delete_active_pods(job, reference, observed, outcome)
+        actions += _plan_active_pod_deletions(job, reference, observed, outcome)
     else:
         requeue_times.append(compute_active_deadline(job, status))
         if "deletionTimestamp" not in job["metadata"]:
@@ -118,7 +118,7 @@ def reconcile_job(
     return ReconcileResult((*actions, *events), find_earliest_after(now, requeue_times))
 
 
-def _track_status_and_remove_finalizers(
+def _plan_status_and_finalizer_patches(
     job: JsonObject, reference: JsonObject, observed: JobPods, counts: JobCounts, status: JsonObject
 ) -> list[Action]:
     """Return the patches that update the Job's status and remove the finalizers of its finished pods.
@@ -129,7 +129,7 @@ def _track_status_and_remove_finalizers(
     old = job.get("status", {})
     actions: list[Action] = []
     if observed.finished:
-        interim = {**old, **counts.tracking_status()}
+        interim = {**old, **counts.build_tracking_status()}
         actions += _build_status_patches(reference, old, interim)
         actions += map(build_remove_finalizer_patch, observed.finished)
         old = interim
@@ -171,7 +171,7 @@ def _reconcile_finished(job: JsonObject, pods: Sequence[JsonObject], now: float)
     return ReconcileResult((*actions, deletion))
 
 
-def _delete_active_pods(
+def _plan_active_pod_deletions(
     job: JsonObject, reference: JsonObject, observed: JobPods, outcome: JobOutcome
 ) -> Iterator[Action]:
     """Yield the actions that delete up to `BURST` active pods of a Job whose outcome is known.
@@ -203,7 +203,7 @@ def _plan_pod_actions(
     desired = _compute_desired_active_count(job, counts, len(running))
     if len(running) > desired:
         surplus += sort_for_deletion(running)[: len(running) - desired]
-    existing = running + (observed.terminating if only_replace_failed_pods(job) else [])
+    existing = running + (observed.terminating if replaces_only_failed_pods(job) else [])
     missing = max(0, desired - len(existing))
     maximum, resume_at = compute_creation_budget(observed.active, now)
     backoffs = compute_backoff_deadlines(job, pods, now) if missing else {}
@@ -259,7 +259,7 @@ def _find_first_pending_indexes(
     if not is_indexed(job):
         return [-1] * number
     unavailable = done | to_index_set(map(get_completion_index, existing))
-    return list(islice(unavailable.missing(job["spec"]["completions"]), number))
+    return list(islice(unavailable.iter_missing(job["spec"]["completions"]), number))
 
 
 def _calculate_status(
@@ -273,7 +273,7 @@ def _calculate_status(
         "uncountedTerminatedPods": {},
     }
     counts = {"active": len(observed.active), "succeeded": tally.succeeded, "failed": tally.failed}
-    status |= {name: number for name, number in counts.items() if number} | tally.index_status()
+    status |= {name: number for name, number in counts.items() if number} | tally.build_index_status()
     if has_backoff_limit_per_index(job):
         status.setdefault("failedIndexes", "")
     conditions, events = list(old.get("conditions", [])), list[Emit]()
@@ -342,7 +342,7 @@ class JobController(Controller):
     watches: tuple[Resource, ...] = (JOBS, PODS)
     sync: staticmethod[[JsonObject, Iterable[JsonObject], float], ReconcileResult] = staticmethod(reconcile_job)
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == JOBS:
             return (get_object_key(obj, JOBS, lister),)
         key = get_owner_key(obj, JOBS, "batch", "Job", lister)
@@ -351,7 +351,7 @@ class JobController(Controller):
         metadata = obj["metadata"]
         return (f"{metadata['namespace']}//{metadata['name']}",) if has_tracking_finalizer(obj) else ()
 
-    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         return build_owned_pods_query(JOBS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -367,7 +367,7 @@ class JobController(Controller):
         job = lister.get(JOBS, namespace, name)
         if job is None:
             return ReconcileResult()
-        pods = lister.owned(PODS, job["metadata"]["uid"])
+        pods = lister.list_owned(PODS, job["metadata"]["uid"])
         if is_namespace_terminating(lister, namespace):
             tracked = (pod for pod in pods if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"])
             return ReconcileResult(tuple(map(build_remove_finalizer_patch, tracked)))

@@ -40,13 +40,13 @@ class IndexSet:
             (left if left[-1][1] <= right[-1][1] else right).pop()
         return IndexSet(tuple(common))
 
-    def below(self, end: int) -> IndexSet:
+    def select_below(self, end: int) -> IndexSet:
         return IndexSet(tuple((first, min(last, end - 1)) for first, last in self.intervals if first < end))
 
-    def missing(self, end: int) -> Iterator[int]:
+    def iter_missing(self, end: int) -> Iterator[int]:
         """Yield the indexes below `end` that are not in the set."""
         free = 0
-        for first, last in self.below(end).intervals:
+        for first, last in self.select_below(end).intervals:
             yield from range(free, first)
             free = last + 1
         yield from range(free, end)

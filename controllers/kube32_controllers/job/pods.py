@@ -55,7 +55,7 @@ def classify_pods(job: JsonObject, pods: Iterable[JsonObject], *, failing: bool 
     of podReplacementPolicy.
     """
     observed = JobPods()
-    wait_for_exit = only_replace_failed_pods(job) and not failing
+    wait_for_exit = replaces_only_failed_pods(job) and not failing
     for pod in pods:
         if is_active(pod):
             observed.active.append(pod)
@@ -71,7 +71,7 @@ def classify_pods(job: JsonObject, pods: Iterable[JsonObject], *, failing: bool 
     return observed
 
 
-def only_replace_failed_pods(job: JsonObject) -> bool:
+def replaces_only_failed_pods(job: JsonObject) -> bool:
     """Return whether a terminating pod must finish before it is replaced."""
     return bool(job["spec"].get("podReplacementPolicy") == "Failed")
 

@@ -95,7 +95,7 @@ def _parse_count_annotation(pod: JsonObject, annotation: str) -> int:
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 10 else 0
 
 
-def failed_indexes(job: JsonObject, pods: Sequence[JsonObject]) -> IndexSet:
+def find_failed_indexes(job: JsonObject, pods: Sequence[JsonObject]) -> IndexSet:
     """Return the indexes that have failed permanently."""
     if not has_backoff_limit_per_index(job):
         return NO_INDEXES
@@ -105,7 +105,7 @@ def failed_indexes(job: JsonObject, pods: Sequence[JsonObject]) -> IndexSet:
     failed_by_policy = {
         get_completion_index(pod) for pod in pods if match_pod_failure_policy(job, pod)[0] == "FailIndex"
     }
-    return (previous | to_index_set(exhausted | failed_by_policy)).below(job["spec"]["completions"])
+    return (previous | to_index_set(exhausted | failed_by_policy)).select_below(job["spec"]["completions"])
 
 
 def match_success_policy(job: JsonObject, completed: IndexSet) -> str:

@@ -29,8 +29,11 @@ class UpstreamJobController(JobController, AdoptingController):
         AdoptingController.__init__(self)
         self._failed_pods: dict[str, dict[str, JsonObject]] = {}  # Job UID -> pod UID -> pod
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (*super().keys(resource, obj, lister), *AdoptingController.keys(self, resource, obj, lister))
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        return (
+            *super().map_to_keys(resource, obj, lister),
+            *AdoptingController.map_to_keys(self, resource, obj, lister),
+        )
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, name, *deleted_uid = key.split("/")

@@ -36,7 +36,7 @@ from kube32_sim.client.runtime.controller import (
     Patch,
     ReconcileResult,
     Update,
-    object_reference,
+    build_object_reference,
 )
 
 LEASE_NAMESPACE = "kube-node-lease"
@@ -98,7 +98,7 @@ def _is_ready_condition(condition: JsonObject) -> bool:
     return condition.get("type") == "Ready"
 
 
-def ready_condition(node: JsonObject) -> JsonObject:
+def get_ready_condition(node: JsonObject) -> JsonObject:
     return next(filter(_is_ready_condition, _get_conditions(node)), {})
 
 
@@ -111,7 +111,7 @@ def find_unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
 
 def is_marked_unknown(node: JsonObject) -> bool:
     """Return whether this controller has set the node's Ready condition to Unknown."""
-    condition = ready_condition(node)
+    condition = get_ready_condition(node)
     return condition.get("status") == "Unknown" and condition.get("reason") == REASON_STATUS_UNKNOWN
 
 
@@ -148,7 +148,7 @@ def _build_taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: 
 
 def build_status_event(node: JsonObject, reason: str, kind: str = "Normal", suffix: str = "") -> Emit:
     message = f"Node {node['metadata']['name']} status is now: {reason}{suffix}"
-    return Emit(object_reference("v1", "Node", node), kind, reason, message, COMPONENT)
+    return Emit(build_object_reference("v1", "Node", node), kind, reason, message, COMPONENT)
 
 
 def _plan_recovery(node: JsonObject) -> tuple[Action, ...]:
@@ -171,7 +171,7 @@ def build_unknown_status_update(
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = format_rfc3339(now)
     conditions = [old | unknown if old.get("type") in affected else old for old in _get_conditions(node)]
-    if not ready_condition(node):
+    if not get_ready_condition(node):
         missing = {**unknown, **(missing_fields or {}), "message": "Kubelet never posted node status."}
         present = {condition.get("type") for condition in conditions}
         conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
@@ -283,7 +283,7 @@ class NodeLifecycleController(Controller):
         self._renewals: dict[str, LeaseRenewal] = {}
         self._nodes: dict[str, _NodeHealth] = {}
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name: str = obj["metadata"]["name"]
         if resource == NODES:
             return (name,)
@@ -329,9 +329,9 @@ class NodeLifecycleController(Controller):
         health, renewal = self._nodes.get(name), self._renewals.get(name)
         if health is None or health.watched or renewal is None:
             return True
-        return renewal.at + self._lease_duration(renewal) < health.deadline
+        return renewal.at + self._get_lease_duration(renewal) < health.deadline
 
-    def _lease_duration(self, renewal: LeaseRenewal | None) -> float:
+    def _get_lease_duration(self, renewal: LeaseRenewal | None) -> float:
         return (renewal.duration if renewal is not None else None) or self._timeouts.not_ready
 
     def handle_heartbeat(self, event: Any) -> bool:
@@ -348,7 +348,7 @@ class NodeLifecycleController(Controller):
         health = self._nodes.get(name)
         return health is None or health.watched
 
-    def postpone_until(self, key: str, now: float) -> float | None:
+    def get_postponed_time(self, key: str, now: float) -> float | None:
         """Return the Lease expiry time until which a healthy node's reconciliation can be postponed.
 
         Return None if the node must be reconciled now.
@@ -358,7 +358,7 @@ class NodeLifecycleController(Controller):
             return None
         if not health.deadline <= now <= health.deadline + 2 * self._timeouts.interval or renewal.at > now:
             return None
-        due = renewal.at + self._lease_duration(renewal)
+        due = renewal.at + self._get_lease_duration(renewal)
         if due > now:
             health.deadline = due
         return due
@@ -376,7 +376,7 @@ class NodeLifecycleController(Controller):
         if health is None or health.uid != uid:
             health = self._nodes[key] = _NodeHealth(uid, self._started)
         down = self._is_down(node)
-        expires = self._get_last_heartbeat(health, node, is_marked_unknown(node), now) + self._lease_duration(
+        expires = self._get_last_heartbeat(health, node, is_marked_unknown(node), now) + self._get_lease_duration(
             self._renewals.get(key)
         )
         if (
@@ -395,8 +395,8 @@ class NodeLifecycleController(Controller):
             health.lost_at = max(expires, now - self._timeouts.interval)
         since = health.lost_at
         if since is None:
-            since = parse_optional_time(ready_condition(node).get("lastTransitionTime"))
-        pods = lister.by_field(PODS, "spec.nodeName", key) if lost or down else ()
+            since = parse_optional_time(get_ready_condition(node).get("lastTransitionTime"))
+        pods = lister.list_by_field(PODS, "spec.nodeName", key) if lost or down else ()
         result = self._reconcile_node(NodeObservation(node, expires, since, pods), now)
         health.watched, health.deadline = down or lost, inf if result.requeue_at is None else result.requeue_at
         return result

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import PODS
-from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, object_reference
+from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, build_object_reference
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NO_SCHEDULE, NO_EXECUTE = "NoSchedule", "NoExecute"
@@ -118,5 +118,5 @@ def build_eviction_actions(pod: JsonObject, node: str, reason: str, now: float) 
     cause = Cause(COMPONENT, "Evicted", message, node_ref)
     return (
         Update(PODS, namespace, build_evicted_pod(pod, reason, message, format_rfc3339(now)), UNBIND, cause),
-        Emit(object_reference("v1", "Pod", pod), "Warning", "Evicted", message, COMPONENT),
+        Emit(build_object_reference("v1", "Pod", pod), "Warning", "Evicted", message, COMPONENT),
     )

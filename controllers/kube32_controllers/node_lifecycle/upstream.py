@@ -18,8 +18,8 @@ from kube32_controllers.node_lifecycle.controller import (
     build_node_cause,
     build_status_event,
     build_unknown_status_update,
+    get_ready_condition,
     is_marked_unknown,
-    ready_condition,
 )
 from kube32_controllers.node_lifecycle.taint_eviction import (
     COMPONENT,
@@ -46,7 +46,7 @@ from kube32_sim.client.runtime.controller import (
     Patch,
     ReconcileResult,
     Update,
-    object_reference,
+    build_object_reference,
 )
 
 NOT_READY = "node.kubernetes.io/not-ready"
@@ -83,7 +83,7 @@ def _get_taints(node: JsonObject) -> Sequence[JsonObject]:
 
 
 def _is_ready(node: JsonObject) -> bool:
-    return ready_condition(node).get("status") == "True"
+    return get_ready_condition(node).get("status") == "True"
 
 
 def _build_pod_condition_update(pod: JsonObject, condition: JsonObject) -> Update:
@@ -98,23 +98,25 @@ class NodeMonitor(NodeLifecycleController):
         super().__init__(now, timeouts)
         self._reported_at: dict[str, float] = {}
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:  # `obj` is also passed in its state before the write, which reveals a status heartbeat.
             name = obj["metadata"]["name"]
             if (node := lister.get(NODES, "", name)) is None:
                 self._reported_at.pop(name, None)
-            elif ready_condition(node).get("lastHeartbeatTime") != ready_condition(obj).get("lastHeartbeatTime"):
+            elif get_ready_condition(node).get("lastHeartbeatTime") != get_ready_condition(obj).get(
+                "lastHeartbeatTime"
+            ):
                 self._reported_at[name] = self._now()
-        return super().keys(resource, obj, lister)
+        return super().map_to_keys(resource, obj, lister)
 
-    def _lease_duration(self, renewal: LeaseRenewal | None) -> float:
+    def _get_lease_duration(self, renewal: LeaseRenewal | None) -> float:
         return self._timeouts.not_ready
 
     def _is_down(self, node: JsonObject) -> bool:
         return not _is_ready(node)
 
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
-        node, ready = observed.node, ready_condition(observed.node)
+        node, ready = observed.node, get_ready_condition(observed.node)
         reported_at = self._reported_at.get(node["metadata"]["name"], -inf)
         expires = max(observed.expires, reported_at + self._timeouts.not_ready if reported_at <= now else -inf)
         if not ready:
@@ -146,7 +148,9 @@ def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float)
             yield _build_pod_condition_update(
                 pod, {**old, "status": "False", "lastTransitionTime": format_rfc3339(now)}
             )
-            yield Emit(object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT)
+            yield Emit(
+                build_object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT
+            )
 
 
 class NodeTaintController(Controller):
@@ -164,11 +168,11 @@ class NodeTaintController(Controller):
         self._delay = timeouts.eviction
         self._zones = ZoneRateLimiter(max(timeouts.interval, _scale_period(TAINT_INTERVAL, timeouts)))
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        name, any_ready = get_name(obj), self._zones.any_ready
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        name, any_ready = get_name(obj), self._zones.has_ready_node
         node = lister.get(NODES, "", name)
         self._zones.observe(name, node, ready=_is_ready(node or {}))
-        return (name,) if any_ready == self._zones.any_ready else map(get_name, lister.list(NODES))
+        return (name,) if any_ready == self._zones.has_ready_node else map(get_name, lister.list(NODES))
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
@@ -178,9 +182,9 @@ class NodeTaintController(Controller):
         desired = [(taint, NO_SCHEDULE) for state, taint in _CONDITION_TAINTS.items() if state in states]
         if (node.get("spec") or {}).get("unschedulable"):
             desired.append((UNSCHEDULABLE, NO_SCHEDULE))
-        ready, requeue_at = ready_condition(node), None
+        ready, requeue_at = get_ready_condition(node), None
         old = {(taint["key"], taint["effect"]): taint for taint in _get_taints(node)}
-        if self._zones.any_ready and (failure := _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))):
+        if self._zones.has_ready_node and (failure := _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))):
             due = (parse_optional_time(ready.get("lastTransitionTime")) or 0) + self._delay
             if self._delay and now < due:
                 requeue_at = due
@@ -216,7 +220,7 @@ class TaintEvictionController(Controller):
         self._first_seen: dict[str, dict[str, float]] = {}  # by node name and taint key
         self._pending: dict[str, list[JsonObject]] = {}  # references to the pods that await eviction, by node name
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:
             return (obj["metadata"]["name"],) if _get_taints(obj) else ()
         node = obj["spec"].get("nodeName")
@@ -237,7 +241,7 @@ class TaintEvictionController(Controller):
         out_of_service = not _is_ready(node) and any(taint["key"] == OUT_OF_SERVICE for taint in _get_taints(node))
         actions: list[Action] = []
         requeue_at = inf
-        for pod in lister.by_field(PODS, "spec.nodeName", key):
+        for pod in lister.list_by_field(PODS, "spec.nodeName", key):
             if pod_state.is_terminating(pod):
                 actions += _plan_force_deletion(pod, node) if out_of_service else ()
                 continue
@@ -253,7 +257,7 @@ class TaintEvictionController(Controller):
             if due <= now:
                 actions += _plan_eviction(pod, node, taint_key, now)
             elif due < inf:
-                self._pending.setdefault(key, []).append(object_reference("v1", "Pod", pod))
+                self._pending.setdefault(key, []).append(build_object_reference("v1", "Pod", pod))
                 requeue_at = min(requeue_at, due)
         return ReconcileResult(tuple(actions), None if requeue_at == inf else requeue_at)
 
@@ -293,9 +297,9 @@ def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float
     message = f"the pod does not tolerate {taint_key}:{NO_EXECUTE} on node {node['metadata']['name']} any longer"
     reason = "Evicted" if taint_key == UNREACHABLE else "TaintManagerEviction"
     cause = Cause(EVICTION_COMPONENT, reason, message, build_object_ref("Node", node))
-    event = _build_eviction_event(object_reference("v1", "Pod", pod), "Marking for deletion")
+    event = _build_eviction_event(build_object_reference("v1", "Pod", pod), "Marking for deletion")
     target = build_disruption_condition(
         "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", format_rfc3339(now)
     )
     yield _build_pod_condition_update(pod, target | {"observedGeneration": pod["metadata"].get("generation")})
-    yield Delete(PODS, namespace, name, uid, continue_on_error=True, succeeded=event, cause=cause)
+    yield Delete(PODS, namespace, name, uid, continue_on_error=True, success_event=event, cause=cause)

@@ -26,7 +26,7 @@ class ZoneRateLimiter:
         self._last_tainted: dict[str, tuple[str, float]] = {}  # node name and time by zone
 
     @property
-    def any_ready(self) -> bool:
+    def has_ready_node(self) -> bool:
         """Whether the cluster has a ready node."""
         return any(ready for _, ready in +self._counts)
 

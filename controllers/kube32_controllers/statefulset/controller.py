@@ -44,7 +44,7 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    object_reference,
+    build_object_reference,
 )
 
 STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
@@ -62,10 +62,10 @@ class StatefulSetController(AdoptingController):
         super().__init__()
         self.watches = (*self.watches, CLAIMS, CONTROLLER_REVISIONS)
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         namespace = obj["metadata"]["namespace"]
         if resource in (STATEFUL_SETS, PODS) or get_controller_of(obj):
-            yield from super().keys(resource, obj, lister)
+            yield from super().map_to_keys(resource, obj, lister)
         if resource in (PODS, CLAIMS):  # They can block a StatefulSet by name, without belonging to it.
             name, _ = split_name_and_ordinal(obj)
             while name:
@@ -174,7 +174,9 @@ class _StatefulSetSync:
         if not is_terminating(pod := self._pods[ordinal]):
             succeeded, failed = self._build_events("Delete", f"Pod {pod['metadata']['name']}")
             yield replace(
-                build_pod_deletion(pod, self._build_cause(reason, message)), succeeded=succeeded, failed=failed
+                build_pod_deletion(pod, self._build_cause(reason, message)),
+                success_event=succeeded,
+                failure_event=failed,
             )
 
     def _plan_replica_creation(self, ordinal: int) -> list[Action]:
@@ -253,7 +255,7 @@ class _StatefulSetSync:
         )
 
     def _build_events(self, verb: str, subject: str, success: str = "successful") -> tuple[Emit, Emit]:
-        about = object_reference("apps/v1", "StatefulSet", self._owner)
+        about = build_object_reference("apps/v1", "StatefulSet", self._owner)
         prefix = f"{verb.lower()} {subject} in StatefulSet {self._name}"
         return (
             Emit(about, "Normal", f"Successful{verb}", f"{prefix} {success}", COMPONENT),

@@ -8,7 +8,7 @@ from copy import deepcopy
 from kube32_controllers.util.ownership import build_controller_reference
 from kube32_controllers.util.pod_control import build_pod_from_template
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client.runtime.controller import object_reference
+from kube32_sim.client.runtime.controller import build_object_reference
 
 REVISION_LABEL = "controller-revision-hash"
 _POD_NAME = re.compile("(.+)-(0|[1-9][0-9]*)")
@@ -50,7 +50,7 @@ def build_stateful_pod(owner: JsonObject, template: JsonObject, ordinal: int, re
 
     `metadata.name` is left for the caller to set.
     """
-    name, reference = format_pod_name(owner, ordinal), object_reference("apps/v1", "StatefulSet", owner)
+    name, reference = format_pod_name(owner, ordinal), build_object_reference("apps/v1", "StatefulSet", owner)
     labels = {REVISION_LABEL: revision, **build_identity_labels(owner, ordinal)}
     pod = build_pod_from_template(template, reference, f"{reference['name']}-", labels)
     spec = pod["spec"]

@@ -47,7 +47,7 @@ class NodeTracker:
         """Return the existing nodes in no particular order, with only their names and the tracked fields."""
         return [node for name, node in self._seen.items() if lister.exists(NODES, "", name)]
 
-    def affected_keys(self, node: JsonObject, lister: Lister) -> list[str]:
+    def observe_node(self, node: JsonObject, lister: Lister) -> list[str]:
         """Refresh the cached copy of a node, and return the keys of the DaemonSets to reconcile.
 
         Return the keys of all DaemonSets if the node was added or deleted or a tracked field changed, and [] otherwise.

@@ -83,7 +83,7 @@ class RevisionHistory:
         """Return the controlled revisions or, if there are none, the orphans that match the selector."""
         uid, matches = self._reference["uid"], label_selector(self._owner["spec"]["selector"]).matches
         return [
-            item for item in self._lister.owned(CONTROLLER_REVISIONS, uid) if is_controlled_by(item, self._owner)
+            item for item in self._lister.list_owned(CONTROLLER_REVISIONS, uid) if is_controlled_by(item, self._owner)
         ] or [
             item
             for item in self._lister.list(CONTROLLER_REVISIONS, self._namespace)

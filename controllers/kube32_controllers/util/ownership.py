@@ -43,7 +43,7 @@ def build_controller_reference(api_version: str, kind: str, owner: JsonObject) -
 class AdoptingController(Controller):
     """Base class for controllers that adopt and release dependents according to the owner's selector.
 
-    `keys` maintains an index of orphaned dependents, so that adoption does not decode a whole namespace.
+    `map_to_keys` maintains an index of orphaned dependents, so that adoption does not decode a whole namespace.
     """
 
     event_driven = True
@@ -58,7 +58,7 @@ class AdoptingController(Controller):
         self.watches = (self.resource, self.dependents)
         self._orphans: dict[str, dict[str, Mapping[str, str]]] = {}  # namespace -> name -> labels
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
         if resource == self.resource:
             return (f"{namespace}/{name}",)
@@ -79,12 +79,14 @@ class AdoptingController(Controller):
             f"{namespace}/{item['metadata']['name']}" for item in owners if self._get_selector(item).matches(labels)
         ]
 
-    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         return build_owned_pods_query(self.resource, key, lister) if self.dependents == PODS else None
 
     def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
         """Return the dependents whose controller is `owner`."""
-        return [obj for obj in lister.owned(self.dependents, owner["metadata"]["uid"]) if is_controlled_by(obj, owner)]
+        return [
+            obj for obj in lister.list_owned(self.dependents, owner["metadata"]["uid"]) if is_controlled_by(obj, owner)
+        ]
 
     def find_ownership_changes(
         self, owner: JsonObject, controlled: Iterable[JsonObject], lister: Lister

@@ -111,7 +111,7 @@ def _build_reconcile_key(lister: Lister, resource: Resource, namespace: str, nam
 def build_owned_pods_query(resource: Resource, key: str, lister: Lister) -> tuple[Resource, str] | None:
     """Return (PODS, owner UID), which selects the pods of the owner that a reconcile key identifies.
 
-    Return None if the key contains no UID and the owner does not exist. Used to implement `Controller.prefetch_target`.
+    Return None if the key contains no UID and the owner does not exist. Used by `Controller.get_prefetch_target`.
     """
     namespace, name, *deleted_uid = key.split("/")
     if deleted_uid:
@@ -128,7 +128,7 @@ def build_pod_deletion(pod: JsonObject, cause: Cause | None = None) -> Delete:
 def find_orphaned_pods(lister: Lister, kind: str, key: str) -> Iterator[JsonObject]:
     """Return the pods of the deleted owner whose key is `namespace/name/uid`."""
     namespace, name, uid = key.split("/")
-    return (pod for pod in lister.owned(PODS, uid) if _is_owned_by(pod, kind, namespace, name, uid))
+    return (pod for pod in lister.list_owned(PODS, uid) if _is_owned_by(pod, kind, namespace, name, uid))
 
 
 def plan_orphan_deletions(lister: Lister, kind: str, key: str) -> ReconcileResult:

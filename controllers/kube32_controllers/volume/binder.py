@@ -29,7 +29,7 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    object_reference,
+    build_object_reference,
 )
 from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
@@ -56,7 +56,7 @@ class PersistentVolumeBinder(Controller):
     def __init__(self) -> None:
         self._pending: dict[str, None] = {}  # keys of the unbound claims, oldest first
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == STORAGE_CLASSES:
             return tuple(self._pending)
         key, spec = _get_reference_key(obj["metadata"]), obj["spec"]
@@ -106,11 +106,11 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
         super().__init__()
         self._pods = PodsByClaim()
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == PODS:
             self._pods.observe(obj, lister)
             return [f"{obj['metadata']['namespace']}/{name}" for name in iter_pod_claim_names(obj)]
-        return super().keys(resource, obj, lister)
+        return super().map_to_keys(resource, obj, lister)
 
     def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
         pods = self._pods.iter_pods(claim["metadata"]["namespace"], get_name(claim), lister)
@@ -202,7 +202,7 @@ def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
     """
     spec, chosen = volume["spec"], {BOUND_BY_CONTROLLER: "yes"}
     if not spec.get("claimRef", {}).get("uid"):
-        reference = object_reference("v1", "PersistentVolumeClaim", claim)
+        reference = build_object_reference("v1", "PersistentVolumeClaim", claim)
         yield _build_patch(VOLUMES, volume, {} if spec.get("claimRef") else chosen, claimRef=reference)
     yield build_status_patch(VOLUMES, volume, phase="Bound", message=None)
     if BIND_COMPLETED not in get_annotations(claim):
@@ -259,7 +259,11 @@ def _reclaim_volume(volume: JsonObject) -> Iterator[Action]:
             )
             yield build_status_patch(VOLUMES, volume, phase="Failed", message=message)
             yield Emit(
-                object_reference("v1", "PersistentVolume", volume), "Warning", "VolumeFailedDelete", message, COMPONENT
+                build_object_reference("v1", "PersistentVolume", volume),
+                "Warning",
+                "VolumeFailedDelete",
+                message,
+                COMPONENT,
             )
 
 
@@ -284,7 +288,7 @@ def _build_patch(resource: Resource, obj: JsonObject, annotations: JsonObject, *
 
 
 def _build_event(claim: JsonObject, event_type: str, reason: str, message: str) -> Emit:
-    return Emit(object_reference("v1", "PersistentVolumeClaim", claim), event_type, reason, message, COMPONENT)
+    return Emit(build_object_reference("v1", "PersistentVolumeClaim", claim), event_type, reason, message, COMPONENT)
 
 
 def _get_reference_key(reference: JsonObject) -> str:

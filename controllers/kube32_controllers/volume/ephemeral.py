@@ -17,7 +17,7 @@ from kube32_sim.client.runtime.controller import (
     Emit,
     Lister,
     ReconcileResult,
-    object_reference,
+    build_object_reference,
 )
 
 CONFLICT_RETRY_PERIOD = 10.0  # seconds between checks of an unrelated claim that has the required name
@@ -30,7 +30,7 @@ class EphemeralVolumeController(Controller):
     watches = (PODS, CLAIMS)
     event_driven = True
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == PODS:
             return [f"{metadata['namespace']}/{metadata['name']}"] if _list_ephemeral_volumes(obj) else []
@@ -51,7 +51,7 @@ class EphemeralVolumeController(Controller):
                 owners = [build_controller_reference("v1", "Pod", pod)]
                 claim.setdefault("metadata", {}).update(name=claim_name, ownerReferences=owners)
                 failed = _build_failure_event(pod, volume, f"create PVC {claim_name}: {{error}}")
-                actions.append(Create(CLAIMS, namespace, claim, failed=failed))
+                actions.append(Create(CLAIMS, namespace, claim, failure_event=failed))
             elif not is_controlled_by(existing, pod):
                 error = f"PVC {namespace}/{claim_name} was not created for pod {key} (pod is not owner)"
                 actions.append(_build_failure_event(pod, volume, error))
@@ -61,7 +61,7 @@ class EphemeralVolumeController(Controller):
 
 def _build_failure_event(pod: JsonObject, volume: JsonObject, error: str) -> Emit:
     message = f"ephemeral volume {volume['name']}: {error}"
-    return Emit(object_reference("v1", "Pod", pod), "Warning", "FailedBinding", message, "ephemeral_volume")
+    return Emit(build_object_reference("v1", "Pod", pod), "Warning", "FailedBinding", message, "ephemeral_volume")
 
 
 def _list_ephemeral_volumes(pod: JsonObject) -> list[JsonObject]:

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER
 from kube32_sim.client import NODES
-from kube32_sim.client.runtime.controller import Action, Create, Emit, Lister, object_reference
+from kube32_sim.client.runtime.controller import Action, Create, Emit, Lister, build_object_reference
 from kube32_sim.scheduler.framework import SELECTED_NODE
 
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
@@ -23,7 +23,7 @@ def plan_provisioning(claim: JsonObject, storage_class: JsonObject, lister: List
     The volume is pinned to the node that the scheduler selected, if any. No volume is created if it already exists or
     the claim is terminating.
     """
-    reference, wanted = object_reference("v1", "PersistentVolumeClaim", claim), claim["spec"]
+    reference, wanted = build_object_reference("v1", "PersistentVolumeClaim", claim), claim["spec"]
     name, class_name = f"pvc-{reference['uid']}", storage_class["metadata"]["name"]
 
     def build_failure_event(error: str) -> Emit:

@@ -40,7 +40,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import build_object_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
-from kube32_sim.client.runtime.controller import Action, Controller, Lister, ReconcileResult, object_reference
+from kube32_sim.client.runtime.controller import Action, Controller, Lister, ReconcileResult, build_object_reference
 
 HOSTNAME_LABEL = "kubernetes.io/hostname"
 TOLERATED_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")  # tolerated indefinitely
@@ -102,7 +102,10 @@ def reconcile_daemonset(
     to_delete += (
         (pod, "OldTemplate") for pod in _select_pods_to_replace(daemonset["spec"], stale, len(eligible), ready)
     )
-    reference, owner = object_reference("apps/v1", "DaemonSet", daemonset), build_object_ref("DaemonSet", daemonset)
+    reference, owner = (
+        build_object_reference("apps/v1", "DaemonSet", daemonset),
+        build_object_ref("DaemonSet", daemonset),
+    )
     actions: list[Action] = []
     for node in sorted(eligible.difference(map(_get_target_node, owned)))[:BURST]:
         pod = build_pod(daemonset, reference, node)
@@ -147,15 +150,15 @@ class Kube32DaemonSetController(Controller):
     def __init__(self) -> None:
         self._nodes = NodeTracker()
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == DAEMONSETS:
             return (get_object_key(obj, DAEMONSETS, lister),)
         if resource == NODES:
-            return self._nodes.affected_keys(obj, lister)
+            return self._nodes.observe_node(obj, lister)
         key = get_owner_key(obj, DAEMONSETS, "apps", "DaemonSet", lister)
         return (key,) if key is not None else ()
 
-    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         return build_owned_pods_query(DAEMONSETS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -165,5 +168,5 @@ class Kube32DaemonSetController(Controller):
         daemonset = lister.get(DAEMONSETS, namespace, name)
         if daemonset is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()
-        pods = lister.owned(PODS, daemonset["metadata"]["uid"])
+        pods = lister.list_owned(PODS, daemonset["metadata"]["uid"])
         return reconcile_daemonset(daemonset, pods, self._nodes.list_nodes(lister))

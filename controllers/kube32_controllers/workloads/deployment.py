@@ -36,7 +36,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
-from kube32_sim.client.runtime.controller import Action, Controller, Lister, ReconcileResult, object_reference
+from kube32_sim.client.runtime.controller import Action, Controller, Lister, ReconcileResult, build_object_reference
 
 COMPONENT = "deployment-controller"
 HASH_LABEL = "pod-template-hash"
@@ -57,7 +57,7 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
         return ReconcileResult(tuple(build_status_patches(DEPLOYMENTS, deployment, status)))
     missing = deployment["spec"].get("replicas", 1) - len(active)
     budget, resume_at = compute_creation_budget(active, now) if missing > 0 else (0, None)
-    reference = object_reference("apps/v1", "Deployment", deployment)
+    reference = build_object_reference("apps/v1", "Deployment", deployment)
     name, cause = reference["name"], _build_scaling_cause(deployment, len(active), len(stale))
     actions: list[Action] = []
     for number in range(min(missing, budget)):
@@ -148,13 +148,13 @@ class Kube32DeploymentController(Controller):
     name = "deployment"
     watches = (DEPLOYMENTS, PODS)
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == DEPLOYMENTS:
             return (get_object_key(obj, DEPLOYMENTS, lister),)
         key = get_owner_key(obj, DEPLOYMENTS, "apps", "Deployment", lister)
         return (key,) if key is not None else ()
 
-    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         return build_owned_pods_query(DEPLOYMENTS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -164,4 +164,4 @@ class Kube32DeploymentController(Controller):
         deployment = lister.get(DEPLOYMENTS, namespace, name)
         if deployment is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()
-        return reconcile_deployment(deployment, lister.owned(PODS, deployment["metadata"]["uid"]), now)
+        return reconcile_deployment(deployment, lister.list_owned(PODS, deployment["metadata"]["uid"]), now)

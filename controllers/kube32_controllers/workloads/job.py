@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import JOBS
-from kube32_sim.client.runtime.controller import Action, Emit, ReconcileResult, object_reference
+from kube32_sim.client.runtime.controller import Action, Emit, ReconcileResult, build_object_reference
 
 
 def _get_completions(job: JsonObject) -> int:
@@ -49,7 +49,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     active = list(filter(is_active, owned))
     phases = [pod.get("status", {}).get("phase") for pod in owned if not is_terminating(pod)]
     succeeded, failed = phases.count("Succeeded"), phases.count("Failed")
-    reference, owner = object_reference("batch/v1", "Job", job), build_object_ref("Job", job)
+    reference, owner = build_object_reference("batch/v1", "Job", job), build_object_ref("Job", job)
     status = {
         key: value for key, value in job.get("status", {}).items() if key not in ("active", "succeeded", "failed")
     }
@@ -84,7 +84,7 @@ def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed:
     Set the start time if it is missing. Add the Complete condition if enough pods have succeeded, or the Failed
     condition if the failures exceed `backoffLimit`.
     """
-    reference, conditions = object_reference("batch/v1", "Job", job), status.get("conditions", [])
+    reference, conditions = build_object_reference("batch/v1", "Job", job), status.get("conditions", [])
     status.setdefault("startTime", format_rfc3339(now))
     if succeeded >= _get_completions(job):
         status["conditions"] = ensure_condition(conditions, "Complete", "True", *COMPLETIONS_REACHED, now)

@@ -147,10 +147,10 @@ class RequestMatcher(NamedTuple):
     """The match criteria of a webhook, policy or binding. If `rules` is None, any resource not excluded matches."""
 
     rules: tuple[Rule, ...] | None
-    excluded: tuple[Rule, ...]
-    equivalent: bool
-    namespaces: LabelSelector
-    objects: LabelSelector
+    excluded_rules: tuple[Rule, ...]
+    match_equivalent: bool
+    namespace_selector: LabelSelector
+    object_selector: LabelSelector
 
     def find_matching_type(
         self, request: AdmissionAttributes, equivalents: EquivalentResourceMapper, cluster: ObjectReader
@@ -162,7 +162,7 @@ class RequestMatcher(NamedTuple):
         """
         if not self._selects_object(request):
             return None
-        if self._find_first_match(self.excluded, request, equivalents) is not None:
+        if self._find_first_match(self.excluded_rules, request, equivalents) is not None:
             return None
         matched = (
             request.resource_type if self.rules is None else self._find_first_match(self.rules, request, equivalents)
@@ -175,7 +175,7 @@ class RequestMatcher(NamedTuple):
         """Return whether any request for this resource and operation could match, regardless of the object."""
         if self.rules is None:
             return True
-        candidates = [resource_type, *(equivalents.find(resource_type, subresource) if self.equivalent else ())]
+        candidates = [resource_type, *(equivalents.find(resource_type, subresource) if self.match_equivalent else ())]
         return any(rule.covers(candidate, subresource, operation) for rule in self.rules for candidate in candidates)
 
     def _find_first_match(
@@ -184,25 +184,25 @@ class RequestMatcher(NamedTuple):
         rules = tuple(rules)
         if any(rule.matches(request, request.resource_type) for rule in rules):
             return request.resource_type
-        if not self.equivalent or not rules:
+        if not self.match_equivalent or not rules:
             return None
         others = equivalents.find(request.resource_type, request.subresource)
         return next((other for rule in rules for other in others if rule.matches(request, other)), None)
 
     def _selects_object(self, request: AdmissionAttributes) -> bool:
         return (
-            self.objects.matches_all
-            or _selector_matches(self.objects, request.obj)
-            or _selector_matches(self.objects, request.old)
+            self.object_selector.matches_all
+            or _selector_matches(self.object_selector, request.obj)
+            or _selector_matches(self.object_selector, request.old)
         )
 
     def _selects_namespace(self, request: AdmissionAttributes, cluster: ObjectReader) -> bool:
         is_namespace = request.resource_type.group_resource == NAMESPACES
-        if self.namespaces.matches_all or not (is_namespace or request.namespace):
+        if self.namespace_selector.matches_all or not (is_namespace or request.namespace):
             return True
         if is_namespace and not request.subresource and request.operation in ("CREATE", "UPDATE"):
-            return _selector_matches(self.namespaces, request.obj)
-        return _selector_matches(self.namespaces, get_namespace(request, cluster))
+            return _selector_matches(self.namespace_selector, request.obj)
+        return _selector_matches(self.namespace_selector, get_namespace(request, cluster))
 
 
 def get_namespace_name(request: AdmissionAttributes) -> str:

@@ -52,7 +52,7 @@ class AdmissionRequest:
     changes: int = 0
     plugin_state: dict[str, Any] = field(default_factory=dict)
 
-    def versioned_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
+    def get_versioned_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
         """Return the new object with apiVersion and kind, or None if the request has no new object.
 
         The object is converted to the version of `resource_type`, which defaults to the requested version. Nested
@@ -60,18 +60,18 @@ class AdmissionRequest:
         """
         return self._to_version(self.obj, resource_type)
 
-    def versioned_old_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
-        """Return the existing object, converted as in `versioned_object`, or None if there is none."""
+    def get_versioned_old_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
+        """Return the existing object, converted as in `get_versioned_object`, or None if there is none."""
         return self._to_version(self.old, resource_type)
 
-    def object_type(self, resource_type: ResourceType | None = None) -> ResourceType:
-        """Return the type of the object that `versioned_object` returns."""
+    def get_object_type(self, resource_type: ResourceType | None = None) -> ResourceType:
+        """Return the type of the object that `get_versioned_object` returns."""
         return self.body or resource_type or self.resource_type
 
     def _to_version(self, obj: JsonObject | None, resource_type: ResourceType | None) -> JsonObject | None:
         if obj is None:
             return None
-        object_type = self.object_type(resource_type)
+        object_type = self.get_object_type(resource_type)
         content = conversion.from_storage_version(object_type, obj) if self.body is None else obj
         if object_type.converter is not None:
             content = conversion.convert_by_webhook(obj, self.resource_type, object_type)
@@ -83,7 +83,7 @@ class AdmissionRequest:
         The object is decoded and defaulted, and unknown fields are dropped. As in upstream, an object that cannot be
         decoded raises a 500 ApiError.
         """
-        object_type = self.object_type(resource_type)
+        object_type = self.get_object_type(resource_type)
         content = {name: value for name, value in mutated.items() if name not in ("apiVersion", "kind")}
         obj = _decode(content, object_type)
         if self.body is None:
@@ -97,7 +97,7 @@ class AdmissionRequest:
         self.changes += 1
         return True
 
-    def namespace_object(self) -> JsonObject | None:
+    def get_namespace_object(self) -> JsonObject | None:
         """Return the stored Namespace that contains the request's object, or None if there is none.
 
         If the request targets a Namespace, return that Namespace.
@@ -121,11 +121,11 @@ def _decode(content: JsonObject, resource_type: ResourceType) -> JsonObject:
 class PolicyDispatcher(Protocol):
     """Interface for evaluating admission policies synchronously.
 
-    `active` (whether any policies exist) and `handles` (whether any could match) run on every write and must be cheap.
+    `is_active` (whether policies exist) and `handles` (whether any could match) run on every write and must be cheap.
     """
 
     @property
-    def active(self) -> bool: ...
+    def is_active(self) -> bool: ...
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool: ...
 

@@ -28,7 +28,7 @@ NODE_USER_PREFIX, NODES_GROUP = "system:node:", "system:nodes"
 NODE_NAME_KEY = "authentication.kubernetes.io/node-name"  # user extra: the node of a token's bound pod
 
 
-def is_requested(headers: CIMultiDictProxy[str]) -> bool:
+def is_impersonation_requested(headers: CIMultiDictProxy[str]) -> bool:
     """Return whether a request has an impersonation header."""
     return any(map(_is_impersonation_header, headers))
 

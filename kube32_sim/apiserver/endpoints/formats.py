@@ -74,7 +74,7 @@ class ResponseFormat(Protocol):
     """Interface for encoding objects, lists and watch events in one JSON representation."""
 
     key: Any  # equal for formats that produce identical output
-    first_differs: bool  # whether a watch's first event is encoded differently
+    first_event_differs: bool  # whether a watch's first event is encoded differently
     items_key: str  # the list field that holds the objects
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes: ...
@@ -84,7 +84,7 @@ class ResponseFormat(Protocol):
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes: ...
 
-    def items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
+    def encode_items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         """Yield the encoded items of a list."""
 
     def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
@@ -98,7 +98,7 @@ def build_lazy_list(response_format: ResponseFormat, resource_type: ResourceType
     """Return the equivalent of `encode_list` as a LazyList, whose items are encoded on demand."""
     empty = response_format.encode_list(resource_type, replace(page, items=())).removesuffix(b"\n")
     head = empty.rpartition(b',"%b":' % response_format.items_key.encode())[0] + b"}"
-    return LazyList(head, response_format.items_key, response_format.items(resource_type, page))
+    return LazyList(head, response_format.items_key, response_format.encode_items(resource_type, page))
 
 
 def _build_bookmark_object(resource_type: ResourceType, metadata: JsonObject) -> JsonObject:
@@ -111,7 +111,7 @@ class JsonFormat:
     """Response format for complete objects."""
 
     key = "json"
-    first_differs = False
+    first_event_differs = False
     items_key = "items"
 
     def __init__(self, codec: VersioningCodec) -> None:
@@ -143,7 +143,7 @@ class JsonFormat:
         items[-1] += b"]}\n"
         return items
 
-    def items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
+    def encode_items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         return (self._codec.encode_item(resource_type, stored) for stored in page.items)
 
     def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
@@ -156,7 +156,7 @@ class JsonFormat:
 class MetadataFormat:
     """Response format for PartialObjectMetadata. `version` is the meta.k8s.io version, `v1` or `v1beta1`."""
 
-    first_differs = False
+    first_event_differs = False
     items_key = "items"
 
     def __init__(self, version: str) -> None:
@@ -175,7 +175,7 @@ class MetadataFormat:
             metadatas, str(page.revision), page.continue_token, page.remaining, self._version
         )
 
-    def items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
+    def encode_items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         return (self.encode_object(resource_type, stored) for stored in page.items)
 
     def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
@@ -188,7 +188,7 @@ class MetadataFormat:
 class TableFormat:
     """Response format for the Tables that kubectl prints. `include` selects what each row embeds."""
 
-    first_differs = True
+    first_event_differs = True
     items_key = "rows"
 
     def __init__(self, codec: VersioningCodec, clock: Clock, include: tables.IncludePolicy, version: str) -> None:
@@ -257,7 +257,7 @@ class TableFormat:
             version=self._version,
         )
 
-    def items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
+    def encode_items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         now = self._clock.now()
         for stored in page.items:
             template, embedded = (
@@ -337,7 +337,7 @@ class PerStreamWatchEncoder(WatchEncoder):
 def create_watch_encoder(
     resource_type: ResourceType, response_format: ResponseFormat, chunked: bool, protobuf: bool = False
 ) -> WatchEncoder:
-    return (PerStreamWatchEncoder if response_format.first_differs else WatchEncoder)(
+    return (PerStreamWatchEncoder if response_format.first_event_differs else WatchEncoder)(
         resource_type, response_format, chunked, protobuf
     )
 

@@ -58,7 +58,7 @@ class StoreCRDSource:
     def __init__(self, store: Store) -> None:
         self._store = store
 
-    def all(self) -> dict[Hashable, Callable[[], JsonObject]]:
+    def get_loaders(self) -> dict[Hashable, Callable[[], JsonObject]]:
         return {(stored.uid, stored.revision): stored.copy for stored in self._store.list(CRD_RESOURCE)}
 
 
@@ -99,7 +99,7 @@ class NonResourceHandler:
         if info.kind == "discovery":
             return self._handle_discovery(info, accept, if_none_match)
         if info.kind == "openapi":
-            return self._build_openapi_response(self._openapi.handle(info, query, accept, if_none_match))
+            return self._build_openapi_response(self._openapi_handler.handle(info, query, accept, if_none_match))
         if info.kind == "version":
             negotiation.check_route_accept(accept, negotiation.JSON)
             return NonResourceResponse(orjson.dumps(discovery.build_version_info(), option=orjson.OPT_INDENT_2))
@@ -114,7 +114,7 @@ class NonResourceHandler:
         return None
 
     @cached_property
-    def _openapi(self) -> OpenAPIHandler:
+    def _openapi_handler(self) -> OpenAPIHandler:
         from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler  # slow to import, so keep it out of startup
 
         return OpenAPIHandler(self._table, self._definitions)

@@ -93,7 +93,7 @@ class Patcher:
         if field_validation == strictness.IGNORE or not strict_errors:
             return obj, warnings
         if field_validation == strictness.STRICT:
-            raise error_context.invalid_patch_error(strictness.format_strict_error(strict_errors))
+            raise error_context.build_invalid_patch_error(strictness.format_strict_error(strict_errors))
         return obj, strict_errors + warnings
 
     def _parse(self, field_validation: str) -> tuple[Any, list[str]]:
@@ -131,7 +131,7 @@ class Patcher:
         try:
             jsontext.encode_within_limits(patched)
             if not resource_type.schema:
-                return coerce_custom_resource(patched, error_context.kind_of(resource_type), resource_type)
+                return coerce_custom_resource(patched, error_context.get_kind(resource_type), resource_type)
             self._check_type(error_context)
             obj, unknown = decode_value(
                 patched,
@@ -141,18 +141,18 @@ class Patcher:
                 lenient=resource_type.lenient,
             )
         except (DecodeError, jsontext.JsonError) as error:
-            raise error_context.invalid_patch_error(str(error)) from None
+            raise error_context.build_invalid_patch_error(str(error)) from None
         return obj, unknown
 
     def _check_type(self, error_context: _PatchErrorContext) -> None:
         """Reject a patch that changes apiVersion or kind. As in upstream, strategic merge patches are exempt."""
         resource_type = self._resource_type
-        api_version, kind = error_context.version_of(resource_type), error_context.kind_of(resource_type)
+        api_version, kind = error_context.get_api_version(resource_type), error_context.get_kind(resource_type)
         if self.kind == "strategic" or (api_version == resource_type.api_version and kind == resource_type.kind):
             return
         reason = groupkinds.describe_kind_mismatch(api_version, kind, resource_type.group, resource_type.kind)
         if reason is not None:
-            raise error_context.invalid_patch_error(reason)
+            raise error_context.build_invalid_patch_error(reason)
         raise groupkinds.build_version_mismatch_error(api_version, resource_type.api_version)
 
 
@@ -169,19 +169,19 @@ class _PatchErrorContext:
         self._api_version = api_version
         self._kind = kind
 
-    def version_of(self, resource_type: ResourceType) -> str:
+    def get_api_version(self, resource_type: ResourceType) -> str:
         return self._require_string("apiVersion", self._api_version) or resource_type.api_version
 
-    def kind_of(self, resource_type: ResourceType) -> str:
+    def get_kind(self, resource_type: ResourceType) -> str:
         return self._require_string("kind", self._kind) or resource_type.kind
 
     def _require_string(self, name: str, value: Any) -> str:
         if value is None or isinstance(value, str):
             return value or ""
         reason = f"json: cannot unmarshal {json_type_name(value)} into Go struct field .{name} of type string"
-        raise self.invalid_patch_error(f"couldn't get version/kind; json parse error: {reason}")
+        raise self.build_invalid_patch_error(f"couldn't get version/kind; json parse error: {reason}")
 
-    def invalid_patch_error(self, reason: str) -> ApiError:
+    def build_invalid_patch_error(self, reason: str) -> ApiError:
         """Build the 422 error for a patch whose result cannot be decoded."""
         if self._redact:
             value, reason = REDACTED, redact_message(reason)

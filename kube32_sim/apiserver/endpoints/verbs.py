@@ -156,7 +156,7 @@ class ResourceHandler:
         if result.stored is not None:
             body = response_format.encode_object(context.resource_type, result.stored)
         else:
-            body = response_format.encode_unstored(context.resource_type, result.object())
+            body = response_format.encode_unstored(context.resource_type, result.get_object())
         return self._respond(context.accepted, body, status, list(dict.fromkeys((*context.warnings, *result.warnings))))
 
     def _respond_with_object(
@@ -198,7 +198,7 @@ class ResourceHandler:
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
         selection = build_selection(context.resource_type, context.info.namespace, opts.labels, opts.fields)
         if not context.resource_type.stored:
-            page = await self._registry.virtual.page(context.resource_type, selection, opts.continue_)
+            page = await self._registry.virtual.list_page(context.resource_type, selection, opts.continue_)
             return self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
         page = list_page(
             self._registry.store,
@@ -229,7 +229,7 @@ class ResourceHandler:
         else:
             since, send_initial = (version or None), True
         self.streams.admit()
-        timeout = opts.timeout_seconds or self.streams.next_timeout()
+        timeout = opts.timeout_seconds or self.streams.choose_default_timeout()
         watch_options = WatchOptions(
             since, send_initial, bool(initial and opts.allow_bookmarks), opts.allow_bookmarks, timeout
         )
@@ -360,7 +360,9 @@ class ResourceHandler:
 
     async def _delete(self, context: RequestContext) -> web.StreamResponse:
         opts = await self._read_delete_options(context)
-        context.warnings.extend(self._registry.deletion_warnings(context.resource_type, opts))  # sent even on failure
+        context.warnings.extend(
+            self._registry.get_deletion_warnings(context.resource_type, opts)
+        )  # sent even on failure
         backend = self._registry if context.resource_type.stored else self._registry.virtual
         result = await backend.delete(context.to_write_request(), opts)
         if not result.removed or context.resource_type.strategy.returns_deleted:
@@ -370,7 +372,7 @@ class ResourceHandler:
             return response
         return self._respond_with_object(
             context,
-            build_success_status(context.resource_type, context.info.name, result.object()),
+            build_success_status(context.resource_type, context.info.name, result.get_object()),
             200,
             result.warnings,
         )
@@ -428,7 +430,7 @@ class ResourceHandler:
         body, _ = await self._decode_body(context, opts.field_validation, resource_type)
         request = context.to_write_request(opts)
         if not context.resource_type.lenient:
-            check_namespace("create", {"metadata": {"name": request.name}}, self._registry.context(request))
+            check_namespace("create", {"metadata": {"name": request.name}}, self._registry.build_write_context(request))
         obj = await subresources.create(self._registry, request, body)
         return self._respond_with_object(context, obj, 201, context.warnings)
 

@@ -48,14 +48,14 @@ class WatchOptions:
 
     Attributes:
         since: Replay the events after this revision. If None, start at the current revision.
-        initial: If `since` is None, first send existing objects as ADDED events.
-        initial_end: Send a bookmark after the initial events.
+        send_initial_events: If `since` is None, first send existing objects as ADDED events.
+        mark_initial_events_end: Send a bookmark after the initial events.
         timeout: Duration of the watch in seconds.
     """
 
     since: int | None
-    initial: bool
-    initial_end: bool
+    send_initial_events: bool
+    mark_initial_events_end: bool
     bookmarks: bool
     timeout: float
 
@@ -93,7 +93,7 @@ class StreamTracker:
     def __len__(self) -> int:
         return len(self._open)
 
-    def count_for(self, group_resource: GroupResource) -> int:
+    def count_streams(self, group_resource: GroupResource) -> int:
         """Return the number of open streams for a group-resource."""
         return sum(stream.group_resource == group_resource for stream in self._open)
 
@@ -106,7 +106,7 @@ class StreamTracker:
                 limit=format_flag_name("max_watches"),
             )
 
-    def next_timeout(self) -> float:
+    def choose_default_timeout(self) -> float:
         """Return a default watch timeout in seconds: one to two times `min_request_timeout`, as in upstream."""
         self._started_count += 1
         return self._limits.min_request_timeout * (1.0 + self._started_count * TIMEOUT_JITTER_STEP % 1.0)
@@ -126,7 +126,7 @@ class StreamTracker:
     def _evict_slow_readers(self) -> None:
         """Remeasure the backlogs, and disconnect the slowest clients until the total is below the low watermark."""
         self._backlogs = {
-            stream: unread for stream in self._backlogs if (unread := stream.backlog_bytes()) > SLOW_READER_BYTES
+            stream: unread for stream in self._backlogs if (unread := stream.get_backlog_bytes()) > SLOW_READER_BYTES
         }
         self._total_backlog = sum(self._backlogs.values())
         for stream in sorted(self._backlogs, key=lambda reader: self._backlogs[reader], reverse=True):
@@ -206,7 +206,7 @@ class WatchStream:
         try:
             initial_events = self._list_initial_events()
             if converts:
-                since = self._options.since or (None if self._options.initial else self._start)
+                since = self._options.since or (None if self._options.send_initial_events else self._start)
                 self._converter = WatchConverter(self._store, self._resource_type, self._selection, since)
                 initial_events = list(filter(None, [await self._converter.convert(*event) for event in initial_events]))
             await response.prepare(self._request)
@@ -269,7 +269,7 @@ class WatchStream:
         self._start = revision = self._broadcaster.position
         if since is None:
             existing = (
-                self._options.initial
+                self._options.send_initial_events
                 and list_page(self._store, self._resource_type, self._selection, revision=revision).items
             )
             return [("ADDED", stored) for stored in existing or ()]
@@ -291,7 +291,7 @@ class WatchStream:
                 await self._write(response, b"".join(batch))
                 await yield_to_loop()  # writes to a fast client never block, so yield explicitly
                 batch, size = [], 0
-        if self._options.initial_end:
+        if self._options.mark_initial_events_end:
             batch.append(self._encode_bookmark(self._start, {INITIAL_EVENTS_END: "true"}))
         if batch:
             await self._write(response, b"".join(batch))
@@ -325,7 +325,7 @@ class WatchStream:
             else:
                 self._streams.record_backlog(self, unread)
 
-    def backlog_bytes(self) -> int:
+    def get_backlog_bytes(self) -> int:
         """Return the number of bytes buffered for the client."""
         transport = self._request.transport
         return 0 if transport is None else transport.get_write_buffer_size()

@@ -37,15 +37,15 @@ class ConcurrencyLimiter:
 
         `option` is the name of the flag that sets the limit, for use in error messages.
         """
-        self.free = maximum
+        self.free_seats = maximum
         self._timeout = wait_seconds
         self._limit = maximum
         self._option = option
         self._queue: OrderedDict[asyncio.Future[None], None] = OrderedDict()  # may contain cancelled waiters
 
     @property
-    def in_use(self) -> int:
-        return self._limit - self.free
+    def seats_in_use(self) -> int:
+        return self._limit - self.free_seats
 
     async def wait(self) -> None:
         """Wait until another request releases its seat, and take over that seat.
@@ -74,7 +74,7 @@ class ConcurrencyLimiter:
             if not waiter.done():
                 waiter.set_result(None)
                 return
-        self.free += 1
+        self.free_seats += 1
 
     def _build_rejection_error(self) -> errors.ApiError:
         return errors.too_many_requests(
@@ -100,7 +100,7 @@ class Deadline:
         if self.task is not None:
             self.task.cancel()
 
-    def timeout_error(self) -> errors.ApiError | ConnectionError:
+    def handle_timeout(self) -> errors.ApiError | ConnectionError:
         """Clear the task's cancellation and return the error to raise for a request that timed out.
 
         This is normally a 504 ApiError. If the response has already started, abort the connection and return a
@@ -170,7 +170,7 @@ class BodyBudget:
 
     def __init__(self, max_body_bytes: int) -> None:
         self._max_body_bytes = max_body_bytes
-        self.free = max(MAX_INFLIGHT_BODY_BYTES, max_body_bytes)
+        self.free_bytes = max(MAX_INFLIGHT_BODY_BYTES, max_body_bytes)
 
     def reserve(self, request: web.BaseRequest) -> int:
         """Reserve memory for a request body and return the number of bytes reserved.
@@ -180,10 +180,10 @@ class BodyBudget:
         """
         length = request.content_length
         size = self._max_body_bytes if length is None else min(length, self._max_body_bytes)
-        if size > self.free:
+        if size > self.free_bytes:
             reason = "too many request bodies are being uploaded; please try again later"
             raise errors.too_many_requests(reason, limit="in-flight request body limit")
-        self.free -= size
+        self.free_bytes -= size
         return size
 
 
@@ -202,9 +202,9 @@ class InflightLimiter:
         self.write_throttle = WriteThrottle()
         self.body_budget = BodyBudget(limits.max_request_body_bytes)
 
-    def counts(self) -> Mapping[str, int]:
+    def count_requests(self) -> Mapping[str, int]:
         """Return the number of in-flight requests by `request_kind` metric label."""
-        return {"mutating": self.writes.in_use, "readOnly": self.reads.in_use}
+        return {"mutating": self.writes.seats_in_use, "readOnly": self.reads.seats_in_use}
 
     async def run(self, context: RequestContext, accept: str, handler: HandlerFunc) -> web.StreamResponse:
         """Run `handler` within the limits. Raise a 429 ApiError on overload, or a 504 on timeout."""
@@ -217,8 +217,8 @@ class InflightLimiter:
             if seats is self.writes and not context.request.content.is_eof():
                 reserved = self.body_budget.reserve(context.request)
                 await read_body(context.request)
-            if seats.free:
-                seats.free -= 1
+            if seats.free_seats:
+                seats.free_seats -= 1
             else:
                 await seats.wait()
             seated = True
@@ -228,11 +228,11 @@ class InflightLimiter:
             response = await handler(context, accept)
         except asyncio.CancelledError:
             if deadline.expired:
-                raise deadline.timeout_error() from None
+                raise deadline.handle_timeout() from None
             raise
         finally:
             self.deadlines.stop(deadline)
-            self.body_budget.free += reserved
+            self.body_budget.free_bytes += reserved
             if seated:
                 seats.release()
         await self.write_throttle.wait_for_batch()

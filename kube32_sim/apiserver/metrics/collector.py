@@ -50,7 +50,7 @@ class MetricsCollector:
         self._request_metrics, self._cluster_metrics = request_metrics, cluster_metrics
         self._is_leader, self._rejections, self._inflight = is_leader, rejections, inflight
 
-    def text(self) -> str:
+    def render_text(self) -> str:
         """Render the cluster's metrics in the Prometheus text format."""
         from prometheus_client import generate_latest
 
@@ -78,9 +78,9 @@ class MetricsCollector:
 
     def _collect_requests(self) -> Iterator[Metric]:
         help_text = "Number of requests, by verb, resource and status code."
-        yield build_family("apiserver_request_total", "counter", help_text, self._request_metrics.counts())
+        yield build_family("apiserver_request_total", "counter", help_text, self._request_metrics.list_counts())
         help_text = "Request latency in seconds, excluding long-running requests such as watches and logs."
-        yield build_histograms("apiserver_request_duration_seconds", help_text, self._request_metrics.durations())
+        yield build_histograms("apiserver_request_duration_seconds", help_text, self._request_metrics.list_durations())
 
     def _collect_server(self) -> Iterator[Metric]:
         version = {"git_version": GIT_VERSION, "simulator_version": VERSION}

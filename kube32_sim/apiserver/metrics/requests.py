@@ -53,14 +53,14 @@ class RequestMetrics:
         )
         return _Series((("code", str(code)), *labels.items()), duration)
 
-    def counts(self) -> list[tuple[dict[str, str], int]]:
+    def list_counts(self) -> list[tuple[dict[str, str], int]]:
         """Return the number of requests for each label set."""
         totals: Counter[_LabelPairs] = Counter()
         for series in self._series.values():
             totals[series.labels] += series.count
         return [(dict(labels), total) for labels, total in totals.items()]
 
-    def durations(self) -> list[tuple[dict[str, str], Histogram]]:
+    def list_durations(self) -> list[tuple[dict[str, str], Histogram]]:
         """Return the request duration histogram for each label set."""
         return [(dict(labels), histogram) for labels, histogram in self._durations.items()]
 

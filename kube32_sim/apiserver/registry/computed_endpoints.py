@@ -50,13 +50,13 @@ class ServiceState:
         self.index_key: LabelIndexKey = (stored.namespace, *min(selector.items()))
         self.entries: dict[str, tuple[PodEndpoint, ...]] | None = None
 
-    def entries_for_pod(self, pod: StoredObject) -> tuple[PodEndpoint, ...]:
+    def build_pod_entries(self, pod: StoredObject) -> tuple[PodEndpoint, ...]:
         return pod_endpoints(self.service, pod.object()) if self.matches(pod.labels) else ()
 
     def load_entries(self, pods: Iterable[StoredObject]) -> list[PodEndpoint]:
         """Return all of the Service's endpoints. `pods` is scanned only on the first call."""
         if self.entries is None:
-            by_pod = ((pod.key, self.entries_for_pod(pod)) for pod in pods)
+            by_pod = ((pod.key, self.build_pod_entries(pod)) for pod in pods)
             self.entries = {key: entries for key, entries in by_pod if entries}
         return [entry for entries in self.entries.values() for entry in entries]
 
@@ -65,7 +65,7 @@ class ServiceState:
         if self.entries is None:
             return True
         key = event.stored.key
-        new = () if event.type == "DELETED" else self.entries_for_pod(event.stored)
+        new = () if event.type == "DELETED" else self.build_pod_entries(event.stored)
         if new == self.entries.get(key, ()):
             return False
         self.entries.pop(key, None)

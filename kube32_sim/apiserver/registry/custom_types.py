@@ -229,12 +229,12 @@ class CRDController:
             accepted_names = deepcopy(status.get("acceptedNames"))
             return {**current, "metadata": dict(current["metadata"]), "status": status}
 
-        def names_changed(current: JsonObject) -> bool:
+        def have_names_changed(current: JsonObject) -> bool:
             return build_status(current).get("acceptedNames") != accepted_names
 
         self._status_writes[stored.name] = self._status_writes.get(stored.name, 0) + 1
         try:
-            await self._registry.patch(request, set_status, is_stale=names_changed)
+            await self._registry.patch(request, set_status, is_stale=have_names_changed)
         finally:
             self._status_writes[stored.name] -= 1
             if not self._status_writes[stored.name]:
@@ -379,14 +379,14 @@ class CRDController:
         if stored is None or not stored.deleting:
             return
 
-        def without_finalizer(current: JsonObject) -> JsonObject:
+        def drop_finalizer(current: JsonObject) -> JsonObject:
             metadata = dict(current["metadata"])
             remaining = [finalizer for finalizer in metadata.get("finalizers", ()) if finalizer != FINALIZER]
             metadata.pop("finalizers", None)
             return {**current, "metadata": {**metadata, "finalizers": remaining} if remaining else metadata}
 
         try:
-            await self._registry.patch(self._build_request(CRD_RESOURCE, "", name), without_finalizer)
+            await self._registry.patch(self._build_request(CRD_RESOURCE, "", name), drop_finalizer)
         except errors.ApiError as error:
             if error.code != 404:
                 raise

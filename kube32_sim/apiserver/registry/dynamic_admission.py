@@ -34,7 +34,7 @@ class WebhookDispatcher(Protocol):
     """Dispatcher for all admission webhooks; the asynchronous counterpart of `PolicyDispatcher`."""
 
     @property
-    def active(self) -> bool: ...
+    def is_active(self) -> bool: ...
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool: ...
 
@@ -79,12 +79,14 @@ class DynamicAdmission:
         self._plugins = (*self.policies, *([self.webhooks] if self.webhooks is not None else []))
 
     @property
-    def active(self) -> bool:
-        return any(plugin.active for plugin in self._plugins)
+    def is_active(self) -> bool:
+        return any(plugin.is_active for plugin in self._plugins)
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
         """Return whether any policy or webhook could match a write."""
-        return any(plugin.active and plugin.handles(resource_type, subresource, operation) for plugin in self._plugins)
+        return any(
+            plugin.is_active and plugin.handles(resource_type, subresource, operation) for plugin in self._plugins
+        )
 
     def may_call_webhook(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
         return self.webhooks is not None and self.webhooks.handles(resource_type, subresource, operation)
@@ -185,11 +187,11 @@ class AdmissionAttempt:
     async def _run_mutators(self, warnings: list[str], *, reinvocation: bool) -> None:
         request, webhooks = self._request, self._dynamic.webhooks
         for policies in self._dynamic.policies:
-            if policies.active:
+            if policies.is_active:
                 warnings += await run_with_conversions(
                     self._apply_policies, policies, request.obj, reinvocation, size=self._size
                 )
-        if webhooks is not None and webhooks.active:
+        if webhooks is not None and webhooks.is_active:
             warnings += await webhooks.mutate(request, reinvocation=reinvocation)
 
     def _apply_policies(self, policies: PolicyDispatcher, obj: JsonObject | None, reinvocation: bool) -> Sequence[str]:
@@ -199,9 +201,9 @@ class AdmissionAttempt:
     async def _run_validators(self, warnings: list[str]) -> None:
         request, webhooks = self._request, self._dynamic.webhooks
         for policies in self._dynamic.policies:
-            if policies.active:
+            if policies.is_active:
                 warnings += await run_with_conversions(policies.validate, request, size=self._size)
-        if webhooks is not None and webhooks.active:
+        if webhooks is not None and webhooks.is_active:
             warnings += await webhooks.validate(request)
 
     async def _run_with_warnings(self, warnings: list[str], step: Awaitable[None]) -> None:

@@ -105,7 +105,7 @@ async def _mark_disruption_target(registry: Registry, request: WriteRequest, opt
     result = await registry.update_without_strategy(request, add_condition)
     if not options.resource_version:
         return options
-    return replace(options, resource_version=result.object()["metadata"]["resourceVersion"])
+    return replace(options, resource_version=result.get_object()["metadata"]["resourceVersion"])
 
 
 async def _consume_budget(registry: Registry, request: WriteRequest, pod: JsonObject, dry_run: bool) -> None:

@@ -162,7 +162,7 @@ class WriteHooks:
             allocate(obj, old, self._allocators)
         return ()
 
-    def guard_keys(self, resource_type: ResourceType, namespace: str) -> Sequence[str]:
+    def get_guard_keys(self, resource_type: ResourceType, namespace: str) -> Sequence[str]:
         binds_pod = resource_type.group_resource == PODS and self._binder is not None
         keys = [resource_type.plural] if binds_pod or resource_type.group_resource == SERVICES else []
         if resource_type.namespaced and self._store is not None and self._store.count_in(quota.QUOTAS, namespace):

@@ -51,7 +51,7 @@ class WriteResult:
     removed: bool = False
     warnings: Sequence[str] = field(default=())
 
-    def object(self) -> JsonObject:
+    def get_object(self) -> JsonObject:
         """Return the object without apiVersion and kind. It is shared, so callers must not modify it."""
         if self.stored is not None:
             return self.stored.object()
@@ -62,7 +62,7 @@ class WriteResult:
 
         Metadata other than labels and annotations is taken from the original object.
         """
-        metadata = merge_converted_metadata(self.object()["metadata"], converted["metadata"])
+        metadata = merge_converted_metadata(self.get_object()["metadata"], converted["metadata"])
         return replace(self, stored=None, obj={**converted, "metadata": metadata})
 
 
@@ -88,7 +88,7 @@ class RegistryHooks(Protocol):
     def before_rejection(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
         """Raise an error that takes precedence over an object's field errors. May be called in an offloaded step."""
 
-    def guard_keys(self, resource_type: ResourceType, namespace: str) -> Sequence[str]:
+    def get_guard_keys(self, resource_type: ResourceType, namespace: str) -> Sequence[str]:
         """Return the keys of the shared state that must be locked during a write (see `Store.guard`)."""
 
     def check_fit(self, pod: JsonObject, node: str) -> str:

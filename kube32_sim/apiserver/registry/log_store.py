@@ -37,13 +37,15 @@ class _LogRecord(NamedTuple):
 
 def _parse_record(data: bytes, number: int, now: float, max_bytes: int) -> _LogRecord:
     reader = UploadReader.parse(data, f"log line {number}")
-    text = reader.string("m").encode()[1 - max_bytes :].decode(errors="ignore").encode() + b"\n"
-    unix_ms, uptime_ms = reader.integer("t", 0, _MAX_UNIX_MS), reader.integer("u", 0)
+    text = reader.read_string("m").encode()[1 - max_bytes :].decode(errors="ignore").encode() + b"\n"
+    unix_ms, uptime_ms = reader.read_integer("t", 0, _MAX_UNIX_MS), reader.read_integer("u", 0)
     if unix_ms:
         line = LogLine(text, unix_ms / 1000, f"{format_rfc3339(unix_ms // 1000)[:-1]}.{unix_ms % 1000:03}Z")
     else:  # The board has no clock.
         line = LogLine(text, now, f"+{uptime_ms / 1000:.3f}s")
-    return _LogRecord(reader.integer("epoch", maximum=2**64 - 1), reader.integer("seq"), reader.integer("r", 0), line)
+    return _LogRecord(
+        reader.read_integer("epoch", maximum=2**64 - 1), reader.read_integer("seq"), reader.read_integer("r", 0), line
+    )
 
 
 class LogBuffer:

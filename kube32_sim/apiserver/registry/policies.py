@@ -46,7 +46,7 @@ class _PolicySource:
     """Cache of the compiled policies and bindings of one kind.
 
     An object is recompiled when its revision changes. The policies that match a resource type are cached until a
-    policy, a binding or the resource table changes. `active` is true if at least one policy and one binding exist.
+    policy, a binding or the resource table changes. `is_active` is true if at least one policy and one binding exist.
     """
 
     def __init__(
@@ -62,14 +62,14 @@ class _PolicySource:
         self._match_cache: dict[_RequestKey, _BoundPolicies] = {}
         self._table_version = -1
         self._bound: _BoundPolicies | None = None
-        self.active = self._has_policies()
+        self.is_active = self._has_policies()
         store.subscribe(self._invalidate, group_resources)
 
     def _has_policies(self) -> bool:
         return bool(self._store.count(self._bindings) and self._store.count(self._policies))
 
     def _invalidate(self, event: Event) -> None:
-        self.active = self._has_policies()
+        self.is_active = self._has_policies()
         self._bound = None
         self._match_cache.clear()
 
@@ -157,8 +157,8 @@ class AdmissionPolicies:
         self._mutating = _PolicySource(store, _MUTATING, _compile_mutating)
 
     @property
-    def active(self) -> bool:
-        return self._validating.active or self._mutating.active
+    def is_active(self) -> bool:
+        return self._validating.is_active or self._mutating.is_active
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
         if resource_type.group_resource in _EXEMPT_RESOURCES or not resource_type.stored:
@@ -192,7 +192,7 @@ class AdmissionPolicies:
     def _find_matching(
         self, source: _PolicySource, resource_type: ResourceType, subresource: str, operation: str
     ) -> _BoundPolicies:
-        if not source.active:
+        if not source.is_active:
             return ()
         return source.find_matching(resource_type, subresource, operation, self._table, self._equivalents)
 

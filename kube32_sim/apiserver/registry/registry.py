@@ -71,7 +71,7 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 
 
-async def still_exists(store: Store, group_resource: GroupResource, key: str) -> bool:
+async def exists_in_backend(store: Store, group_resource: GroupResource, key: str) -> bool:
     """Return whether a cached object still exists in the backend, where another process could delete it."""
     try:
         await store.update(group_resource, key, lambda current: None)
@@ -179,11 +179,11 @@ class Registry:
         self.blobs = BlobStore(store, clock, ids)
         self._images = InlineImageExtractor(store, self.blobs, config.max_object_bytes, enabled=table.serves(BLOBS))
 
-    def manager_info(self, request: WriteRequest) -> ManagerInfo:
-        return self.pipeline.manager_info(request)
+    def build_manager_info(self, request: WriteRequest) -> ManagerInfo:
+        return self.pipeline.build_manager_info(request)
 
-    def context(self, request: WriteRequest) -> WriteContext:
-        return self.pipeline.context(request)
+    def build_write_context(self, request: WriteRequest) -> WriteContext:
+        return self.pipeline.build_write_context(request)
 
     async def ensure_fresh(self, resource_type: ResourceType) -> str:
         """Refresh a computed resource before a read. Return the reason if it is still stale, otherwise ""."""
@@ -253,7 +253,9 @@ class Registry:
             stored, obj, new_warnings = await self._persist_create(request, obj, modules)
         except errors.ApiError as error:
             if error.reason == "AlreadyExists":
-                request.warn([*resource_type.strategy.warnings(obj, None, self.context(request)), *warnings])
+                request.warn(
+                    [*resource_type.strategy.warnings(obj, None, self.build_write_context(request)), *warnings]
+                )
             raise
         warnings[:0] = new_warnings
         if stored is None:
@@ -281,7 +283,7 @@ class Registry:
         pristine = orjson.dumps(obj) if store.optimistic else b""
         for _ in range(MAX_ATTEMPTS):
             async with self._guard(resource_type, request.namespace):
-                if store.get(resource_type.group_resource, request.key) is not None and await still_exists(
+                if store.get(resource_type.group_resource, request.key) is not None and await exists_in_backend(
                     store, resource_type.group_resource, request.key
                 ):
                     raise identity.build_already_exists_error(request, obj, store)
@@ -301,7 +303,9 @@ class Registry:
         raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
 
     def _guard(self, resource_type: ResourceType, namespace: str) -> AbstractAsyncContextManager[None]:
-        return self.store.guard(*(self._hooks.guard_keys(resource_type, namespace) if self.store.optimistic else ()))
+        return self.store.guard(
+            *(self._hooks.get_guard_keys(resource_type, namespace) if self.store.optimistic else ())
+        )
 
     async def update(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
         """Replace an object, or the part of it that `request.subresource` covers (PUT)."""
@@ -337,7 +341,7 @@ class Registry:
     async def apply(self, request: WriteRequest, configuration: ApplyConfiguration, *, force: bool) -> WriteResult:
         """Perform a server-side apply, creating the object if it does not exist."""
         group_resource = request.resource_type.group_resource
-        writer, config = self.manager_info(request), configuration.value
+        writer, config = self.build_manager_info(request), configuration.value
         modules: Modules = {}
         self._images.extract(request, config, modules)  # The manager must own the digest, not the payload.
 
@@ -387,14 +391,14 @@ class Registry:
             self._images.extract(request, obj, modules)
             return obj
 
-        def updater(current: StoredObject) -> JsonObject | Remove | None:
+        def compute_update(current: StoredObject) -> JsonObject | Remove | None:
             old = current.object()
             obj = transform(old) if mode.patch else transform({})
             outcome.warnings = self.pipeline.begin_update(request, obj, old, mode)
             self.pipeline.validate_update(request, obj, old, defer_quota=False)
             return self._finish_update(request, obj, current, outcome)
 
-        def admitted_updater(admitted: AdmissionResult, current: StoredObject) -> JsonObject | Remove | None:
+        def apply_admitted_update(admitted: AdmissionResult, current: StoredObject) -> JsonObject | Remove | None:
             admitted.check(request, current, self.pipeline)
             if mode.is_stale is not None and mode.is_stale(current.object()):
                 raise ObjectChangedError
@@ -403,7 +407,7 @@ class Registry:
 
         async def admit_and_write() -> StoredObject:
             admitted = await self._admission_runner.admit_update(request, transform, mode, view)
-            return await self._persist_update(request, partial(admitted_updater, admitted), outcome, modules)
+            return await self._persist_update(request, partial(apply_admitted_update, admitted), outcome, modules)
 
         admission, uid = self.dynamic_admission, "" if existing is None else existing.uid
         dynamic = admission.handles(resource_type, subresource, UPDATE)
@@ -414,7 +418,7 @@ class Registry:
             elif dynamic or (uid and _may_offload(request)) or uid in self._update_queue.contended:
                 stored = await self._update_queue.run(uid, request, admit_and_write)
             else:
-                stored = await self._persist_update(request, updater, outcome, modules)
+                stored = await self._persist_update(request, compute_update, outcome, modules)
         except KeyNotFoundError:
             if mode.patch:
                 raise errors.not_found(resource_type.group, resource_type.plural, request.name) from None
@@ -501,7 +505,7 @@ class Registry:
         resource_type = request.resource_type
         outcome = _UpdateOutcome()
 
-        def updater(current: StoredObject) -> JsonObject | Remove | None:
+        def compute_update(current: StoredObject) -> JsonObject | Remove | None:
             outcome.obj = transform(current.copy())
             self.pipeline.check_size(outcome.obj, current.object())
             if request.dry_run:
@@ -510,7 +514,7 @@ class Registry:
 
         try:
             async with self._guard(resource_type, request.namespace) if guarded else self.store.guard():
-                change = await self.store.update(resource_type.group_resource, request.key, updater)
+                change = await self.store.update(resource_type.group_resource, request.key, compute_update)
         except KeyNotFoundError:
             raise errors.not_found(resource_type.group, resource_type.plural, request.name) from None
         removed = change.changed and change.stored.deleting and self._should_delete(resource_type, outcome.obj)
@@ -557,7 +561,7 @@ class Registry:
             return obj
         return await self._admission_runner.admit_post(request, operation, obj, body)
 
-    def deletion_warnings(self, resource_type: ResourceType, options: DeleteOptions) -> Sequence[str]:
+    def get_deletion_warnings(self, resource_type: ResourceType, options: DeleteOptions) -> Sequence[str]:
         """Return the resource type's warning about orphaned dependents, or an empty sequence.
 
         The warning applies only if the request has no propagation policy and deletions do not cascade by default.
@@ -569,13 +573,13 @@ class Registry:
         """Delete an object, or mark it for deletion if it has finalizers or a grace period."""
         resource_type = request.resource_type
         self.reject_if_computed(resource_type, "delete")
-        warnings = self.deletion_warnings(resource_type, options)
+        warnings = self.get_deletion_warnings(resource_type, options)
         if self._cascade_by_default:
             options = default_to_background(options)
         now, outcome = self.clock.now(), _UpdateOutcome()
         admitted: AdmissionResult | None = None
 
-        def updater(current: StoredObject) -> JsonObject | Remove | None:
+        def compute_deletion(current: StoredObject) -> JsonObject | Remove | None:
             old = current.object()
             if admitted is not None:
                 admitted.check(request, current, self.pipeline)
@@ -590,7 +594,7 @@ class Registry:
             return Remove() if outcome.immediate else outcome.obj
 
         async def write() -> StoredObject:
-            change = await self.store.update(resource_type.group_resource, request.key, updater)
+            change = await self.store.update(resource_type.group_resource, request.key, compute_deletion)
             self._hooks.after_change(request, change, removed=outcome.removed)
             return change.stored
 
@@ -622,7 +626,7 @@ class Registry:
     ) -> Sequence[str]:
         """Delete the listed objects and return all warnings. Skip objects that were since deleted or recreated."""
         self.reject_if_computed(request.resource_type, "deletecollection")
-        warnings = list(self.deletion_warnings(request.resource_type, options))
+        warnings = list(self.get_deletion_warnings(request.resource_type, options))
         for index, stored in enumerate(items):
             if index % YIELD_EVERY == YIELD_EVERY - 1 or stored.size >= LARGE_INPUT_BYTES:
                 await yield_to_loop()  # a large collection must not block other requests

@@ -44,18 +44,21 @@ class ResourceMetrics:
     def upload(self, node: str, data: bytes) -> None:
         """Store the samples of a node and its pods. If any field is malformed, raise a 400 and store nothing."""
         reader = UploadReader.parse(data, "metrics upload")
-        if reader.name("node") != node:
-            raise reader.error("node", f"must match the name in the URL ({node})")
+        if reader.read_name("node") != node:
+            raise reader.build_field_error("node", f"must match the name in the URL ({node})")
         try:
-            timestamp = gotime.canonicalize(reader.string("timestamp", "") or self._clock.timestamp())
+            timestamp = gotime.canonicalize(reader.read_string("timestamp", "") or self._clock.timestamp())
         except gotime.TimeError:
-            raise reader.error("timestamp", "must be an RFC 3339 time in the years 1 to 9999") from None
-        period = {"timestamp": timestamp, "window": f"{reader.integer('window_ms', 0, _MAX_WINDOW_MS) / 1000:.3f}s"}
-        samples = [(NODES, node, {node: _read_usage(reader.child("usage"))})]
-        for pod in reader.children("pods"):
-            name = pod.name("name")
-            containers = {item.name("name", name): _read_usage(item) for item in pod.children("containers")}
-            samples.append((PODS, f"{pod.name('namespace', 'default')}/{name}", containers))
+            raise reader.build_field_error("timestamp", "must be an RFC 3339 time in the years 1 to 9999") from None
+        period = {
+            "timestamp": timestamp,
+            "window": f"{reader.read_integer('window_ms', 0, _MAX_WINDOW_MS) / 1000:.3f}s",
+        }
+        samples = [(NODES, node, {node: _read_usage(reader.read_object("usage"))})]
+        for pod in reader.read_objects("pods"):
+            name = pod.read_name("name")
+            containers = {item.read_name("name", name): _read_usage(item) for item in pod.read_objects("containers")}
+            samples.append((PODS, f"{pod.read_name('namespace', 'default')}/{name}", containers))
         for resource, key, usage in samples:
             stored = self._store.get(resource, key)
             if stored is None or stored.object()["spec"].get("nodeName", node) == node:  # not another node's pod
@@ -86,7 +89,7 @@ class ResourceMetrics:
 
 
 def _read_usage(reader: UploadReader) -> Usage:
-    return {name: reader.integer(field) for field, name in _UPLOAD_FIELDS.items() if field in reader.fields}
+    return {name: reader.read_integer(field) for field, name in _UPLOAD_FIELDS.items() if field in reader.fields}
 
 
 def _build_usage_fields(resource: GroupResource, usage: Mapping[str, Usage]) -> JsonObject:

@@ -22,7 +22,7 @@ SERVICE_RANGE = "10.96.0.0/16"
 NODE_PORTS = (30000, 32767)
 
 
-class Allocator:
+class RangeAllocator:
     """Reference-counted allocator for the integers from 0 to `size - 1`.
 
     Finding a free number takes a few probes while at most half of the range is in use, and one pass at worst.
@@ -39,7 +39,7 @@ class Allocator:
         self._allocated: Counter[int] = Counter()
         self._next = self._reserved
 
-    def has(self, number: int) -> bool:
+    def is_allocated(self, number: int) -> bool:
         return number in self._allocated
 
     def take(self, number: int) -> None:
@@ -98,9 +98,9 @@ class AddressRange:
         self.network = network
         usable = max(network.num_addresses - 2, 1)
         self._base = int(network.network_address) + 1
-        self._allocated = Allocator(usable, ids, _compute_static_band_size(usable, 16, 256))
+        self._allocated = RangeAllocator(usable, ids, _compute_static_band_size(usable, 16, 256))
 
-    def offset_of(self, text: str) -> int | None:
+    def get_offset(self, text: str) -> int | None:
         """Return an address's offset in the range, or None if it is outside."""
         address = parse_ip(text)
         if address is None or address.version != self.network.version or address not in self.network:
@@ -110,13 +110,13 @@ class AddressRange:
 
     def set_allocated(self, texts: Iterable[str], *, taken: bool) -> None:
         for text in texts:
-            number = self.offset_of(text)
+            number = self.get_offset(text)
             if number is not None:
                 (self._allocated.take if taken else self._allocated.release)(number)
 
-    def has(self, text: str) -> bool:
-        number = self.offset_of(text)
-        return number is not None and self._allocated.has(number)
+    def is_allocated(self, text: str) -> bool:
+        number = self.get_offset(text)
+        return number is not None and self._allocated.is_allocated(number)
 
     def find_free(self, is_excluded: Callable[[str], bool]) -> str | None:
         """Return a free address for which `is_excluded` is false, or None if there is none."""
@@ -147,7 +147,7 @@ class ServiceAllocators:
         self._taken: Counter[str] = Counter()
         self.ports = ports
         size = ports[1] - ports[0] + 1
-        self._node_ports = Allocator(size, ids, _compute_static_band_size(size, 32, 128))
+        self._node_ports = RangeAllocator(size, ids, _compute_static_band_size(size, 32, 128))
 
     def add_range(self, name: str, cidr: str) -> None:
         """Add a ServiceCIDR's network, unless its IP family differs from the cluster's."""
@@ -166,7 +166,7 @@ class ServiceAllocators:
             self._ranges.pop(cidr, None)
             self._users.pop(cidr, None)
 
-    def range_of(self, text: str) -> AddressRange | None:
+    def find_range(self, text: str) -> AddressRange | None:
         """Return the first range whose network contains an IP address, or None if there is none.
 
         The network and broadcast addresses also match, although they cannot be allocated.
@@ -197,7 +197,7 @@ class ServiceAllocators:
             return set(), set()
         spec = service["spec"]
         addresses = {str(address) for text in spec.get("clusterIPs") or () if (address := parse_ip(text)) is not None}
-        return addresses, {port - self.ports[0] for port in iter_node_ports(spec) if self.in_range(port)}
+        return addresses, {port - self.ports[0] for port in iter_node_ports(spec) if self.is_port_in_range(port)}
 
     def set_allocated(self, text: str, *, taken: bool) -> None:
         """Mark an address as allocated or released."""
@@ -207,15 +207,15 @@ class ServiceAllocators:
         for ip_range in self._ranges.values():
             ip_range.set_allocated((text,), taken=taken)
 
-    def in_range(self, port: int) -> bool:
+    def is_port_in_range(self, port: int) -> bool:
         return self.ports[0] <= port <= self.ports[1]
 
-    def has_address(self, text: str) -> bool:
+    def is_address_allocated(self, text: str) -> bool:
         address = parse_ip(text)
         return address is not None and str(address) in self._taken
 
-    def has_port(self, port: int) -> bool:
-        return self._node_ports.has(port - self.ports[0])
+    def is_port_allocated(self, port: int) -> bool:
+        return self._node_ports.is_allocated(port - self.ports[0])
 
     def find_free_address(self) -> str | None:
         """Return a free cluster IP without allocating it, or None if all ranges are full."""
@@ -374,12 +374,12 @@ def _allocate_cluster_ips(
 
 
 def _check_ip_available(text: str, allocators: ServiceAllocators) -> str:
-    ip_range = allocators.range_of(text)
+    ip_range = allocators.find_range(text)
     if ip_range is None:
         return MISMATCHED_NETWORK
-    if ip_range.offset_of(text) is None:
+    if ip_range.get_offset(text) is None:
         return f"the provided IP ({text}) is not in the valid range. The range of valid IPs is {ip_range.network}"
-    return IP_ALLOCATED if allocators.has_address(text) else ""
+    return IP_ALLOCATED if allocators.is_address_allocated(text) else ""
 
 
 def _should_allocate_node_ports(spec: JsonObject) -> bool:
@@ -462,10 +462,10 @@ def _build_ports_exhausted_error(index: int) -> FieldError:
 
 
 def _check_port_available(number: int, allocators: ServiceAllocators) -> str:
-    if not allocators.in_range(number):
+    if not allocators.is_port_in_range(number):
         low, high = allocators.ports
         return f"provided port is not in the valid range. The range of valid ports is {low}-{high}"
-    return PORT_ALLOCATED if allocators.has_port(number) else ""
+    return PORT_ALLOCATED if allocators.is_port_allocated(number) else ""
 
 
 def _allocate_health_check_port(

@@ -77,10 +77,10 @@ class WritePipeline:
         self.fields = FieldManager(table)
         self.check_capacity: Callable[[WriteRequest, JsonObject], None] | None = None
 
-    def manager_info(self, request: WriteRequest) -> ManagerInfo:
+    def build_manager_info(self, request: WriteRequest) -> ManagerInfo:
         return ManagerInfo(request.resource_type, request.manager, request.subresource, self._clock.timestamp())
 
-    def context(self, request: WriteRequest) -> WriteContext:
+    def build_write_context(self, request: WriteRequest) -> WriteContext:
         return WriteContext(
             request.resource_type,
             request.namespace,
@@ -94,7 +94,7 @@ class WritePipeline:
             request.warn,
         )
 
-    def invalid(self, request: WriteRequest, field_errors: Sequence[errors.FieldError]) -> errors.ApiError:
+    def build_invalid_error(self, request: WriteRequest, field_errors: Sequence[errors.FieldError]) -> errors.ApiError:
         """Build a 422 that names the storage group and kind, regardless of the requested version."""
         stored = self._table.by_group_resource(request.resource_type.group_resource)
         error = errors.invalid(stored.group, stored.kind, request.name, field_errors)
@@ -109,15 +109,15 @@ class WritePipeline:
             request.warn(warnings)
         if not managed:
             _wipe_system_fields(obj["metadata"])  # The field manager must not record them.
-            self.fields.create(self.manager_info(request), obj)
+            self.fields.create(self.build_manager_info(request), obj)
         return self.mutate_create(request, obj)
 
     def mutate_create(self, request: WriteRequest, obj: JsonObject) -> list[str]:
-        return list(plugins.mutate("create", obj, None, self.context(request), self._config))
+        return list(plugins.mutate("create", obj, None, self.build_write_context(request), self._config))
 
     def validate_create(self, request: WriteRequest, obj: JsonObject, defer_quota: bool) -> None:
         """Prepare and validate a new object that has a UID. `defer_quota` leaves the quota check to `readmit`."""
-        resource_type, metadata, context = request.resource_type, obj["metadata"], self.context(request)
+        resource_type, metadata, context = request.resource_type, obj["metadata"], self.build_write_context(request)
         _wipe_system_fields(metadata)
         metadata["creationTimestamp"] = context.now
         resource_type.strategy.prepare_create(obj, context)
@@ -130,7 +130,7 @@ class WritePipeline:
             if strategy.hides_metadata_errors(context):
                 own_errors = [error for error in field_errors if not error.field.startswith("metadata.")]
                 field_errors = own_errors or field_errors
-            raise self.invalid(request, field_errors)
+            raise self.build_invalid_error(request, field_errors)
         try:
             plugins.validate("create", obj, None, context, self._config_without_quota if defer_quota else self._config)
         except errors.ApiError:
@@ -139,7 +139,7 @@ class WritePipeline:
 
     def complete_create(self, request: WriteRequest, obj: JsonObject, *, recheck_quota: bool) -> list[str]:
         """Run the final create steps that depend on cluster state, such as address allocation and binding."""
-        context = self.context(request)
+        context = self.build_write_context(request)
         if recheck_quota:
             plugins.check_quota(obj, None, context, self._config)
         request.resource_type.strategy.check_served(context)
@@ -167,14 +167,14 @@ class WritePipeline:
         if warnings := drop_duplicate_owners(metadata):
             request.warn(warnings)
         if not mode.managed:
-            self.fields.update(self.manager_info(request), obj, old)
+            self.fields.update(self.build_manager_info(request), obj, old)
         return [] if mode.indirect else self.mutate_update(request, obj, old)
 
     def mutate_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject) -> list[str]:
-        return list(plugins.mutate("update", obj, old, self.context(request), self._config))
+        return list(plugins.mutate("update", obj, old, self.build_write_context(request), self._config))
 
     def validate_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject, *, defer_quota: bool) -> None:
-        strategy, context = request.resource_type.strategy, self.context(request)
+        strategy, context = request.resource_type.strategy, self.build_write_context(request)
         _preserve_system_fields(obj["metadata"], old["metadata"])
         if request.subresource == "status":
             strategy.prepare_status_update(obj, old, context)
@@ -191,11 +191,11 @@ class WritePipeline:
         field_errors = run_validation(check, request.resource_type.lenient) + field_errors
         if field_errors:
             self._hooks.before_rejection(obj, old, context)
-            raise self.invalid(request, field_errors)
+            raise self.build_invalid_error(request, field_errors)
         plugins.validate("update", obj, old, context, self._config_without_quota if defer_quota else self._config)
 
     def complete_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject) -> list[str]:
-        context = self.context(request)
+        context = self.build_write_context(request)
         request.resource_type.strategy.canonicalize(obj)
         self._conform_to_current_type(request, obj)
         if self.check_capacity is not None:
@@ -231,12 +231,12 @@ class WritePipeline:
 
     def readmit(self, request: WriteRequest, obj: JsonObject, old: JsonObject | None) -> None:
         """Repeat the built-in admission checks, since the cluster may have changed while the write was suspended."""
-        context, verb = self.context(request), "create" if old is None else "update"
+        context, verb = self.build_write_context(request), "create" if old is None else "update"
         lifecycle.check_namespace(verb, obj, context, required=self._config.require_namespace)
         plugins.validate(verb, obj, old, context, self._config)
 
     def admit_deletion(self, request: WriteRequest, old: JsonObject) -> None:
-        plugins.validate("delete", old, old, self.context(request), self._config)
+        plugins.validate("delete", old, old, self.build_write_context(request), self._config)
 
 
 def _wipe_system_fields(metadata: JsonObject) -> None:

@@ -83,7 +83,7 @@ async def update(registry: Registry, request: WriteRequest, body: JsonObject) ->
     if request.subresource == "unbind":
         return await unbind(registry, request, body)
     result = await registry.update(request, body)
-    return {"kind": request.resource_type.kind, "apiVersion": request.resource_type.api_version, **result.object()}
+    return {"kind": request.resource_type.kind, "apiVersion": request.resource_type.api_version, **result.get_object()}
 
 
 async def get_scale(registry: Registry, request: WriteRequest) -> JsonObject:
@@ -95,7 +95,7 @@ async def put_scale(
     registry: Registry, request: WriteRequest, transform: Callable[[JsonObject], JsonObject]
 ) -> JsonObject:
     """Update an object through its Scale. `transform` computes the new Scale from the current one."""
-    resource_type, writer = request.resource_type, registry.manager_info(request)
+    resource_type, writer = request.resource_type, registry.build_manager_info(request)
 
     def apply(shared: JsonObject) -> JsonObject:
         current: JsonObject = orjson.loads(orjson.dumps(shared))
@@ -125,7 +125,7 @@ async def patch_scale(
 
         return await put_scale(registry, request, apply_patch)
     request.warn(patch.warnings)
-    resource_type, writer = request.resource_type, registry.manager_info(request)
+    resource_type, writer = request.resource_type, registry.build_manager_info(request)
 
     def apply(shared: JsonObject) -> JsonObject:
         current: JsonObject = orjson.loads(orjson.dumps(shared))
@@ -149,7 +149,7 @@ async def _write_scale(registry: Registry, request: WriteRequest, apply: Transfo
     )
     result = await registry.patch(request._replace(subresource=""), apply, managed=True, view=view)
     request.warn(result.warnings)
-    return scale.to_scale(request.resource_type, result.object(), 0)
+    return scale.to_scale(request.resource_type, result.get_object(), 0)
 
 
 def _strip_scale_type_meta(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
@@ -171,4 +171,4 @@ async def unbind(registry: Registry, request: WriteRequest, pod: JsonObject) -> 
         return {**current, "spec": pod["spec"], "status": pod["status"]}
 
     result = await registry.update_without_strategy(request, transform)
-    return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **result.object()}
+    return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **result.get_object()}

@@ -30,35 +30,35 @@ class UploadReader:
         except orjson.JSONDecodeError as error:
             raise errors.bad_request(f"{source}: invalid JSON: {error.msg}") from None
 
-    def error(self, field: str, reason: str) -> errors.ApiError:
+    def build_field_error(self, field: str, reason: str) -> errors.ApiError:
         missing = "" if field in self.fields else "is required and "
         return errors.bad_request(f'{self._source}: field "{self._prefix}{field}" {missing}{reason}')
 
-    def integer(self, field: str, default: int | None = None, maximum: int = 2**63 - 1) -> int:
+    def read_integer(self, field: str, default: int | None = None, maximum: int = 2**63 - 1) -> int:
         value = self.fields.get(field, default)
         if type(value) is not int or not 0 <= value <= maximum:
-            raise self.error(field, f"must be an integer between 0 and {maximum}")
+            raise self.build_field_error(field, f"must be an integer between 0 and {maximum}")
         return value
 
-    def string(self, field: str, default: str | None = None) -> str:
+    def read_string(self, field: str, default: str | None = None) -> str:
         value = self.fields.get(field, default)
         if not isinstance(value, str):
-            raise self.error(field, "must be a string")
+            raise self.build_field_error(field, "must be a string")
         return value
 
-    def name(self, field: str, default: str | None = None) -> str:
-        value = self.string(field, default)
+    def read_name(self, field: str, default: str | None = None) -> str:
+        value = self.read_string(field, default)
         if validate_dns1123_subdomain(value):
-            raise self.error(field, "must be a lowercase RFC 1123 subdomain")
+            raise self.build_field_error(field, "must be a lowercase RFC 1123 subdomain")
         return value
 
-    def child(self, field: str) -> UploadReader:
+    def read_object(self, field: str) -> UploadReader:
         return UploadReader(self.fields.get(field, {}), self._source, self._prefix + field)
 
-    def children(self, field: str) -> list[UploadReader]:
+    def read_objects(self, field: str) -> list[UploadReader]:
         items = self.fields.get(field, [])
         if not isinstance(items, list):
-            raise self.error(field, "must be an array")
+            raise self.build_field_error(field, "must be an array")
         return [UploadReader(item, self._source, f"{self._prefix}{field}[{index}]") for index, item in enumerate(items)]
 
 

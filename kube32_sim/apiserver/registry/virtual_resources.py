@@ -33,7 +33,7 @@ _USER_METADATA_FIELDS = ("labels", "annotations")  # the metadata that a client 
 class VirtualResource(Protocol):
     """The source of the objects of one virtual resource type."""
 
-    def objects(self) -> Iterable[JsonObject]:
+    def list_objects(self) -> Iterable[JsonObject]:
         """Return fresh copies of the current objects in key order, without apiVersion and kind."""
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -56,7 +56,7 @@ class CreatableResource(Protocol):
     async def delete(self, request: WriteRequest) -> None:
         """Delete an object that is known to exist."""
 
-    def pending_names(self) -> Collection[str]:
+    def get_pending_names(self) -> Collection[str]:
         """Return the names of objects still being created, which generated names must avoid."""
 
 
@@ -96,7 +96,7 @@ class VirtualRegistry:
 
     def register(self, group: str, plural: str, resource: VirtualResource) -> None:
         self._types[group, plural] = resource
-        self.register_source(group, plural, lambda namespace, name: list(resource.objects()))
+        self.register_source(group, plural, lambda namespace, name: list(resource.list_objects()))
 
     def register_source(self, group: str, plural: str, source: ObjectSource) -> None:
         """Register a read-only resource. Other tasks can run while a list request iterates over its objects."""
@@ -117,7 +117,7 @@ class VirtualRegistry:
             raise errors.not_found(resource_type.group, resource_type.plural, request.name)
         return found
 
-    async def page(self, resource_type: ResourceType, selection: Selection, continue_token: str = "") -> Page:
+    async def list_page(self, resource_type: ResourceType, selection: Selection, continue_token: str = "") -> Page:
         """Return all matching objects in one page. Any valid continue token yields an empty page."""
         if continue_token:
             decode_continue_token(continue_token)
@@ -145,7 +145,7 @@ class VirtualRegistry:
         if field_errors:
             raise errors.invalid(resource_type.group, resource_type.kind, name, field_errors)
         obj["metadata"] = {field: metadata[field] for field in _USER_METADATA_FIELDS if metadata.get(field)}
-        request = request._replace(name=name or self._generate_name(request, prefix, resource.pending_names()))
+        request = request._replace(name=name or self._generate_name(request, prefix, resource.get_pending_names()))
         obj["metadata"]["name"] = request.name
         if any(stored.key == request.key for stored in self._iter_objects(resource_type)):
             raise errors.already_exists(resource_type.group, resource_type.plural, request.name)

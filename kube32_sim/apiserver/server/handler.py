@@ -74,7 +74,7 @@ class AuditSink(Protocol):
     """Observes the outcome of resource requests, before middleware can delay or replace the response."""
 
     @property
-    def enabled(self) -> bool:
+    def is_enabled(self) -> bool:
         """Whether to call `record`. Checked when a request completes, so that requests in flight are not missed."""
 
     async def record(self, context: RequestContext, code: int, response: object) -> None:
@@ -196,7 +196,7 @@ class ApiHandler:
         if self._filter is not None:
             self._filter.check(request, info, user)
         authorizer = self._registry.authorizer
-        if impersonation.is_requested(request.headers):
+        if impersonation.is_impersonation_requested(request.headers):
             user = impersonation.impersonate(user, request.headers, authorizer, attributes)
         authorize(authorizer, user, attributes)
         if info.kind != "resource":
@@ -243,12 +243,12 @@ class ApiHandler:
                 response = await self._resource_handler(context, accept)
             except ApiError as error:
                 if await self._resource_handler.wait_for_durable_error(context, error):
-                    if self._audit is not None and self._audit.enabled:
+                    if self._audit is not None and self._audit.is_enabled:
                         await self._audit.record(context, error.code, None)
                     raise
                 continue
             if await self._resource_handler.wait_for_durable_response(context, response):
-                if self._audit is not None and self._audit.enabled:
+                if self._audit is not None and self._audit.is_enabled:
                     await self._audit.record(context, response.status, response)
                 return response
 

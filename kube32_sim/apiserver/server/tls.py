@@ -46,7 +46,7 @@ def _read_pem(option: str, path: Path, marker: bytes, description: str) -> bytes
     return content
 
 
-def self_signed_context(
+def create_self_signed_context(
     hosts: Sequence[str], now: float, authority: CertificateAuthority | None = None
 ) -> tuple[ssl.SSLContext, bytes]:
     """Return a server context with a newly issued certificate, and the CA certificate in PEM.

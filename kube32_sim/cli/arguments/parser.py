@@ -36,7 +36,7 @@ class Parser(argparse.ArgumentParser):
         arguments = list(sys.argv[1:] if args is None else args)
         # kubectl accepts these options before the subcommand. argparse would report their value as an unknown command.
         option = arguments[0].partition("=")[0] if arguments else ""
-        if option in ("--context", "--kubeconfig", "--server") and (subcommands := ", ".join(self._subcommands())):
+        if option in ("--context", "--kubeconfig", "--server") and (subcommands := ", ".join(self._iter_subcommands())):
             self.error(f"{option} must come after the subcommand ({subcommands})")
         return super().parse_known_args(arguments, namespace)
 
@@ -49,7 +49,7 @@ class Parser(argparse.ArgumentParser):
         if message.endswith("expected one argument"):
             message += ' (use OPTION=VALUE if the value starts with "-")'
         elif message.endswith("required: ACTION"):
-            message += f" ({', '.join(self._subcommands())})"
+            message += f" ({', '.join(self._iter_subcommands())})"
         super().error(escape_unprintable(message))
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
@@ -69,7 +69,7 @@ class Parser(argparse.ArgumentParser):
         suggestion = f'; did you mean "{closest}"?' if closest in choices else ""
         self.error(format_invalid_value(_get_argument_name(action), value, format_choices(choices) + suggestion))
 
-    def _subcommands(self) -> Iterator[str]:
+    def _iter_subcommands(self) -> Iterator[str]:
         for action in self._actions:
             if isinstance(action, argparse._SubParsersAction):
                 yield from action.choices

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
-from kube32_sim.cli.progress import show_progress_bar, stderr_is_tty
+from kube32_sim.cli.progress import is_stderr_tty, show_progress_bar
 from kube32_sim.client import CLOCKS, Client
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.features.clock import NAME
@@ -49,7 +49,7 @@ def _build_advance_call(seconds: float) -> ClientCall:
     async def call(client: Client) -> JsonObject:
         spec = {"duration": format_duration(seconds)}
         body = {"apiVersion": API_VERSION, "kind": "ClockAdvance", "spec": spec}
-        if not stderr_is_tty():
+        if not is_stderr_tty():
             return await client.create(CLOCKS, "", body, subresource="advance", name=NAME)
         real_clock = RealClock()
         progress_task = real_clock.spawn(_show_progress(client, seconds, real_clock), "progress")

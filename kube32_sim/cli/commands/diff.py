@@ -30,14 +30,14 @@ def run(parsed: argparse.Namespace) -> int:
     try:
         comparison = compare(_load_state(parsed.first, parsed), _load_state(parsed.second, parsed))
         if parsed.output in ("json", "yaml"):
-            write_stdout(format_document(comparison.object(), parsed.output))
+            write_stdout(format_document(comparison.to_api_object(), parsed.output))
         else:
             write_stdout("\n".join([*format_comparison(comparison, wide=parsed.output == "wide"), ""]))
     except CommandError as error:
         for line in str(error).splitlines():
             print_stderr(f"kube32-sim: {line}")
         return EXIT_ERROR
-    return 0 if comparison.equal else 1
+    return 0 if comparison.is_equal else 1
 
 
 def _load_state(name: str, parsed: argparse.Namespace) -> ClusterSnapshot:

@@ -142,4 +142,4 @@ def _format_effect(rule: JsonObject) -> str:
     from kube32_sim.features.faults.scenario import parse_spec
 
     effect = parse_spec({"rules": [rule]})[0].rules[0].effect
-    return effect.text
+    return effect.summary

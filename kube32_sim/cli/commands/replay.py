@@ -82,7 +82,7 @@ def _load_recording(parsed: argparse.Namespace) -> Recording:
 
 def _print_report(output: str, report: ReplayReport) -> None:
     if output:
-        write_stdout(format_document(_report_to_json(report), output))
+        write_stdout(format_document(_serialize_report(report), output))
     else:
         write_stdout("".join(f"{escape_unprintable(line)}\n" for line in _format_report(report)))
 
@@ -96,7 +96,7 @@ def _format_report(report: ReplayReport) -> Sequence[str]:
     lines += result.rejected
     if differences:
         lines.append(f"{pluralize(len(differences), 'pod')} differed from the baseline:")
-        lines += [f"  {line}" for difference in differences for line in difference.lines()]
+        lines += [f"  {line}" for difference in differences for line in difference.format_lines()]
     elif report.compared:
         lines.append(f"{pluralize(len({step.pod for step in result.steps}), 'pod')} matched the baseline")
     else:
@@ -105,7 +105,7 @@ def _format_report(report: ReplayReport) -> Sequence[str]:
     return lines
 
 
-def _report_to_json(report: ReplayReport) -> JsonObject:
+def _serialize_report(report: ReplayReport) -> JsonObject:
     def serialize_step(step: PlacementStep | None) -> JsonObject | None:
         return step.to_json() if step is not None else None
 

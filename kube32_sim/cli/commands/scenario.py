@@ -34,13 +34,13 @@ def run(parsed: argparse.Namespace) -> int:
             _print_line(scenario.name)
         report = asyncio.run(run_scenario(scenario, (lambda _: None) if quiet else _print_step))
         reports.append(report)
-        if parsed.quiet and not parsed.output and report.failed:
+        if parsed.quiet and not parsed.output and report.failed_steps:
             _print_line(scenario.name)
-            for outcome in report.failed:
+            for outcome in report.failed_steps:
                 _print_step(outcome)
     if parsed.junit:
         Path(parsed.junit).write_text(format_junit(reports), encoding="utf-8")
-    failed = [report for report in reports if report.failed]
+    failed = [report for report in reports if report.failed_steps]
     if parsed.output:
         _print_reports(parsed.output, reports)
     else:
@@ -66,9 +66,9 @@ def _print_line(line: str) -> None:
 
 
 def _print_step(outcome: StepResult) -> None:
-    mark = "FAILED" if outcome.problem else "ok"
+    mark = "FAILED" if outcome.failure_message else "ok"
     _print_line(f"  {_format_elapsed(outcome):>9}  {mark:<6}  {outcome.step.text}")
-    for line in outcome.problem.splitlines():
+    for line in outcome.failure_message.splitlines():
         _print_line(f"{' ' * 21}{line}")
 
 
@@ -88,29 +88,34 @@ def _print_reports(output: str, reports: Sequence[ScenarioReport]) -> None:
     obj = {
         "apiVersion": API_VERSION,
         "kind": "ScenarioReport",
-        "items": [_report_to_json(report) for report in reports],
+        "items": [_serialize_report(report) for report in reports],
     }
     write_stdout(format_document(obj, output))
 
 
-def _report_to_json(report: ScenarioReport) -> JsonObject:
+def _serialize_report(report: ScenarioReport) -> JsonObject:
     steps = [
-        {"step": result.step.text, "where": result.step.location, "after": result.elapsed, "passed": not result.problem}
-        | ({"problem": result.problem} if result.problem else {})
+        {
+            "step": result.step.text,
+            "where": result.step.location,
+            "after": result.elapsed,
+            "passed": not result.failure_message,
+        }
+        | ({"problem": result.failure_message} if result.failure_message else {})
         for result in report.outcomes
     ]
     return {
         "name": report.scenario.name,
         "file": str(report.scenario.path),
-        "passed": not report.failed,
+        "passed": not report.failed_steps,
         "steps": steps,
-        "leftOut": report.skipped,
+        "leftOut": report.skipped_count,
     }
 
 
 def format_junit(reports: Sequence[ScenarioReport]) -> str:
     """Format the reports as JUnit XML, with one test case per scenario."""
-    failures = sum(bool(report.failed) for report in reports)
+    failures = sum(bool(report.failed_steps) for report in reports)
     duration = sum(report.duration for report in reports)
     counts = {"tests": str(len(reports)), "failures": str(failures), "errors": "0", "time": f"{duration:.3f}"}
     suite = ElementTree.Element("testsuite", {"name": "kube32-sim scenario", **counts})
@@ -125,6 +130,6 @@ def format_junit(reports: Sequence[ScenarioReport]) -> str:
 
 
 def _format_failure_lines(report: ScenarioReport) -> Iterator[tuple[str, str]]:
-    for result in report.failed:
-        details = "\n".join(map(escape_unprintable, result.problem.splitlines()))
+    for result in report.failed_steps:
+        details = "\n".join(map(escape_unprintable, result.failure_message.splitlines()))
         yield escape_unprintable(f"{result.step.location} {result.step.text}, {_format_elapsed(result)}"), details

@@ -34,7 +34,7 @@ async def _run_top(access: Access, parsed: argparse.Namespace) -> None:
         cache = ClusterCache(parsed.namespace)
         watcher = ClusterWatcher(client, cache)
         try:
-            await watcher.initial_sync()
+            await watcher.load_initial_state()
         except UnreachableError as error:
             raise CommandError(f"cannot reach the simulator: {error}") from error
         except ApiError as error:
@@ -77,7 +77,7 @@ def _to_json(cache: ClusterCache, watcher: ClusterWatcher, sort: str) -> dict[st
             "pods": node.pods,
             "running": node.running,
         }
-        for node in cache.node_rows(sort)
+        for node in cache.build_node_rows(sort)
     ]
-    pending = [{"pod": entry.pod, "message": entry.message} for entry in cache.pending_pods()]
-    return {"now": watcher.now(), "boards": nodes, "pending": pending}
+    pending = [{"pod": entry.pod, "message": entry.message} for entry in cache.list_pending_pods()]
+    return {"now": watcher.get_timestamp(), "boards": nodes, "pending": pending}

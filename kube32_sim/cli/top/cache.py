@@ -33,7 +33,7 @@ class Layout:
     noun: str
     titles: dict[str, str]
 
-    def next_sort_key(self, current: str) -> str:
+    def get_next_sort_key(self, current: str) -> str:
         """Return the sort key of the column after `current`, or "name" if that column is last or not displayed."""
         keys = ["name", *map(str.lower, self.titles.values()), "pods"]
         return dict(pairwise(keys)).get(current, "name")
@@ -59,10 +59,10 @@ class NodeRow:
     running: int
 
     @property
-    def ready(self) -> bool:
+    def is_ready(self) -> bool:
         return self.status == "Ready"
 
-    def used_fraction(self, resource: str) -> float:
+    def compute_used_fraction(self, resource: str) -> float:
         """Return the used fraction of a resource from 0 to 1, or 0 if the node lacks the resource."""
         capacity = self.capacity.get(resource, 0)
         return min(1.0, max(0.0, 1 - self.free[resource] / capacity)) if capacity else 0.0
@@ -174,7 +174,7 @@ class ClusterCache:
         prefix = f"{self._namespace}/" if self._namespace else ""
         return (pod for key, pod in self._pods.items() if key.startswith(prefix))
 
-    def layout(self) -> Layout:
+    def select_layout(self) -> Layout:
         """Return the columns for boards if the cluster has any, and otherwise the CPU and memory columns."""
         return BOARD_LAYOUT if any(node.is_board for node in self._nodes.values()) else NODE_LAYOUT
 
@@ -188,11 +188,11 @@ class ClusterCache:
                 free[pod.node].subtract(pod.requests)
         return free
 
-    def node_rows(self, sort: str = "name") -> list[NodeRow]:
+    def build_node_rows(self, sort: str = "name") -> list[NodeRow]:
         """Return the node rows, sorted by name, by highest resource usage or by most pods."""
         pods = [pod for pod in self._iter_visible_pods() if not pod.finished]
         count, running = Counter(pod.node for pod in pods), Counter(pod.node for pod in pods if pod.running)
-        layout = self.layout()
+        layout = self.select_layout()
         free_by_node = self._compute_free_by_node(layout)
         rows = []
         for name in sorted(self._nodes, key=_build_natural_sort_key):
@@ -204,10 +204,10 @@ class ClusterCache:
         if sort == "pods":
             rows.sort(key=lambda row: -row.pods)
         elif sort in _RESOURCE_BY_SORT_KEY:
-            rows.sort(key=lambda row: -row.used_fraction(_RESOURCE_BY_SORT_KEY[sort]))
+            rows.sort(key=lambda row: -row.compute_used_fraction(_RESOURCE_BY_SORT_KEY[sort]))
         return rows
 
-    def pending_pods(self) -> list[PendingPod]:
+    def list_pending_pods(self) -> list[PendingPod]:
         """Return the pending pods, sorted by name."""
         pending = [pod.pending for pod in self._iter_visible_pods() if pod.pending is not None]
         return sorted(pending, key=lambda entry: _build_natural_sort_key(entry.pod))

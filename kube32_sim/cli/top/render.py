@@ -58,11 +58,11 @@ def format_amount(resource: str, value: int) -> str:
 
 def render_plain(cache: ClusterCache, sort: str) -> str:
     """Render the nodes and the pending pods as kubectl-style tables."""
-    nodes, layout = cache.node_rows(sort), cache.layout()
+    nodes, layout = cache.build_node_rows(sort), cache.select_layout()
     titles = [title + suffix for title in layout.titles.values() for suffix in ("-FREE", "%")]
     header = [layout.noun.upper(), "STATUS", *titles, "PODS"]
     lines = format_table([header, *(_format_plain_row(node, layout) for node in nodes)]) if nodes else ["No nodes."]
-    pending = cache.pending_pods()
+    pending = cache.list_pending_pods()
     if pending:
         rows = [["PENDING", "MESSAGE"], *([entry.pod, entry.message] for entry in pending)]
         lines += ["", *format_table(rows)]
@@ -73,7 +73,7 @@ def _format_plain_row(node: NodeRow, layout: Layout) -> list[str]:
     cells = [node.name, node.status]
     for resource in layout.titles:
         if resource in node.capacity:
-            cells += [format_amount(resource, node.free[resource]), f"{node.used_fraction(resource):.0%}"]
+            cells += [format_amount(resource, node.free[resource]), f"{node.compute_used_fraction(resource):.0%}"]
         else:
             cells += ["-", "-"]
     return [*cells, f"{node.running}/{node.pods}"]
@@ -96,10 +96,13 @@ def _compute_pending_height(view: Viewport, pending: int) -> int:
 
 def render_screen(cache: ClusterCache, view: Viewport) -> RenderableType:
     """Render a view that exactly fills the terminal."""
-    nodes, pending = cache.node_rows(view.sort), cache.pending_pods()
+    nodes, pending = cache.build_node_rows(view.sort), cache.list_pending_pods()
     lines = count_visible_rows(view, len(pending))
     visible = nodes[view.offset : view.offset + lines]
-    parts: list[RenderableType] = [_render_summary(nodes, cache, view), _render_table(visible, cache.layout(), view)]
+    parts: list[RenderableType] = [
+        _render_summary(nodes, cache, view),
+        _render_table(visible, cache.select_layout(), view),
+    ]
     parts += [Text("")] * (lines - len(visible))
     parts += _render_pending(pending, _compute_pending_height(view, len(pending)))
     position = f"{view.offset + 1}-{view.offset + len(visible)} of {len(nodes)}   " if len(visible) < len(nodes) else ""
@@ -114,9 +117,9 @@ def _render_line(text: str, style: str = "") -> Text:
 def _render_summary(nodes: Sequence[NodeRow], cache: ClusterCache, view: Viewport) -> Group:
     ready = sum(node.status.startswith("Ready") for node in nodes)
     running, pods = cache.count_pods()
-    pending = len(cache.pending_pods())
+    pending = len(cache.list_pending_pods())
     line = Text(no_wrap=True, overflow="ellipsis")
-    line.append("kube32-sim", style="bold").append(f"   {cache.layout().noun}s ").append(
+    line.append("kube32-sim", style="bold").append(f"   {cache.select_layout().noun}s ").append(
         f"{ready}/{len(nodes)}", _get_alert_style(ready < len(nodes))
     )
     line.append("   pods ").append(f"{running}/{pods}").append("   pending ").append(
@@ -135,7 +138,7 @@ def _render_table(nodes: Sequence[NodeRow], layout: Layout, view: Viewport) -> T
     table = Table(box=None, padding=(0, COLUMN_GAP, 0, 0), expand=False, header_style="bold", show_edge=False)
     resources = tuple(layout.titles) if view.width >= NARROW_LAYOUT_WIDTH else (MEMORY,)
     columns: list[tuple[str, Callable[[NodeRow], Text]]] = [(layout.noun.upper(), lambda node: _render_line(node.name))]
-    columns.append(("STATUS", lambda node: _render_line(node.status, "" if node.ready else "yellow")))
+    columns.append(("STATUS", lambda node: _render_line(node.status, "" if node.is_ready else "yellow")))
     length = _compute_bar_width(nodes, view, len(resources))
     columns += [
         (layout.titles[resource], _build_gauge_renderer(resource, length, view.ascii)) for resource in resources
@@ -168,7 +171,7 @@ def _build_gauge_renderer(resource: str, length: int, ascii_only: bool) -> Calla
     def render_cell(node: NodeRow) -> Text:
         if resource not in node.capacity:
             return Text("-", style="dim")
-        used = node.used_fraction(resource)
+        used = node.compute_used_fraction(resource)
         style = "red" if used >= CRITICAL_USAGE else "yellow" if used >= WARNING_USAGE else "green"
         marks = min(length, round(used * length) or (used > 0))
         text = Text(full * marks, style=style).append(empty * (length - marks), style="dim")

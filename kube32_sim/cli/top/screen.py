@@ -38,18 +38,18 @@ class Screen:
         self._offset = 0
         self.ended = asyncio.Event()
 
-    def view(self) -> Viewport:
+    def build_viewport(self) -> Viewport:
         width, height = self._console.size
         error = next((text for text in self._watcher.errors.values() if text), "")
         view = Viewport(
             width, height, self._sort, 0, self._watcher.format_time(), error, not _supports_unicode(self._console)
         )
-        maximum = len(self._cache.node_rows()) - self._count_visible_rows(view)
+        maximum = len(self._cache.build_node_rows()) - self._count_visible_rows(view)
         self._offset = max(0, min(self._offset, maximum))
         return replace(view, offset=self._offset)
 
     def _count_visible_rows(self, view: Viewport) -> int:
-        return count_visible_rows(view, len(self._cache.pending_pods()))
+        return count_visible_rows(view, len(self._cache.list_pending_pods()))
 
     def handle_keys(self, pressed: bytes) -> None:
         """Handle terminal input, which may contain several keystrokes."""
@@ -57,10 +57,10 @@ class Screen:
             if key == "quit":
                 self.ended.set()
             elif key == "sort":
-                self._sort = self._cache.layout().next_sort_key(self._sort)
+                self._sort = self._cache.select_layout().get_next_sort_key(self._sort)
             else:
-                page = self._count_visible_rows(self.view())
-                row_count = len(self._cache.node_rows())
+                page = self._count_visible_rows(self.build_viewport())
+                row_count = len(self._cache.build_node_rows())
                 steps = {"up": -1, "down": 1, "page up": -page, "page down": page, "home": -row_count, "end": row_count}
                 self._offset += steps[key]
         self._watcher.changed.set()
@@ -109,7 +109,7 @@ async def _draw(live: Live, screen: Screen, cache: ClusterCache, watcher: Cluste
     clock = RealClock()
     while True:
         watcher.changed.clear()
-        live.update(render_screen(cache, screen.view()), refresh=True)
+        live.update(render_screen(cache, screen.build_viewport()), refresh=True)
         await clock.sleep(MIN_REDRAW_INTERVAL)
         with suppress(TimeoutError):
             async with asyncio.timeout(MAX_REDRAW_INTERVAL - MIN_REDRAW_INTERVAL):

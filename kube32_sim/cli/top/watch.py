@@ -33,7 +33,7 @@ class ClusterWatcher:
         self.errors: dict[str, str] = {}
         self.changed = asyncio.Event()
 
-    async def initial_sync(self) -> None:
+    async def load_initial_state(self) -> None:
         """List the nodes and pods and read the clock. Raises ApiError or UnreachableError."""
         await self._list(NODES, self._cache.replace_nodes)
         await self._list(PODS, self._cache.replace_pods)
@@ -58,7 +58,7 @@ class ClusterWatcher:
     def has_real_clock(self) -> bool:
         return self._virtual_time is None
 
-    def now(self) -> str:
+    def get_timestamp(self) -> str:
         """Return the cluster's time in RFC 3339 format, or "" if it is unknown."""
         if self._virtual_time is not None:
             return format_rfc3339(self._virtual_time)
@@ -66,7 +66,7 @@ class ClusterWatcher:
 
     def format_time(self) -> str:
         """Return the cluster's time for display, marked if the clock is virtual."""
-        return self.now() + (" (virtual)" if self._virtual_time is not None else "")
+        return self.get_timestamp() + (" (virtual)" if self._virtual_time is not None else "")
 
     async def run(self) -> None:
         """Watch nodes and pods until cancelled."""

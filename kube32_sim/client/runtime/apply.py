@@ -17,13 +17,13 @@ ActionKey = tuple[Resource, str, str]  # resource, namespace, and the created su
 YIELD_EVERY = 8  # actions between yields; the in-process client may never yield by itself
 
 
-class Recorder(Protocol):
+class EventSink(Protocol):
     """A sink for the Kubernetes events that controllers emit."""
 
     def record(self, emit: Emit) -> None: ...
 
 
-async def apply(actions: Iterable[Action], client: Client, recorder: Recorder) -> bool:
+async def apply(actions: Iterable[Action], client: Client, recorder: EventSink) -> bool:
     """Apply actions in order, and return whether the controller saw stale state and must reconcile again.
 
     If a Create is rejected, later Creates for the same resource, subresource and namespace are skipped, but other
@@ -38,7 +38,7 @@ async def apply(actions: Iterable[Action], client: Client, recorder: Recorder) -
         return await _apply(actions, client, recorder)
 
 
-async def _apply(actions: Iterable[Action], client: Client, recorder: Recorder) -> bool:
+async def _apply(actions: Iterable[Action], client: Client, recorder: EventSink) -> bool:
     stale = False
     failures: dict[ActionKey, ApiError] = {}
     for number, action in enumerate(actions, 1):
@@ -71,7 +71,7 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: Recorder) 
     return stale
 
 
-async def _create(action: Create, client: Client, recorder: Recorder) -> bool:
+async def _create(action: Create, client: Client, recorder: EventSink) -> bool:
     try:
         created = await client.create(
             action.resource, action.namespace, action.obj, subresource=action.subresource, name=action.name
@@ -79,11 +79,11 @@ async def _create(action: Create, client: Client, recorder: Recorder) -> bool:
     except ApiError as error:
         if error.reason == "AlreadyExists":
             return True
-        if action.failed is not None:
-            recorder.record(_format_event(action.failed, action.obj["metadata"].get("name", ""), error.message))
+        if action.failure_event is not None:
+            recorder.record(_format_event(action.failure_event, action.obj["metadata"].get("name", ""), error.message))
         raise
-    if action.succeeded is not None:
-        recorder.record(_format_event(action.succeeded, created.get("metadata", {}).get("name", ""), ""))
+    if action.success_event is not None:
+        recorder.record(_format_event(action.success_event, created.get("metadata", {}).get("name", ""), ""))
     return False
 
 
@@ -108,7 +108,7 @@ def _format_event(emit: Emit, name: str, error: str) -> Emit:
     return replace(emit, message=emit.message.replace("{name}", name).replace("{error}", error))
 
 
-async def _delete(action: Delete, client: Client, recorder: Recorder) -> bool:
+async def _delete(action: Delete, client: Client, recorder: EventSink) -> bool:
     options: dict[str, Any] = {"propagationPolicy": action.propagation, "preconditions": {"uid": action.uid}}
     if action.grace_period_seconds is not None:
         options["gracePeriodSeconds"] = action.grace_period_seconds
@@ -116,10 +116,10 @@ async def _delete(action: Delete, client: Client, recorder: Recorder) -> bool:
         await client.delete(action.resource, action.namespace, action.name, options=options)
     except ApiError as error:
         if error.reason not in ("NotFound", "Conflict"):
-            if action.failed is not None:
-                recorder.record(_format_event(action.failed, action.name, error.message))
+            if action.failure_event is not None:
+                recorder.record(_format_event(action.failure_event, action.name, error.message))
             raise
         return error.reason == "Conflict"
-    if action.succeeded is not None:
-        recorder.record(action.succeeded)
+    if action.success_event is not None:
+        recorder.record(action.success_event)
     return False

@@ -23,16 +23,16 @@ class Create:
     """An action that creates an object. AlreadyExists triggers another reconciliation instead of an error.
 
     Attributes:
-        succeeded: Event to record on success. `{name}` in its message is replaced with the object's name.
-        failed: Event to record on failure. `{error}` is replaced with the error message.
+        success_event: Event to record on success. `{name}` in its message is replaced with the object's name.
+        failure_event: Event to record on failure. `{error}` is replaced with the error message.
         subresource: A subresource to create, such as `binding`, on the object `name`.
     """
 
     resource: Resource
     namespace: str
     obj: JsonObject
-    succeeded: Emit | None = None
-    failed: Emit | None = None
+    success_event: Emit | None = None
+    failure_event: Emit | None = None
     subresource: str = ""
     name: str = ""
     cause: Cause | None = field(default=None, compare=False)
@@ -42,8 +42,8 @@ class Create:
 class Delete:
     """An action that deletes an object if it still has the given UID. NotFound is ignored.
 
-    With `continue_on_error`, later actions are applied even if the deletion is rejected. `succeeded` and `failed` are
-    the events to record. The placeholders `{name}` and `{error}` are replaced only in the message of `failed`.
+    With `continue_on_error`, later actions are applied even if the deletion is rejected. The placeholders `{name}` and
+    `{error}` are replaced in the message of `failure_event`, but not in that of `success_event`.
     """
 
     resource: Resource
@@ -53,8 +53,8 @@ class Delete:
     grace_period_seconds: int | None = None
     propagation: str = "Background"
     continue_on_error: bool = False
-    succeeded: Emit | None = None
-    failed: Emit | None = None
+    success_event: Emit | None = None
+    failure_event: Emit | None = None
     cause: Cause | None = field(default=None, compare=False)
 
 
@@ -89,7 +89,7 @@ class Patch:
 _REFERENCE_FIELDS = ("namespace", "name", "uid", "resourceVersion")
 
 
-def object_reference(api_version: str, kind: str, obj: JsonObject, field_path: str = "") -> JsonObject:
+def build_object_reference(api_version: str, kind: str, obj: JsonObject, field_path: str = "") -> JsonObject:
     """Build an event's ObjectReference. `field_path` selects a part of the object, such as a container."""
     metadata = obj["metadata"]
     reference = {
@@ -105,12 +105,12 @@ class Emit:
     """An action that records an event. Repeats increment the count of the existing event.
 
     Attributes:
-        about: The ObjectReference of the involved object.
+        involved_object: The ObjectReference of the involved object.
         type: Normal or Warning.
         component: The event's source, such as `deployment-controller`.
     """
 
-    about: JsonObject
+    involved_object: JsonObject
     type: str
     reason: str
     message: str
@@ -144,10 +144,10 @@ class Lister(Protocol):
     def select(self, resource: Resource, namespace: str, selector: LabelSelector) -> Sequence[JsonObject]:
         """Return the objects whose labels match a selector, without decoding the others."""
 
-    def owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
+    def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
         """Return the objects of a resource that have an ownerReference with this UID."""
 
-    def by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
+    def list_by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
         """Look up objects in a field index, such as pods by `spec.nodeName`."""
 
 
@@ -169,17 +169,17 @@ class Controller(Protocol):
     event_driven: bool = False
 
     @abstractmethod
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         """Return the keys to reconcile after a watched object is added, changed or deleted."""
 
     @abstractmethod
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         """Return the actions that reconcile one key, without applying them."""
 
-    def prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         """Return the resource and owner UID of the objects that the runner should prefetch for `key`.
 
-        These are the arguments that `reconcile` will pass to `Lister.owned`. The default, None, disables prefetching.
+        These are the arguments that `reconcile` will pass to `Lister.list_owned`. None disables prefetching.
         """
         return None
 
@@ -187,7 +187,7 @@ class Controller(Protocol):
         """Handle a heartbeat and return whether it requires reconciliation."""
         return False
 
-    def postpone_until(self, key: str, now: float) -> float | None:
+    def get_postponed_time(self, key: str, now: float) -> float | None:
         """Return the Unix time until which reconciling `key` can be postponed, or None to reconcile it now."""
         return None
 
@@ -195,7 +195,7 @@ class Controller(Protocol):
 class SweepingController(Controller):
     """A controller that tracks its own pending keys. Changes to watched resources only trigger a pass."""
 
-    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return ()
 
     @abstractmethod

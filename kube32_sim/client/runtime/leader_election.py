@@ -73,7 +73,7 @@ class LeaderElectionRecord:
             lease["metadata"].get("resourceVersion", ""),
         )
 
-    def spec(self) -> JsonObject:
+    def to_lease_spec(self) -> JsonObject:
         held = {"holderIdentity": self.holder} if self.holder else {}
         return {
             **held,
@@ -325,7 +325,7 @@ class LeaderElector:
             if self.is_leader:
                 self._observe(EMPTY_RECORD)
                 return False
-            lease = {"metadata": {"name": self._config.name}, "spec": desired.spec()}
+            lease = {"metadata": {"name": self._config.name}, "spec": desired.to_lease_spec()}
             with self._build_term_context():
                 written = await self._client.create(LEASES, self._config.namespace, lease)
             self._observe(LeaderElectionRecord.from_lease(written))
@@ -365,7 +365,7 @@ class LeaderElector:
 
     async def _write(self, lease: JsonObject, record: LeaderElectionRecord) -> None:
         """Update the Lease, raising a Conflict if it has changed since it was read."""
-        written = await self._client.update(LEASES, self._config.namespace, {**lease, "spec": record.spec()})
+        written = await self._client.update(LEASES, self._config.namespace, {**lease, "spec": record.to_lease_spec()})
         self._observe(LeaderElectionRecord.from_lease(written))
 
     def _observe(self, record: LeaderElectionRecord) -> None:

@@ -70,7 +70,7 @@ class StoreLister:
     def list(self, resource: Resource, namespace: str = "") -> Sequence[JsonObject]:
         return [stored.object() for stored in self._store.list(to_group_resource(resource), namespace)]
 
-    def owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
+    def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
         group_resource = to_group_resource(resource)
         return [stored.object() for stored in self._store.by_owner(uid) if stored.group_resource == group_resource]
 
@@ -79,7 +79,7 @@ class StoreLister:
         return [stored.object() for stored in candidates if selector.matches(stored.labels)]
 
     async def prefetch_owned(self, resource: Resource, uid: str) -> StoreLister:
-        """Decode the objects of `resource` that `uid` owns, and return a lister whose `owned` method reuses them.
+        """Decode the objects of `resource` that `uid` owns, and return a lister whose `list_owned` reuses them.
 
         Decoding yields to the event loop between batches. If the objects fit into one batch, nothing is decoded and
         `self` is returned. Objects that change later are decoded on demand, so results are never stale.
@@ -95,10 +95,10 @@ class StoreLister:
                 await yield_to_loop()
         return _PrefetchedLister(self._store, decoded)
 
-    def by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
+    def list_by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
         return [stored.object() for stored in self._store.by_field(to_group_resource(resource), field, value)]
 
-    def stored(self, resource: Resource) -> Sequence[Any]:
+    def list_stored(self, resource: Resource) -> Sequence[Any]:
         """Return all objects of a resource without decoding them."""
         return self._store.list(to_group_resource(resource))
 
@@ -119,7 +119,7 @@ class _PrefetchedLister(StoreLister):
         super().__init__(store)
         self._decoded = decoded
 
-    def owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
+    def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
         group_resource, decoded = to_group_resource(resource), self._decoded
         return [
             decoded[stored] if stored in decoded else stored.object()

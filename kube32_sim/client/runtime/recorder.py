@@ -46,14 +46,14 @@ class _CachedEvent:
 
 def _build_event_key(emit: Emit) -> EventKey:
     """Return the deduplication key, which excludes the time and the object's resourceVersion."""
-    involved = emit.about
+    involved = emit.involved_object
     parts = (str(involved.get(name, "")) for name in ("kind", "namespace", "name", "uid", "fieldPath"))
     return (*parts, emit.type, emit.reason, emit.message, emit.component)
 
 
 def _get_event_namespace(emit: Emit) -> str:
     """Return the involved object's namespace, or `default` if the object is cluster-scoped."""
-    return str(emit.about.get("namespace") or "default")
+    return str(emit.involved_object.get("namespace") or "default")
 
 
 def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, count: int, host: str = "") -> JsonObject:
@@ -63,7 +63,7 @@ def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, coun
         "apiVersion": "v1",
         "kind": "Event",
         "metadata": {"name": name, "namespace": _get_event_namespace(emit)},
-        "involvedObject": dict(emit.about),
+        "involvedObject": dict(emit.involved_object),
         "reason": emit.reason,
         "message": emit.message,
         "source": source,
@@ -137,7 +137,7 @@ class EventRecorder:
         """Return `<object>.<hex>`, where the suffix is a strictly increasing time in nanoseconds."""
         self._last_suffix = max(self._last_suffix + 1, int(now * 1e9))
         suffix = f".{self._last_suffix:x}"
-        return str(emit.about.get("name", ""))[: MAX_NAME_LENGTH - len(suffix)].rstrip(".-") + suffix
+        return str(emit.involved_object.get("name", ""))[: MAX_NAME_LENGTH - len(suffix)].rstrip(".-") + suffix
 
     def _enqueue(self, entry: _CachedEvent, emit: Emit) -> None:
         if entry in self._queue:

@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.metrics import ControllerMetrics, stopwatch
 from kube32_sim.client import Client, Resource
-from kube32_sim.client.runtime.apply import Recorder, apply
+from kube32_sim.client.runtime.apply import EventSink, apply
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, SweepingController
 from kube32_sim.client.runtime.lister import Event, to_group_resource
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -36,7 +36,7 @@ INTERVAL_EPSILON = 1e-5  # rounding tolerance, as a fraction of the interval
 class Informer(Lister, Protocol):
     """A `Lister` that also delivers change events. Implemented by `lister.StoreLister`."""
 
-    def stored(self, resource: Resource) -> Iterable[Any]: ...
+    def list_stored(self, resource: Resource) -> Iterable[Any]: ...
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]: ...
@@ -60,7 +60,7 @@ class DelayingQueue:
     def discard(self, key: str) -> None:
         self._due_times.pop(key, None)
 
-    def next_due_time(self) -> float | None:
+    def get_next_due_time(self) -> float | None:
         heap = self._heap
         while heap and self._due_times.get(heap[0][1]) != heap[0][0]:
             heappop(heap)
@@ -74,7 +74,7 @@ class DelayingQueue:
 
     def postpone(self, now: float, until: Callable[[str, float], float | None]) -> None:
         """Postpone due keys to the times that `until` returns, stopping at the first key that cannot wait."""
-        while (when := self.next_due_time()) is not None and when <= now:
+        while (when := self.get_next_due_time()) is not None and when <= now:
             key = self._heap[0][1]
             later = until(key, now)
             if later is None or later <= now:
@@ -83,7 +83,7 @@ class DelayingQueue:
 
     def pop_due(self, now: float) -> Iterator[str]:
         """Remove and yield the keys that are due, earliest first."""
-        while (when := self.next_due_time()) is not None and when <= now:
+        while (when := self.get_next_due_time()) is not None and when <= now:
             key = heappop(self._heap)[1]
             del self._due_times[key]
             yield key
@@ -101,7 +101,7 @@ class ControllerRunner:
         controller: Controller,
         informer: Informer,
         client: Client,
-        recorder: Recorder,
+        recorder: EventSink,
         clock: Clock,
         interval: float | None,
         metrics: ControllerMetrics | None = None,
@@ -141,7 +141,7 @@ class ControllerRunner:
         )
         if self._sweep is None:
             for resource in self._controller.watches:
-                self._initial_objects += ((resource, stored) for stored in self._informer.stored(resource))
+                self._initial_objects += ((resource, stored) for stored in self._informer.list_stored(resource))
         self._start = self._dirty_since = self._clock.now()
         self._task = self._clock.spawn(self._run(), f"controller {self._controller.name}")
 
@@ -176,7 +176,7 @@ class ControllerRunner:
 
     def _map_to_keys(self, resource: Resource, stored: Any) -> tuple[str, ...]:
         try:
-            return tuple(self._controller.keys(resource, stored.object(), self._informer))
+            return tuple(self._controller.map_to_keys(resource, stored.object(), self._informer))
         except Exception:
             name = self._controller.name
             log.exception("%s: failed to compute the keys for %s %s", name, resource.plural, stored.key)
@@ -211,7 +211,7 @@ class ControllerRunner:
         """Postpone the due keys that can wait, then wake the runner, or reset the timer if the next pass is later."""
         now = self._clock.now()
         if self._dirty_since is None:
-            self._queue.postpone(now, self._controller.postpone_until)
+            self._queue.postpone(now, self._controller.get_postponed_time)
         when = self._compute_next_pass_time()
         if when is None or when <= now:
             self._signal.set()
@@ -221,7 +221,7 @@ class ControllerRunner:
     def _compute_next_pass_time(self) -> float | None:
         """Return the Unix time of the next pass, or None if no change is pending and no key is queued."""
         now = self._handle_clock_jump()
-        changed, due = self._dirty_since, self._queue.next_due_time()
+        changed, due = self._dirty_since, self._queue.get_next_due_time()
         times = [when for when in (changed, due) if when is not None]
         if not times or self._interval is None:
             return min(times, default=None)
@@ -259,7 +259,7 @@ class ControllerRunner:
         for key in await self._pop_dirty_keys():
             await self._reconcile(key)
         for key in self._queue.pop_due(now):
-            later = self._controller.postpone_until(key, now)
+            later = self._controller.get_postponed_time(key, now)
             if later is not None and later > now:
                 self._queue.set(key, later)
             else:
@@ -312,7 +312,7 @@ class ControllerRunner:
             self._metrics.record(result.actions, stopwatch() - started, done=done)
 
     async def _prefetch(self, key: str) -> Lister:
-        owned = self._controller.prefetch_target(key, self._informer)
+        owned = self._controller.get_prefetch_target(key, self._informer)
         return self._informer if owned is None else await self._informer.prefetch_owned(*owned)
 
     def _record_error(self, key: str, message: str) -> bool:

@@ -282,11 +282,11 @@ class ClusterOperations:
         except ApiError as error:
             if error.code != 404:
                 raise
-            raise AssertionError(f"{target.text} does not exist; expected {expected!r}") from None
+            raise AssertionError(f"{target.display_name} does not exist; expected {expected!r}") from None
         differences = [*find_differences(expected, obj)]
         if differences:
             lines = [
-                f"{target.text} does not match the expected fields",
+                f"{target.display_name} does not match the expected fields",
                 *(f"  {line}" for line in format_differences(differences)),
             ]
             events = await self._list_events(target.namespace, target)

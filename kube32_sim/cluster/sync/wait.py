@@ -342,7 +342,8 @@ class ConditionWaiter:
         virtual = clock.mode == VirtualClock.mode
         time = f"virtual time, now {format_rfc3339(clock.now())}" if virtual else "real time"
         lines = [
-            f"{self._target.text}: {self._condition.text} was not met within {format_duration(seconds)} ({time})",
+            f"{self._target.display_name}: {self._condition.text} was not met "
+            f"within {format_duration(seconds)} ({time})",
         ]
         waiting = [obj for obj in objects if not self._condition.is_met(obj)]
         if not objects:

@@ -49,7 +49,7 @@ def pair_pods(first: ClusterSnapshot, second: ClusterSnapshot) -> Iterator[tuple
 
     Pods are matched by name first. The remaining pods of each owner are matched in creation order.
     """
-    old_pods, new_pods = first.of_kind("Pod"), second.of_kind("Pod")
+    old_pods, new_pods = first.select_kind("Pod"), second.select_kind("Pod")
     for key in old_pods:
         if key in new_pods:
             yield key, key
@@ -207,7 +207,7 @@ class NodeChange:
 
 def diff_nodes(first: ClusterSnapshot, second: ClusterSnapshot) -> list[NodeChange]:
     """Return the nodes whose status or injected fault differs, sorted by name."""
-    old_nodes, new_nodes = first.of_kind("Node"), second.of_kind("Node")
+    old_nodes, new_nodes = first.select_kind("Node"), second.select_kind("Node")
     changes = []
     for key in sorted(old_nodes.keys() | new_nodes.keys()):
         before, after = _format_status(old_nodes.get(key)), _format_status(new_nodes.get(key))
@@ -367,7 +367,7 @@ class Comparison:
     kinds: Mapping[str, KindDiff]
 
     @property
-    def equal(self) -> bool:
+    def is_equal(self) -> bool:
         return not (self.pods or self.nodes or self.kinds or any(self.events))
 
     @property
@@ -386,7 +386,7 @@ class Comparison:
             return None
         return max(0.0, self.right.time - self.diverged_at)
 
-    def count(self, *change_types: str) -> int:
+    def count_pod_changes(self, *change_types: str) -> int:
         return sum(pod.what in change_types for pod in self.pods)
 
     @property
@@ -407,29 +407,29 @@ class Comparison:
         offset = parse_time(at) - self.diverged_at
         return format_duration(round(offset, 3)) if offset >= 0 else ""
 
-    def summary(self) -> JsonObject:
+    def build_summary(self) -> JsonObject:
         return {
-            "moved": self.count(MOVED),
-            "pending": self.count(PENDING),
-            "lost": self.count(LOST),
-            "new": self.count(NEW),
-            "replaced": self.count(REPLACED),
+            "moved": self.count_pod_changes(MOVED),
+            "pending": self.count_pod_changes(PENDING),
+            "lost": self.count_pod_changes(LOST),
+            "new": self.count_pod_changes(NEW),
+            "replaced": self.count_pod_changes(REPLACED),
             "restarts": self.restarts,
             "evicted": self.count_events(EVICTION_REASONS),
             "killed": self.count_events(KILL_REASONS),
             "nodes": len(self.nodes),
         }
 
-    def object(self) -> JsonObject:
+    def to_api_object(self) -> JsonObject:
         """Return the comparison as an API object for JSON or YAML output."""
         return {
             "apiVersion": API_VERSION,
             "kind": "Comparison",
             "first": _describe_state(self.left),
             "second": _describe_state(self.right),
-            "equal": self.equal,
+            "equal": self.is_equal,
             "after": format_duration(round(self.elapsed, 3)) if self.elapsed is not None else None,
-            "summary": self.summary(),
+            "summary": self.build_summary(),
             "pods": [{**asdict(pod), "phases": list(pod.phases)} for pod in self.pods],
             "nodes": [asdict(node) for node in self.nodes],
             "events": {"first": dict(self.events[0]), "second": dict(self.events[1])},

@@ -15,7 +15,7 @@ Row = Sequence[str]
 def format_comparison(comparison: Comparison, *, wide: bool) -> Iterator[str]:
     """Yield the lines of the `diff` report. With `wide`, also list each object and its changed fields."""
     yield f"{_format_elapsed(comparison)}{_format_summary(comparison)}"
-    if comparison.equal:
+    if comparison.is_equal:
         return
     if disruptions := _format_disruptions(comparison):
         yield f"disruptions: {disruptions}"
@@ -47,16 +47,16 @@ def _format_elapsed(comparison: Comparison) -> str:
 
 
 def _format_summary(comparison: Comparison) -> str:
-    if comparison.equal:
+    if comparison.is_equal:
         return "no differences"
-    counts = comparison.summary()
+    counts = comparison.build_summary()
     extra = [f"{counts[change]} {change}" for change in ("new", REPLACED) if counts[change]]
     moved, pending, lost = counts["moved"], counts["pending"], counts["lost"]
     return ", ".join([f"{moved} pod{'' if moved == 1 else 's'} moved", f"{pending} pending", f"{lost} lost", *extra])
 
 
 def _format_disruptions(comparison: Comparison) -> str:
-    counts = comparison.summary()
+    counts = comparison.build_summary()
     return ", ".join(f"{counts[name]} {name}" for name in ("evicted", "killed", "restarts") if counts[name])
 
 

@@ -57,7 +57,7 @@ class ClusterSnapshot:
     objects: dict[ObjectKey, JsonObject] = field(default_factory=dict)
     forked_at: float | None = None
 
-    def of_kind(self, kind: str, group: str = "") -> dict[ObjectKey, JsonObject]:
+    def select_kind(self, kind: str, group: str = "") -> dict[ObjectKey, JsonObject]:
         return {key: obj for key, obj in self.objects.items() if key.kind == kind and key.group == group}
 
     def add_objects(self, objects: Iterable[JsonObject]) -> None:
@@ -132,7 +132,7 @@ async def load_from_server(name: str, client: RestClient, progress: Callable[[in
             state = ClusterSnapshot(name, parse_time(saved.header["spec"]["time"]))
             for done, resource_type in enumerate(types):
                 progress(len(types), done)
-                async for page in saver.objects(resource_type, revision):
+                async for page in saver.iter_object_pages(resource_type, revision):
                     state.add_objects(page)
             return state
         except RevisionExpiredError:

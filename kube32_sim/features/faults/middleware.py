@@ -178,7 +178,7 @@ async def _apply_fault(
     if fault.delay_before:
         await real_clock.sleep(fault.delay_before)
     effect = fault.failure
-    if effect is not None and not effect.after:
+    if effect is not None and not effect.after_request:
         _inject_error(effect, context)
     context.stream_headers.add(*header)
     if fault.watch_fault is not None and context.stream is None:
@@ -186,7 +186,7 @@ async def _apply_fault(
     response = await handler()
     if fault.delay_after:
         await real_clock.sleep(fault.delay_after)
-    if effect is not None and effect.after:
+    if effect is not None and effect.after_request:
         _inject_error(effect, context)
     return response
 

@@ -111,11 +111,11 @@ class ActiveScenario:
             fault = fault._replace(rules=(*fault.rules, rule.name))
             fault = (
                 fault._replace(delay_after=fault.delay_after + latency)
-                if effect.after
+                if effect.after_request
                 else fault._replace(delay_before=fault.delay_before + latency)
             )
             self._record(now, request, path, rule, latency)
-            if effect.fails:
+            if effect.is_failure:
                 fault = fault._replace(failure=effect)
                 break
             if effect.watch_fault is not None and fault.watch_fault is None:
@@ -136,7 +136,7 @@ class ActiveScenario:
             }
         )
 
-    def status(self) -> JsonObject:
+    def build_status(self) -> JsonObject:
         status: JsonObject = {
             "since": format_rfc3339_micro(self._started_at),
             "requests": self._requests,
@@ -161,14 +161,14 @@ class FaultScenarioResource:
         self._obj: JsonObject = {}
         self._generation = 0
 
-    def objects(self) -> Iterable[JsonObject]:
+    def list_objects(self) -> Iterable[JsonObject]:
         if self.active is not None:
-            yield {**self._obj, "metadata": dict(self._obj["metadata"]), "status": self.active.status()}
+            yield {**self._obj, "metadata": dict(self._obj["metadata"]), "status": self.active.build_status()}
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         raise errors.path_not_found()
 
-    def pending_names(self) -> Collection[str]:
+    def get_pending_names(self) -> Collection[str]:
         return ()
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -215,4 +215,4 @@ class FaultScenarioResource:
         if not dry_run:
             self.active, self._obj = active, created
             self._generation += 1
-        return {"apiVersion": API_VERSION, "kind": KIND, **created, "status": active.status()}
+        return {"apiVersion": API_VERSION, "kind": KIND, **created, "status": active.build_status()}

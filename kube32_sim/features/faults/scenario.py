@@ -59,7 +59,7 @@ class WatchFault:
     drops_bookmarks: bool = False
 
     @property
-    def text(self) -> str:
+    def summary(self) -> str:
         """A summary such as `Close after 3 events or 10s, no bookmarks`."""
         ends = [f"{self.events} events"] if self.events is not None else []
         ends += [f"{self.seconds:g}s"] if self.seconds is not None else []
@@ -73,19 +73,19 @@ class Effect:
 
     Attributes:
         status: HTTP status to fail with, or 0.
-        after: Apply the effect after the request has been processed.
+        after_request: Apply the effect after the request has been processed.
         latency: Minimum and maximum delay in seconds.
     """
 
     status: int = 0
     retry_after: int | None = None
     reset: bool = False
-    after: bool = False
+    after_request: bool = False
     latency: tuple[float, float] = (0.0, 0.0)
     watch_fault: WatchFault | None = None
 
     @property
-    def text(self) -> str:
+    def summary(self) -> str:
         """A summary such as `latency 0.2s to 2s, 500 after`."""
         return self.describe(
             "" if not self.latency[1] else " to ".join(f"{seconds:g}s" for seconds in sorted(set(self.latency)))
@@ -96,14 +96,14 @@ class Effect:
         parts = [f"latency {latency}"] if latency else []
         parts += [str(self.status)] if self.status else []
         parts += ["reset"] if self.reset else []
-        parts += [f"watch {self.watch_fault.text}"] if self.watch_fault is not None else []
-        return ", ".join(parts) + " after" * self.after
+        parts += [f"watch {self.watch_fault.summary}"] if self.watch_fault is not None else []
+        return ", ".join(parts) + " after" * self.after_request
 
     @property
-    def fails(self) -> bool:
+    def is_failure(self) -> bool:
         return bool(self.status) or self.reset
 
-    def verbs(self) -> Sequence[str]:
+    def list_applicable_verbs(self) -> Sequence[str]:
         """Return the request verbs that this effect can apply to."""
         if self.watch_fault is not None:
             return ("watch",)
@@ -111,7 +111,7 @@ class Effect:
             return CONFLICT_VERBS
         if self.status == 410:
             return EXPIRABLE_VERBS
-        return WRITE_VERBS if self.after else VERBS
+        return WRITE_VERBS if self.after_request else VERBS
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +140,9 @@ class Rule:
         """Return whether the rule matches a request made `elapsed` seconds after the scenario was set."""
         if elapsed < self.starts_at or (self.ends_at is not None and elapsed >= self.ends_at):
             return False
-        if request.verb not in self.effect.verbs() or (self.effect.status == 410 and not request.reads_history):
+        if request.verb not in self.effect.list_applicable_verbs() or (
+            self.effect.status == 410 and not request.reads_history
+        ):
             return False
         return all(_field_matches(name, getattr(request, name), patterns) for name, patterns in self.patterns.items())
 
@@ -265,11 +267,13 @@ class _ScenarioParser:
         elif not pattern and name != "group":
             self.errors.append(errors.required(path))
         elif name == "verb":
-            possible = (*effect.verbs(), "*")
+            possible = (*effect.list_applicable_verbs(), "*")
             self.check_supported(path, pattern, (*VERBS, "*"))
             if pattern in VERBS and pattern not in possible:
                 self.forbid(
-                    path, f"the effect does not apply to {pattern}; supported verbs: {', '.join(effect.verbs())}"
+                    path,
+                    f"the effect does not apply to {pattern}; "
+                    f"supported verbs: {', '.join(effect.list_applicable_verbs())}",
                 )
         elif name == "group" and pattern == GROUP:
             self.forbid(path, "faults cannot be injected into the simulator's own API group")

@@ -61,7 +61,7 @@ class ForkState:
     quota: ForkQuota
 
 
-class Runnable(Protocol):
+class ClusterLifecycle(Protocol):
     """The lifecycle methods of `Cluster`, which this package must not import."""
 
     async def start(self) -> None: ...
@@ -69,7 +69,7 @@ class Runnable(Protocol):
     async def stop(self) -> None: ...
 
 
-C = TypeVar("C", bound=Runnable)
+C = TypeVar("C", bound=ClusterLifecycle)
 STOPPING_MESSAGE = "the fork is stopping"
 
 

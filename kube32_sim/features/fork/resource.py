@@ -59,7 +59,7 @@ class ForkResource(Generic[HandleT]):
         self._create_tasks: set[asyncio.Task[JsonObject]] = set()
         self._stopped = False
 
-    def objects(self) -> Iterable[JsonObject]:
+    def list_objects(self) -> Iterable[JsonObject]:
         for name in sorted(self._forks):
             obj = self._forks[name].obj
             yield {**obj, "metadata": dict(obj["metadata"])}
@@ -71,7 +71,7 @@ class ForkResource(Generic[HandleT]):
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         raise errors.path_not_found()  # the type has no subresources
 
-    def pending_names(self) -> Collection[str]:
+    def get_pending_names(self) -> Collection[str]:
         return self._pending_names
 
     async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:

@@ -45,7 +45,7 @@ class StateLookup:
         self._objects = {
             priority.PRIORITY_CLASSES: {("", _get_name(item)): item for item in state.priority_classes},
             limit_ranger.LIMIT_RANGES: {(_get_namespace(item), _get_name(item)): item for item in state.limit_ranges},
-            OTHER_KINDS["RuntimeClass"]: state.index("RuntimeClass"),
+            OTHER_KINDS["RuntimeClass"]: state.index_objects("RuntimeClass"),
         }
 
     def get(self, group_resource: GroupResource, namespace: str, name: str) -> JsonObject | None:
@@ -60,9 +60,9 @@ class QuotaLedger(StateLookup):
     """A tracker of ResourceQuota usage that checks new pods against quotas and Pod Security."""
 
     def __init__(self, state: ClusterState) -> None:
-        self._objects = {quota.QUOTAS: {}, OTHER_KINDS["Namespace"]: state.index("Namespace")}
+        self._objects = {quota.QUOTAS: {}, OTHER_KINDS["Namespace"]: state.index_objects("Namespace")}
         self._restricted = find_restricted_namespaces(state)
-        for key, obj in state.index("ResourceQuota").items():
+        for key, obj in state.index_objects("ResourceQuota").items():
             hard = {
                 name: limit.text for name, limit in parse_hard_limits(obj).items() if find_group_resource(name) == PODS
             }
@@ -100,7 +100,7 @@ class QuotaLedger(StateLookup):
 
 def find_restricted_namespaces(state: ClusterState) -> set[str]:
     """Return the namespaces in which a ResourceQuota or Pod Security can deny a pod."""
-    return {namespace for namespace, _ in state.index("ResourceQuota")} | {
+    return {namespace for namespace, _ in state.index_objects("ResourceQuota")} | {
         _get_name(obj)
         for obj in state.objects.get("Namespace", ())
         if "pod-security.kubernetes.io/enforce" in (obj["metadata"].get("labels") or ())

@@ -16,7 +16,7 @@ from kube32_sim.scheduler.kube32 import read_node
 from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.admission import Grant, ResourceLedger
+    from kube32_sim.kubelet.admission import ResourceGrant, ResourceLedger
     from kube32_sim.kubelet.node_types import NodeType
 
 
@@ -91,7 +91,7 @@ class KubeletAdmission:
         self._get_node = get_node
         self._pods_on = pods_on
         self._ledgers: dict[str, ResourceLedger | None] = {}
-        self._grants: dict[tuple[str, str], list[Grant]] = {}  # by node and pod; replicas may share a name
+        self._grants: dict[tuple[str, str], list[ResourceGrant]] = {}  # by node and pod; replicas may share a name
 
     @classmethod
     def from_state(cls, state: ClusterState) -> KubeletAdmission:
@@ -135,7 +135,7 @@ class KubeletAdmission:
         else:
             self.admit(pod, node)
 
-    def _record_grant(self, ledger: ResourceLedger, pod: JsonObject, node: str, grant: Grant) -> None:
+    def _record_grant(self, ledger: ResourceLedger, pod: JsonObject, node: str, grant: ResourceGrant) -> None:
         ledger.add(grant)
         self._grants.setdefault((node, format_namespaced_name(pod)), []).append(grant)
 
@@ -144,7 +144,7 @@ class KubeletAdmission:
         if (ledger := self._get_ledger(node)) and (grants := self._grants.get((node, format_namespaced_name(pod)))):
             ledger.remove(grants.pop())
 
-    def rejection_reason(self, pod: JsonObject, node: str) -> str:
+    def find_rejection_reason(self, pod: JsonObject, node: str) -> str:
         """Return the reason why the kubelet would not start the pod, or "". Nodes of unknown type admit all pods."""
         return self.admit(pod, node, dry_run=True)
 
@@ -175,9 +175,9 @@ def _find_node_type(node: JsonObject) -> NodeType | None:
     if not get_node_type_name(node):
         return None
     from kube32_sim.kubelet.firewall import parse_amount
-    from kube32_sim.kubelet.node_types import PSRAM, SD, node_type_of
+    from kube32_sim.kubelet.node_types import PSRAM, SD, detect_node_type
 
-    node_type, status = node_type_of(node), node.get("status") or {}
+    node_type, status = detect_node_type(node), node.get("status") or {}
     if node_type is None or (chip := node_type.chip) is None or get_simulated_node_type(node):
         return node_type
     capacity = status.get("capacity") or status.get("allocatable") or {}

@@ -95,7 +95,7 @@ class CapacityEstimate:
     fits: tuple[int, ...]
     per_round: tuple[int, ...]
     rounds: int | None
-    stop: StopReason | None
+    stop_reason: StopReason | None
     nodes: Mapping[str, tuple[int, ...]]
     usage: tuple[ResourceUsage, ...]
     by_node: Mapping[str, tuple[ResourceUsage, ...]]
@@ -163,7 +163,7 @@ class CapacityPlanner:
         divisor = gcd(*(template.count for template in templates)) or 1
         self.per_round = tuple(template.count // divisor for template in templates)
         self.rounds: list[list[BoundPod]] = []
-        self.stop: StopReason | None = None
+        self.stop_reason: StopReason | None = None
         self.bounded = True
 
     def estimate(self, *, mix: bool) -> CapacityEstimate:
@@ -188,7 +188,7 @@ class CapacityPlanner:
             fits,
             self.per_round,
             len(self.rounds) if self.bounded else None,
-            self.stop,
+            self.stop_reason,
             nodes,
             usage,
             by_node,
@@ -239,7 +239,7 @@ class CapacityPlanner:
             for _ in range(count):
                 bound_pod = quotas.charge(template.pod.obj) or self.simulation.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
-                    self.stop = self._build_stop_reason(template, bound_pod)
+                    self.stop_reason = self._build_stop_reason(template, bound_pod)
                     for placed in reversed(bound_pods):
                         self.simulation.remove(placed)
                     return None
@@ -248,14 +248,14 @@ class CapacityPlanner:
         return bound_pods
 
     def _consumes_capacity(self, template: Template) -> bool:
-        spec = self.simulation.spec(template.pod.obj)
+        spec = self.simulation.get_spec(template.pod.obj)
         return self.simulation.is_upstream or any(spec.request.amounts) or bool(spec.anti_terms)
 
     def _build_stop_reason(self, template: Template, rejection: str) -> StopReason:
         obj = template.pod.obj
         if rejection:
             return StopReason(template.name, rejection, {}, {})
-        reasons = self.simulation.framework.count_rejections(self.simulation.spec(obj))
+        reasons = self.simulation.framework.count_rejections(self.simulation.get_spec(obj))
         return StopReason(template.name, "", dict(reasons.most_common()), count_shortages(self.simulation, obj))
 
     def _summarize(

@@ -39,8 +39,8 @@ def _format_capacity_sections(
     ]
     yield format_table([*_build_usage_rows(capacity)])
     if wide:
-        if capacity.stop is not None and capacity.stop.reasons:
-            reasons = capacity.stop.reasons.items()
+        if capacity.stop_reason is not None and capacity.stop_reason.reasons:
+            reasons = capacity.stop_reason.reasons.items()
             yield format_table([("REASON", "NODES"), *((reason, str(count)) for reason, count in reasons)])
         yield format_table([*_build_node_rows(capacity)])
 
@@ -65,7 +65,7 @@ def _build_template_rows(capacity: CapacityEstimate, analysis: FailureAnalysis |
 
 
 def _format_limiting_factor(capacity: CapacityEstimate) -> Iterator[str]:
-    if capacity.stop is None:
+    if capacity.stop_reason is None:
         consumes_nothing = all(usage.free_before == usage.free_after for usage in capacity.usage)
         reason = (
             f"these pods use no resource that the {capacity.profile} profile tracks"
@@ -74,14 +74,14 @@ def _format_limiting_factor(capacity: CapacityEstimate) -> Iterator[str]:
         )
         yield f"No limit found: {reason} ({capacity.tried} tried; the search stops at {MAX_PODS} pods)."
         return
-    factor, nodes = capacity.stop.limiting_factor
+    factor, nodes = capacity.stop_reason.limiting_factor
     mix = len(capacity.templates) > 1
-    suffix = f" for {capacity.stop.template}" if mix else ""
-    if capacity.stop.rejection:
+    suffix = f" for {capacity.stop_reason.template}" if mix else ""
+    if capacity.stop_reason.rejection:
         yield f"Limiting factor{suffix}: {factor}."
-    elif capacity.stop.shortages:
+    elif capacity.stop_reason.shortages:
         shortages = [
-            f"{resource} on {_format_node_count(count)}" for resource, count in capacity.stop.shortages.items()
+            f"{resource} on {_format_node_count(count)}" for resource, count in capacity.stop_reason.shortages.items()
         ]
         yield f"Limiting factor{suffix}: insufficient {', '.join(shortages)}."
     else:
@@ -153,7 +153,7 @@ def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimat
         added = " with any number of additional pods"
     elif capacity is not None and analysis.rounds is not None:
         added = f" with {_format_pod_count(analysis.rounds * sum(capacity.per_round))} added"
-    if analysis.survives:
+    if analysis.is_survivable:
         yield f"The cluster survives the loss of any {analysis.domain_type}{added}: all pods fit on the other nodes."
     else:
         failed = sum(bool(failure.stranded) for failure in analysis.failures)
@@ -168,7 +168,7 @@ def _format_worst_case(failure: DomainFailure, analysis: FailureAnalysis) -> str
         return (
             f"The worst case is {analysis.domain_type} {failure.domain}: {_format_pod_count(failure.moved)} would move."
         )
-    prefix = "With more pods, the worst case is" if analysis.survives else "The worst case is"
+    prefix = "With more pods, the worst case is" if analysis.is_survivable else "The worst case is"
     stranded = f"{len(failure.stranded)} of its {_format_pod_count(failure.moved)} would have no node"
     return f"{prefix} {analysis.domain_type} {failure.domain}: {stranded}: {format_names(failure.stranded)}."
 
@@ -199,12 +199,12 @@ def _serialize_capacity(capacity: CapacityEstimate) -> JsonObject:
             "more": None if capacity.additional_pods is None else capacity.additional_pods[index],
         }
         obj["templates"].append(entry)
-    if capacity.stop is not None:
-        factor, nodes = capacity.stop.limiting_factor
-        stop: JsonObject = {"template": capacity.stop.template, "first": factor, "nodes": nodes}
-        if capacity.stop.rejection:
-            stop["refusal"] = capacity.stop.rejection
-        stop |= {"lacking": dict(capacity.stop.shortages), "reasons": dict(capacity.stop.reasons)}
+    if capacity.stop_reason is not None:
+        factor, nodes = capacity.stop_reason.limiting_factor
+        stop: JsonObject = {"template": capacity.stop_reason.template, "first": factor, "nodes": nodes}
+        if capacity.stop_reason.rejection:
+            stop["refusal"] = capacity.stop_reason.rejection
+        stop |= {"lacking": dict(capacity.stop_reason.shortages), "reasons": dict(capacity.stop_reason.reasons)}
         obj["stop"] = stop
     obj["usage"] = list(map(_serialize_usage, capacity.usage))
     names = [template.name for template in capacity.templates]
@@ -227,7 +227,7 @@ def _serialize_usage(usage: ResourceUsage) -> JsonObject:
 
 
 def _serialize_analysis(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> JsonObject:
-    obj: JsonObject = {"of": analysis.domain_type, "survives": analysis.survives}
+    obj: JsonObject = {"of": analysis.domain_type, "survives": analysis.is_survivable}
     if capacity is not None:
         rounds = None if analysis.unbounded else analysis.rounds
         obj |= {"bounded": not analysis.unbounded, "rounds": rounds}

@@ -35,12 +35,12 @@ def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
     lines = [f"{name} does not fit: {escape_unprintable(explanation.placement.note or explanation.placement.message)}"]
     if explanation.changes:
         return [*lines, "", *_format_changes(explanation.changes, wide=wide)]
-    if explanation.pair:
+    if explanation.change_pair:
         return [
             *lines,
             "No single change helps. The pod fits with both of these changes:",
             "",
-            *_format_changes(explanation.pair, wide=wide),
+            *_format_changes(explanation.change_pair, wide=wide),
         ]
     return [*lines, "No single change helps, and no pair of changes was found."]
 
@@ -88,7 +88,7 @@ def build_document(explanation: Explanation) -> JsonObject:
         ]
     else:
         status["changes"] = list(map(_serialize_change, explanation.changes))
-        status["pair"] = list(map(_serialize_change, explanation.pair))
+        status["pair"] = list(map(_serialize_change, explanation.change_pair))
     pod = placement.pod
     spec = {"profile": explanation.profile, "pod": pod.name, "namespace": pod.namespace}
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "PlacementExplanation", "spec": spec, "status": status}

@@ -53,14 +53,14 @@ class Explanation:
 
     Attributes:
         changes: Single changes that make the pod fit. Empty if it already fits.
-        pair: Two changes that work together, if no single change does.
+        change_pair: Two changes that work together, if no single change does.
         limits: The headroom of each request, tightest first, if the pod fits.
     """
 
     placement: Placement
     profile: str
     changes: tuple[Change, ...] = ()
-    pair: tuple[Change, ...] = ()
+    change_pair: tuple[Change, ...] = ()
     limits: tuple[RequestHeadroom, ...] = ()
     warnings: tuple[str, ...] = ()
 
@@ -198,7 +198,7 @@ class ChangeVerifier:
         victims = tuple(victim.pod for victim in placement.victims)
         nodes: Sequence[str] = [placement.node]
         if state is self._state and not victims:
-            nodes = sorted(self._simulation.feasible_nodes(candidate.obj)) or nodes
+            nodes = sorted(self._simulation.iter_feasible_nodes(candidate.obj)) or nodes
         return tuple(replace(change, nodes=tuple(nodes), victims=victims) for change in changes)
 
     def find_change_pair(self) -> tuple[Change, ...]:

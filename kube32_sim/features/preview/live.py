@@ -211,7 +211,7 @@ class TranslationCache(Translator):
         self._empty_nodes = empty_nodes
         return [node for _, node in empty_nodes.values()]
 
-    def node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
+    def translate_node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
         translation = self._node_translations.get(id(obj))
         if translation is None:
             translation = translate_node(obj)
@@ -219,7 +219,7 @@ class TranslationCache(Translator):
                 self._node_translations[id(obj)] = translation
         return translation
 
-    def pod(self, obj: JsonObject) -> Translation:
+    def translate_pod(self, obj: JsonObject) -> Translation:
         translation = self._pod_translations.get(id(obj))
         if translation is None:
             translation = translate_pod(obj)

@@ -43,7 +43,7 @@ def _score_fixed_node(simulation: SchedulingSimulation, pod: JsonObject, obj: Js
     """Return the pod's score on a modified Node, or None if it does not fit."""
     name = obj["metadata"]["name"]
     with simulation.override_node(obj):
-        return simulation.framework.evaluate(simulation.spec(pod), [simulation.table.nodes[name]])[0].get(name)
+        return simulation.framework.evaluate(simulation.get_spec(pod), [simulation.table.nodes[name]])[0].get(name)
 
 
 def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
@@ -108,7 +108,7 @@ def _find_blocking_pods(
     simulation: SchedulingSimulation, pod: JsonObject
 ) -> Iterator[tuple[tuple[int, float, str], BoundPod]]:
     """Yield, with a sort key, each pod on an eligible node whose removal would free enough resources."""
-    request = simulation.request(pod)
+    request = simulation.get_request(pod)
     for name, bound_pods in simulation.existing_pods.items():
         node = simulation.table.nodes[name]
         if find_static_rejection_reason(simulation.policy, request, node):
@@ -162,23 +162,25 @@ def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation
     The kube32 profile considers only boards.
     """
     from kube32_sim.kubelet.node_object import build_node
-    from kube32_sim.kubelet.node_types import load_board_types, load_machine_types, node_type_of
+    from kube32_sim.kubelet.node_types import detect_node_type, load_board_types, load_machine_types
 
     models_boards = PROFILES[simulation.framework.plugins.name].models_boards
     boards = {} if simulation.is_upstream and not any(map(reports_free_resources, state.nodes)) else load_board_types()
     node_types = {**boards, **({} if models_boards else load_machine_types())}
-    known = (*map(node_type_of, state.nodes), *state.board_types)
+    known = (*map(detect_node_type, state.nodes), *state.board_types)
     node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}
-    for node_type in sorted(node_types.values(), key=lambda item: _get_size_sort_key(item.allocatable())):
+    for node_type in sorted(node_types.values(), key=lambda item: _get_size_sort_key(item.compute_allocatable())):
         name = _generate_unique_name(f"{node_type.name}-new", simulation.table.nodes)
-        node = build_node(name, node_type, node_type.allocatable(), 0.0)
+        node = build_node(name, node_type, node_type.compute_allocatable(), 0.0)
         for zone in _list_candidate_zones(state):
             added = _with_zone(node, zone)
             fits = not isinstance(
-                evaluate_node(simulation.policy, simulation.request(pod), simulation.cache.model.read_node(added)), str
+                evaluate_node(simulation.policy, simulation.get_request(pod), simulation.cache.model.read_node(added)),
+                str,
             )
             if fits and not (
-                models_boards and KubeletAdmission.from_state(ClusterState([added], ())).rejection_reason(pod, name)
+                models_boards
+                and KubeletAdmission.from_state(ClusterState([added], ())).find_rejection_reason(pod, name)
             ):
                 yield _build_node_addition(added, node_type.name, zone)
 

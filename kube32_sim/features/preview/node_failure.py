@@ -64,7 +64,7 @@ class FailureAnalysis:
     warnings: tuple[str, ...] = ()
 
     @property
-    def survives(self) -> bool:
+    def is_survivable(self) -> bool:
         return not self.unplaced and not any(failure.stranded for failure in self.failures)
 
 
@@ -105,7 +105,7 @@ def estimate_resilient_capacity(
         planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
     )
     max_rounds, last_round = len(planner.rounds), None
-    while analyzer.any_failure_strands_pods():
+    while analyzer.can_failure_strand_pods():
         progress(1)
         if not planner.rounds:
             failures = analyzer.simulate_failures()
@@ -113,7 +113,7 @@ def estimate_resilient_capacity(
                 domain_type,
                 failures,
                 _find_worst_failure(failures),
-                warnings=(*warnings, *analyzer.ignored_constraints()),
+                warnings=(*warnings, *analyzer.iter_ignored_constraint_warnings()),
             )
         last_round = planner.rounds.pop()
         analyzer.remove_pods(last_round)
@@ -125,7 +125,12 @@ def estimate_resilient_capacity(
         analyzer.remove_pods(last_round)
     unbounded = not planner.bounded and rounds == max_rounds
     return FailureAnalysis(
-        domain_type, failures, worst, rounds, unbounded, warnings=(*warnings, *analyzer.ignored_constraints())
+        domain_type,
+        failures,
+        worst,
+        rounds,
+        unbounded,
+        warnings=(*warnings, *analyzer.iter_ignored_constraint_warnings()),
     )
 
 
@@ -146,7 +151,7 @@ def analyze_failures(
     simulation.delete_existing(pod for outcome in state.outcomes for pod in outcome.deleted)
     analyzer = NodeFailureAnalyzer(simulation, domains, bound_pods)
     failures = analyzer.simulate_failures()
-    warnings = (*simulation.warnings, *zone_warnings, *analyzer.ignored_constraints())
+    warnings = (*simulation.warnings, *zone_warnings, *analyzer.iter_ignored_constraint_warnings())
     return FailureAnalysis(
         domain_type, failures, _find_worst_failure(failures), unplaced=tuple(unplaced), warnings=warnings
     )
@@ -185,7 +190,7 @@ class NodeFailureAnalyzer:
             self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
             self._capacity_check.adjust_count(bound_pod, 1)
 
-    def any_failure_strands_pods(self) -> bool:
+    def can_failure_strand_pods(self) -> bool:
         """Return whether the failure of any one node or zone would leave a pod without a node."""
         if any(self._capacity_check.lacks_capacity(nodes) for nodes in self._domains.values()):
             return True
@@ -227,7 +232,7 @@ class NodeFailureAnalyzer:
         for node in nodes:
             yield from filter(_is_movable, self._new_pods.get(node, ()))
 
-    def ignored_constraints(self) -> Iterator[str]:
+    def iter_ignored_constraint_warnings(self) -> Iterator[str]:
         """Yield warnings about constraints that Kestrel ignores when it reschedules existing pods."""
         by_problem: dict[str, list[str]] = {}
         for bound_pod in self._list_movable_pods([node for nodes in self._domains.values() for node in nodes]):
@@ -251,7 +256,7 @@ class CapacityPrecheck:
         for bound_pod in filter(_is_movable, bound_pods):
             key = id(bound_pod.obj)
             if key not in self._counts:
-                request = simulation.request(bound_pod.obj)
+                request = simulation.get_request(bound_pod.obj)
                 nodes = simulation.table.nodes.values()
                 eligible = frozenset(
                     node.name for node in nodes if passes_static_filters(simulation.policy, request, node)

@@ -96,7 +96,7 @@ def find_resource_type(manifest: Manifest) -> ResourceType | None:
     resource_type = RESOURCE_TYPES.get(kind)
     if resource_type is None and not schema.is_registered(*kind) and _looks_built_in(manifest):
         message = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
-        raise PreviewError(f"{manifest.title}: {message}{_suggest_kind(manifest)}")
+        raise PreviewError(f"{manifest.display_name}: {message}{_suggest_kind(manifest)}")
     return resource_type
 
 
@@ -136,7 +136,9 @@ def prepare_manifest(
     """
     obj, unknown = _decode(manifest, resource_type, warnings, lenient=not upstream)
     if unknown:  # kubectl rejects unknown fields by default.
-        raise _build_preview_error(manifest.title, dict.fromkeys(map(field_validation.format_unknown_field, unknown)))
+        raise _build_preview_error(
+            manifest.display_name, dict.fromkeys(map(field_validation.format_unknown_field, unknown))
+        )
     metadata = obj.setdefault("metadata", {})
     stored_uid = metadata.get("uid")  # Set if the manifest was exported from a cluster.
     for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
@@ -159,7 +161,7 @@ def prepare_manifest(
             unmerge_label_keys(obj)
     (select_pod_strategy(lenient) if resource_type is POD else resource_type.strategy).default(obj)
     prepare_and_validate(
-        deepcopy(obj) if resource_type is POD else obj, resource_type, cluster, manifest.title, lenient=lenient
+        deepcopy(obj) if resource_type is POD else obj, resource_type, cluster, manifest.display_name, lenient=lenient
     )
     return obj
 
@@ -185,10 +187,12 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     identity = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
     field_errors = collect_field_errors(lambda: validate_metadata(identity, resource_type))
     if field_errors:
-        raise _build_preview_error(manifest.title, map(str, field_errors))
+        raise _build_preview_error(manifest.display_name, map(str, field_errors))
     # A stored pod already has the requests that its server copied from limits.
     (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).default(obj)
-    return obj, warnings + [f"{manifest.title}: {field_validation.format_unknown_field(field)}" for field in unknown]
+    return obj, warnings + [
+        f"{manifest.display_name}: {field_validation.format_unknown_field(field)}" for field in unknown
+    ]
 
 
 def prepare_and_validate(
@@ -223,8 +227,8 @@ def _decode(
     try:
         result = decode_value(manifest.obj, resource_type.schema, lenient=lenient, warnings=messages)
     except DecodeError as error:
-        raise _build_preview_error(manifest.title, _describe_decode_error(str(error), manifest.obj)) from None
-    warnings += [f"{manifest.title}: {message}" for message in messages]
+        raise _build_preview_error(manifest.display_name, _describe_decode_error(str(error), manifest.obj)) from None
+    warnings += [f"{manifest.display_name}: {message}" for message in messages]
     return result
 
 

@@ -100,14 +100,18 @@ class ClusterState:
     updates: Sequence[WorkloadUpdate] = ()
     outcomes: Sequence[WorkloadOutcome] = ()
 
-    def index(self, kind: str) -> dict[tuple[str, str], JsonObject]:
+    def index_objects(self, kind: str) -> dict[tuple[str, str], JsonObject]:
         """Return the `objects` of a kind by namespace and name."""
         return {get_object_key(obj): obj for obj in self.objects.get(kind, ())}
 
     def with_objects(self, kind: str, objects: Iterable[JsonObject]) -> ClusterState:
         """Return the state with objects of one kind added or replaced."""
         added = {get_object_key(obj): obj for obj in objects}
-        return replace(self, objects={**self.objects, kind: [*(self.index(kind) | added).values()]}) if added else self
+        return (
+            replace(self, objects={**self.objects, kind: [*(self.index_objects(kind) | added).values()]})
+            if added
+            else self
+        )
 
 
 def get_object_key(obj: JsonObject) -> tuple[str, str]:
@@ -148,7 +152,7 @@ class NodeResult:
     plugins: tuple[tuple[str, int], ...] = ()
 
     @property
-    def feasible(self) -> bool:
+    def is_feasible(self) -> bool:
         return not self.reason
 
 
@@ -186,7 +190,7 @@ def limit_results(placement: Placement, limit: int) -> Placement:
         return placement
 
     def rank(result: NodeResult) -> tuple[bool, bool, int, str]:
-        return result.node != placement.node, not result.feasible, -(result.score or 0), result.node
+        return result.node != placement.node, not result.is_feasible, -(result.score or 0), result.node
 
     best = nsmallest(limit, placement.node_results, key=rank)
     return replace(placement, node_results=tuple(best), omitted=len(placement.node_results) - limit)

@@ -62,7 +62,7 @@ class Placer:
         """Place one pod. With `details`, include every node's result from before the placement."""
         self.simulation.delete_existing(pod.after_deleting)
         self._used_names.difference_update(map(format_namespaced_name, pod.after_deleting))
-        spec = self.simulation.spec(pod.obj)
+        spec = self.simulation.get_spec(pod.obj)
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
         name = self._register(entry, pod.obj)
@@ -78,8 +78,8 @@ class Placer:
         node = decision.node or decision.nominated
         if not node:
             return Placement(pod, "", None, decision.message, node_results=results)
-        tied = self._framework.nodes_with_score(spec, decision.score) if decision.score is not None else []
-        evicted = [self._cache.bindings.pods_on(node)[key] for key in decision.victims]
+        tied = self._framework.list_nodes_with_score(spec, decision.score) if decision.score is not None else []
+        evicted = [self._cache.bindings.get_pods_on_node(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
             self.simulation.admission.remove(self._objects[victim], node)
@@ -151,7 +151,7 @@ class Placer:
         affinity = {key: value for key, value in (spec.get("affinity") or {}).items() if key == "nodeAffinity"}
         relaxed = {**spec, "affinity": affinity, "tolerations": [{"operator": "Exists"}]}
         relaxed |= {"nodeName": "", "topologySpreadConstraints": [], "volumes": []}
-        probe = self.simulation.spec({"metadata": {**pod["metadata"], "labels": {}}, "spec": relaxed})
+        probe = self.simulation.get_spec({"metadata": {**pod["metadata"], "labels": {}}, "spec": relaxed})
         reason = self._framework.run_filters(probe, [self._cache.table.nodes[node]]).get(node)
         return f"{node} rejects the pod: {reason}" if reason else ""
 
@@ -182,7 +182,7 @@ class Placer:
     def _warn_about_pod_limits(self, nodes: Iterable[str]) -> None:
         for name in sorted(nodes):
             limit = self.simulation.pod_limits.get(name)
-            if limit is not None and len(self._cache.bindings.pods_on(name)) > limit:
+            if limit is not None and len(self._cache.bindings.get_pods_on_node(name)) > limit:
                 self._warn(f"node {name} would exceed its pod limit of {limit}, which Kestrel does not enforce")
 
 
@@ -203,8 +203,10 @@ class NodeEvaluator:
         """Return the results of all nodes, sorted by name."""
         framework, table, request = self._framework, self._framework.cache.table, spec.request
         # Reuse requires that a node's result depends on no other node.
-        reusable = framework.plugins.vectorized and framework.affinity(spec) is None and not request.node_name
-        changed = table.changed_since(self._position) if reusable and request == self._request else None
+        reusable = (
+            framework.plugins.vectorized and framework.build_affinity_filter(spec) is None and not request.node_name
+        )
+        changed = table.list_changed_since(self._position) if reusable and request == self._request else None
         if changed is None:
             changed = sorted(table.nodes)
             self._results = dict.fromkeys(changed, NodeResult(""))
@@ -255,7 +257,10 @@ class PluginEvaluator(NodeEvaluator):
 
     def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
         nodes = self._framework.cache.table.nodes
-        rejected, scores = self._framework.run_filters(spec, nodes.values()), self._framework.plugin_scores(spec)
+        rejected, scores = (
+            self._framework.run_filters(spec, nodes.values()),
+            self._framework.compute_plugin_scores(spec),
+        )
         results = []
         for name, node in sorted(nodes.items()):
             if reason := rejected.get(name):

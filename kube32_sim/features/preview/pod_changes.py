@@ -308,7 +308,7 @@ def _copy_without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
 
 
 def _propose_tolerations(simulation: SchedulingSimulation, target: str, pod: JsonObject) -> Iterator[Change]:
-    tolerated = simulation.request(pod).tolerations
+    tolerated = simulation.get_request(pod).tolerations
     taints = {taint for node in simulation.table.nodes.values() for taint in node.taints}
     existing = pod["spec"].get("tolerations") or []
     for taint in sorted(taints):
@@ -337,7 +337,7 @@ def _propose_unblocking_changes(target: str, pod: JsonObject) -> Iterator[Change
 
 def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Yield a change that raises the pod's priority just enough to run by preemption, if that is possible."""
-    spec = simulation.spec(pod)
+    spec = simulation.get_spec(pod)
     if not spec.preempts:
         return
     existing_pods = (bound_pod for bound_pods in simulation.existing_pods.values() for bound_pod in bound_pods)

@@ -17,7 +17,7 @@ from kube32_controllers.util.pod_control import build_pod_from_template, compute
 from kube32_controllers.workloads import daemonset, deployment, job
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client.runtime.controller import object_reference
+from kube32_sim.client.runtime.controller import build_object_reference
 
 TEMPLATE_LABEL = deployment.HASH_LABEL  # its value is also the name suffix of a Deployment's ReplicaSet
 REVISION_LABEL = "controller-revision-hash"
@@ -56,7 +56,7 @@ def create_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, upstream
 
 
 def _build_reference(obj: JsonObject) -> JsonObject:
-    return object_reference(obj["apiVersion"], obj["kind"], obj)
+    return build_object_reference(obj["apiVersion"], obj["kind"], obj)
 
 
 def _get_name_prefix(obj: JsonObject) -> str:

@@ -206,11 +206,11 @@ def _serialize_placement(placement: Placement, cache: _ResultObjectCache) -> Jso
 def _serialize_node_result(result: NodeResult) -> JsonObject:
     obj: JsonObject = {
         "name": result.node,
-        "feasible": result.feasible,
+        "feasible": result.is_feasible,
         "reason": result.reason,
         "score": result.score,
     }
-    if result.feasible:
+    if result.is_feasible:
         obj["percentages"] = dict(result.percentages)
     if result.plugins:
         obj["plugins"] = dict(result.plugins)

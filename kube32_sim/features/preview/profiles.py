@@ -114,7 +114,7 @@ def _load_cache(
 
     def list_existing() -> Iterator[BoundPod]:
         for pod in sorted({get_pod_key(pod): pod for pod in state.pods}.values(), key=get_binding_sort_key):
-            if _is_bound(pod) and (entry := cache.assigned_pod(get_pod_key(pod))):
+            if _is_bound(pod) and (entry := cache.get_assigned_pod(get_pod_key(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
     warnings = warn(sorted(cache.waiting))
@@ -127,12 +127,12 @@ def _load_kestrel(
 ) -> SchedulingSimulation:
     if not translator.releases_pods:
         state = release_pods(state, [*state.pods, *state.replaced])
-    translated_nodes = [translator.node(node) for node in state.nodes]
+    translated_nodes = [translator.translate_node(node) for node in state.nodes]
     new = [_translate_candidate(pod, translator) for pod in candidates]
     bound_objects = (
         _with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=get_binding_sort_key)
     )
-    bound = [TranslatedPod(_describe_bound_pod(pod), pod, translator.pod(pod)) for pod in bound_objects]
+    bound = [TranslatedPod(_describe_bound_pod(pod), pod, translator.translate_pod(pod)) for pod in bound_objects]
     users = _find_pod_per_topology(new, bound)
     lines = [f"node {node.name}: {problem}" for node, problems in translated_nodes for problem in problems]
     lines += [
@@ -186,7 +186,7 @@ def _translate_candidate(pod: CandidatePod, translator: Translator) -> Translate
     return TranslatedPod(
         pod.source or f"pod {format_namespaced_name(pod.obj)}",
         pod.obj,
-        translator.pod(pod.obj),
+        translator.translate_pod(pod.obj),
         template,
         pod.volume_paths,
     )

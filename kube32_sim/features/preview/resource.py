@@ -207,7 +207,7 @@ def _to_field_errors(error: PreviewError | ManifestError, request: _PreviewReque
 
     A line that starts with a manifest's location is attributed to that manifest. Other lines concern the cluster.
     """
-    titles = {manifest.source: manifest.title for manifest in request.manifests}
+    titles = {manifest.source: manifest.display_name for manifest in request.manifests}
     default_field = "spec" if PROFILES[request.profile].models_boards else "spec.profile"
     for line in str(error).split("\n"):
         location = _LOCATION_PATTERN.match(line)

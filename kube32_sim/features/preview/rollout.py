@@ -72,7 +72,7 @@ def _scale_old_revision(rollout: Rollout, state: ClusterState, profile: str) -> 
 
     The pods are also added to `rollout.outdated`.
     """
-    pods = rollout.old_template_pods_to_create()
+    pods = rollout.list_old_template_creations()
     if not pods:
         return state
     placer, quotas = create_placer(profile, state), QuotaLedger(state)
@@ -115,16 +115,16 @@ class _RolloutPlanner:
             for rollout in rollouts:
                 self._create(rollout)
                 rollout.pending = list(self._schedule(rollout))
-                self._delete(rollout, rollout.next_deletions())
+                self._delete(rollout, rollout.get_next_deletions())
         for rollout in rollouts:
             for pod in rollout.pending:
                 self._append(pod)
-            for pod in rollout.next_creations():
+            for pod in rollout.get_next_creations():
                 self._append(replace(pod, denied=self._quotas.charge(pod.obj)))
         return self._sequence
 
     def _create(self, rollout: Rollout) -> None:
-        for pod in rollout.next_creations():
+        for pod in rollout.get_next_creations():
             if self._quotas.charge(pod.obj):
                 break
             rollout.pending.append(pod)

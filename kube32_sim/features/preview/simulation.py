@@ -80,7 +80,7 @@ class SchedulingSimulation:
             by_node.setdefault(pod.node, []).append(pod)
         return by_node
 
-    def spec(self, obj: JsonObject) -> PodSpec:
+    def get_spec(self, obj: JsonObject) -> PodSpec:
         """Return the scheduler's `PodSpec` for a Pod object, cached by object identity."""
         key = id(obj)
         if key not in self._specs:
@@ -89,19 +89,19 @@ class SchedulingSimulation:
             self._specs[key] = obj, self.cache.model.read_pod(obj, None).spec
         return self._specs[key][1]
 
-    def request(self, obj: JsonObject) -> Request:
-        return self.spec(obj).request
+    def get_request(self, obj: JsonObject) -> Request:
+        return self.get_spec(obj).request
 
     def schedule(self, obj: JsonObject) -> BoundPod | str:
         """Schedule a pod without preemption and return the resulting `BoundPod`.
 
         On failure, return a string instead: the kubelet's rejection message, or "" if no node fits.
         """
-        spec = self.spec(obj)
+        spec = self.get_spec(obj)
         best = self.framework.select_node(spec)
         if best is None:
             return ""
-        if rejection := self.admission.rejection_reason(obj, best[1].name):
+        if rejection := self.admission.find_rejection_reason(obj, best[1].name):
             return rejection
         pod = BoundPod(obj, best[1].name, self.cache.new_pod(spec))
         self.add(pod)
@@ -136,10 +136,10 @@ class SchedulingSimulation:
         for claim, volume in decision.volumes:
             reference = {"namespace": namespace, "name": claim}
             if volume:
-                obj = self.cache.objects(VOLUME)[volume]
+                obj = self.cache.get_objects(VOLUME)[volume]
                 self.cache.put_object(VOLUME, {**obj, "spec": {**obj["spec"], "claimRef": reference}})
             else:
-                obj = self.cache.objects(CLAIM, namespace)[claim]
+                obj = self.cache.get_objects(CLAIM, namespace)[claim]
                 annotations = {**(obj["metadata"].get("annotations") or {}), SELECTED_NODE: decision.node}
                 self.cache.put_object(CLAIM, {**obj, "metadata": {**obj["metadata"], "annotations": annotations}})
 
@@ -154,27 +154,31 @@ class SchedulingSimulation:
                 self.cache.restrict_node(record.name, record.unschedulable_reason, record.taints)
             yield
 
-    def feasible_nodes(self, obj: JsonObject) -> Iterator[str]:
+    def iter_feasible_nodes(self, obj: JsonObject) -> Iterator[str]:
         """Yield the nodes that pass both the filters and kubelet admission."""
-        rejected = self.framework.run_filters(self.spec(obj), self.table.nodes.values())
+        rejected = self.framework.run_filters(self.get_spec(obj), self.table.nodes.values())
         return (
-            name for name in self.table.nodes if name not in rejected and not self.admission.rejection_reason(obj, name)
+            name
+            for name in self.table.nodes
+            if name not in rejected and not self.admission.find_rejection_reason(obj, name)
         )
 
     def can_run(self, obj: JsonObject) -> bool:
         """Return whether at least one node could run a pod, allowing preemption if the plugin set supports it."""
-        spec = self.spec(obj)
+        spec = self.get_spec(obj)
         best = self.framework.select_node(spec)
         if best is None:
             return self.framework.run_post_filters(spec) is not None
-        return not self.admission.rejection_reason(obj, best[1].name) or any(self.feasible_nodes(obj))
+        return not self.admission.find_rejection_reason(obj, best[1].name) or any(self.iter_feasible_nodes(obj))
 
 
 def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:
     """Count, per resource, the otherwise eligible nodes that have too little of it for a pod."""
-    request, shortages = simulation.request(obj), Counter[str]()
+    request, shortages = simulation.get_request(obj), Counter[str]()
     if simulation.is_upstream:
-        for reasons in simulation.framework.run_filters(simulation.spec(obj), simulation.table.nodes.values()).values():
+        for reasons in simulation.framework.run_filters(
+            simulation.get_spec(obj), simulation.table.nodes.values()
+        ).values():
             shortages.update(re.findall(r"(?:Insufficient|Too many) ([^,]+)", reasons))
         return dict(shortages.most_common())
     for node in simulation.table.nodes.values():

@@ -152,6 +152,6 @@ class _StateCollector:
             uid = obj["metadata"].get("uid")
             if uid and any(other["metadata"].get("uid") == uid for other in self.by_kind[manifest.kind]):
                 return  # Overlapping queries, such as `kubectl get all,pods`, repeat objects.
-            raise PreviewError(f"{manifest.title}: duplicate of the object in {self._seen[key]}")
+            raise PreviewError(f"{manifest.display_name}: duplicate of the object in {self._seen[key]}")
         self._seen[key] = manifest.source
         self.by_kind[manifest.kind].append(obj)

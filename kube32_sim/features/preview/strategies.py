@@ -54,14 +54,14 @@ class Rollout:
         """
         del self.missing[len(update.current) - len(self.kept) :]
 
-    def old_template_pods_to_create(self) -> Sequence[JsonObject]:
+    def list_old_template_creations(self) -> Sequence[JsonObject]:
         """Return the pods that are created from the old template before the rollout starts."""
         return ()
 
-    def next_creations(self) -> Sequence[CandidatePod]:
+    def get_next_creations(self) -> Sequence[CandidatePod]:
         return self.missing
 
-    def next_deletions(self) -> Sequence[JsonObject]:
+    def get_next_deletions(self) -> Sequence[JsonObject]:
         """Return the outdated pods that may be deleted now."""
         return ()
 
@@ -83,7 +83,7 @@ class ReplicaRollout(Rollout):
     def _pod_count(self) -> int:
         return len(self.kept) + len(self.outdated) + len(self.bound) + len(self.pending)
 
-    def next_creations(self) -> Sequence[CandidatePod]:
+    def get_next_creations(self) -> Sequence[CandidatePod]:
         if not self.outdated:
             return self.missing
         return (
@@ -92,7 +92,7 @@ class ReplicaRollout(Rollout):
             else self.missing[: max(0, compute_max_total_replicas(self.obj) - self._pod_count)]
         )
 
-    def next_deletions(self) -> Sequence[JsonObject]:
+    def get_next_deletions(self) -> Sequence[JsonObject]:
         if not self.outdated or uses_recreate_strategy(self.obj):
             return self.outdated
         return self._sort_for_deletion(self.outdated)[
@@ -103,7 +103,7 @@ class ReplicaRollout(Rollout):
 class DeploymentRollout(ReplicaRollout):
     """The rollout of an upstream Deployment, which scales to a new replica count before changing templates."""
 
-    def old_template_pods_to_create(self) -> Sequence[JsonObject]:
+    def list_old_template_creations(self) -> Sequence[JsonObject]:
         if not self.outdated or uses_recreate_strategy(self.obj) or (self.update and self.update.current):
             return ()
         namespace, name = get_object_key(self.obj)
@@ -130,10 +130,10 @@ class Kube32Rollout(ReplicaRollout):
     def _sort_for_deletion(self, pods: Sequence[JsonObject]) -> list[JsonObject]:
         return sorted(sorted(pods, key=get_object_key, reverse=True), key=_is_available)
 
-    def next_creations(self) -> Sequence[CandidatePod]:
+    def get_next_creations(self) -> Sequence[CandidatePod]:
         return self.missing[: len(self.missing) - len(self.outdated)]
 
-    def next_deletions(self) -> Sequence[JsonObject]:
+    def get_next_deletions(self) -> Sequence[JsonObject]:
         return self.outdated[:1]
 
 
@@ -172,10 +172,10 @@ class DaemonRollout(Rollout):
         """The number of slots that are empty or have an unready new pod."""
         return len(self._list_missing_except(self.outdated)) + len(self.unready)
 
-    def next_creations(self) -> Sequence[CandidatePod]:
+    def get_next_creations(self) -> Sequence[CandidatePod]:
         return self._list_missing_except(self.outdated)
 
-    def next_deletions(self) -> Sequence[JsonObject]:
+    def get_next_deletions(self) -> Sequence[JsonObject]:
         budget = max(0, compute_max_unavailable(self.obj["spec"], len(self._slots)) - self._unavailable_count)
         return [pod for pod in self.outdated if not _is_available(pod)] or self.outdated[:budget]
 
@@ -183,11 +183,11 @@ class DaemonRollout(Rollout):
 class SurgingDaemonRollout(DaemonRollout):
     """The rollout of a DaemonSet with maxSurge, which keeps a ready pod until its replacement runs."""
 
-    def next_creations(self) -> Sequence[CandidatePod]:
+    def get_next_creations(self) -> Sequence[CandidatePod]:
         surge = resolve_int_or_percent(self._limits["maxSurge"], len(self._slots), up=True)
-        return super().next_creations() or self.missing[: max(0, surge - len(self.unready))]
+        return super().get_next_creations() or self.missing[: max(0, surge - len(self.unready))]
 
-    def next_deletions(self) -> Sequence[JsonObject]:
+    def get_next_deletions(self) -> Sequence[JsonObject]:
         waiting = {self._get_slot(pod.obj) for pod in (*self.missing, *self.unready.values())}
         return [pod for pod in self.outdated if self._get_slot(pod) not in waiting or not _is_available(pod)]
 
@@ -198,13 +198,13 @@ class StatefulRollout(DaemonRollout):
     def _get_slot(self, pod: JsonObject) -> str:
         return str(pod["metadata"]["name"])
 
-    def next_creations(self) -> Sequence[CandidatePod]:
-        free = super().next_creations()
+    def get_next_creations(self) -> Sequence[CandidatePod]:
+        free = super().get_next_creations()
         if self.obj["spec"].get("podManagementPolicy") == "Parallel":
             return free
         return () if self.unready else free[:1]
 
-    def next_deletions(self) -> Sequence[JsonObject]:
+    def get_next_deletions(self) -> Sequence[JsonObject]:
         return () if self._unavailable_count else self.outdated[-1:]
 
 

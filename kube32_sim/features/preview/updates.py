@@ -36,22 +36,24 @@ def find_update(
         PreviewError: The manifest changes an immutable selector.
     """
     kind, spec = obj["kind"], obj["spec"]
-    live = state.index(kind).get(get_object_key(obj), {})
+    live = state.index_objects(kind).get(get_object_key(obj), {})
     is_hook = kind == "Job" and not HOOK_ANNOTATIONS.isdisjoint(obj["metadata"].get("annotations") or ())
     if is_hook or (not live and not pods):
         return None
     active = [pod for pod in pods if not is_terminating(pod) and not (upstream and is_finished(pod))]
     if kind == "Pod":
         unchanged = active and not is_finished(active[0]) and _is_superset(active[0]["spec"], spec)
-        return WorkloadUpdate(obj, manifest.title, active, ()) if unchanged else None
+        return WorkloadUpdate(obj, manifest.display_name, active, ()) if unchanged else None
     live_spec = live.get("spec") or {}
     if upstream and kind in ROLLED_OUT_KINDS and (live_spec.get("selector") or spec["selector"]) != spec["selector"]:
-        raise PreviewError(f"{manifest.title}: spec.selector: field is immutable; delete the existing {kind} first")
+        raise PreviewError(
+            f"{manifest.display_name}: spec.selector: field is immutable; delete the existing {kind} first"
+        )
     _keep_live_fields(spec, manifest.obj.get("spec") or {}, live_spec)
     if upstream and active and spec.pop("paused", False):  # A paused Deployment still scales, with its old template.
         spec["template"] = deepcopy(live_spec.get("template") or spec["template"])
-        return WorkloadUpdate(obj, manifest.title, active, ())
-    replica_sets = state.index("ReplicaSet") if kind == "Deployment" else {}
+        return WorkloadUpdate(obj, manifest.display_name, active, ())
+    replica_sets = state.index_objects("ReplicaSet") if kind == "Deployment" else {}
     current, outdated = list[JsonObject](), list[JsonObject]()
     for pod in active:
         owner = replica_sets.get((manifest.namespace, (get_controller_ref(pod) or {}).get("name", "")), {})
@@ -63,7 +65,7 @@ def find_update(
         and (revision := current[0]["metadata"].get("labels", {}).get(HASH_LABEL))
     ):
         spec["template"]["metadata"].setdefault("labels", {})[HASH_LABEL] = revision  # New pods join that ReplicaSet.
-    return WorkloadUpdate(obj, manifest.title, current, outdated)
+    return WorkloadUpdate(obj, manifest.display_name, current, outdated)
 
 
 def _keep_live_fields(spec: JsonObject, written: JsonObject, live: JsonObject) -> None:

@@ -31,7 +31,7 @@ def with_claims(state: ClusterState, claims: Iterable[JsonObject]) -> ClusterSta
     The result of immediate binding cannot be predicted, so the StorageClasses of bindable new claims are switched to
     WaitForFirstConsumer, which lets the scheduler choose the volumes.
     """
-    existing, classes = state.index(CLAIM), state.index(STORAGE_CLASS)
+    existing, classes = state.index_objects(CLAIM), state.index_objects(STORAGE_CLASS)
     defaults = [obj["metadata"] for obj in classes.values() if is_default(obj, DEFAULT_STORAGE_CLASS_KEYS)]
     default = max(defaults, key=lambda metadata: metadata.get("creationTimestamp") or "~", default={"name": ""})["name"]
     static = {get_storage_class(volume) for volume in state.objects.get(VOLUME, ())}

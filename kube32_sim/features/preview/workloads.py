@@ -105,7 +105,7 @@ def expand_manifests(
     factories = [create_pod_factory(workload.obj, state.nodes, upstream=upstream) for workload in workloads]
     _check_pod_count(workloads, factories, max_pods)
     empty = [
-        f"{workload.manifest.title}: creates no pods: {factory.empty_reason}"
+        f"{workload.manifest.display_name}: creates no pods: {factory.empty_reason}"
         for workload, factory in zip(workloads, factories, strict=True)
         if not factory.count
     ]
@@ -116,7 +116,7 @@ def expand_manifests(
     if upstream:
         for owner in filter(None, (factory.controller for factory in factories)):
             state = state.with_objects(owner["kind"], [owner])
-        sources = {workload.manifest.title: workload.obj for workload in workloads}
+        sources = {workload.manifest.display_name: workload.obj for workload in workloads}
         generated = (claim for pod in pods for claim in generate_claims(sources[pod.source], pod.obj))
         claims = [*collected.claims, *generated]
         if claims and state.namespaces is None and not state.objects.get(STORAGE_CLASS):
@@ -168,7 +168,7 @@ class _ManifestCollector:
         if resource_type is None:
             return
         if resource_type is CRON_JOB:
-            self.warnings.append(f"{manifest.title}: {_CRON_JOB_WARNING}")
+            self.warnings.append(f"{manifest.display_name}: {_CRON_JOB_WARNING}")
             return
         if resource_type in RELATED_TYPES:
             if manifest.obj["metadata"].get("name"):
@@ -180,7 +180,7 @@ class _ManifestCollector:
         if resource_type is NODE:
             self.state = with_node(self.state, obj)
         elif resource_type is PRIORITY_CLASS:
-            self.state = with_priority_class(self.state, obj, manifest.title)
+            self.state = with_priority_class(self.state, obj, manifest.display_name)
         elif resource_type is LIMIT_RANGE:
             self.state = with_limit_range(self.state, obj)
         else:
@@ -189,7 +189,7 @@ class _ManifestCollector:
     def _add_related(self, manifest: Manifest, resource_type: ResourceType) -> None:
         obj, warnings = decode_existing(manifest, resource_type)
         self.warnings += warnings
-        existing = self.state.index(manifest.kind).get(get_object_key(obj), {})
+        existing = self.state.index_objects(manifest.kind).get(get_object_key(obj), {})
         if labels := existing.get("metadata", {}).get("labels"):  # Applying keeps the labels that others have set.
             obj["metadata"]["labels"] = labels | (obj["metadata"].get("labels") or {})
         if manifest.kind == CLAIM:
@@ -203,7 +203,7 @@ class _ManifestCollector:
         key, manifest = workload.key, workload.manifest
         if key is not None:
             if key in self.seen:
-                raise PreviewError(f"{manifest.title}: duplicate of the object in {self.seen[key]}")
+                raise PreviewError(f"{manifest.display_name}: duplicate of the object in {self.seen[key]}")
             self.seen[key] = manifest.source
         self.workloads.append(workload)
 
@@ -238,7 +238,7 @@ def _remove_replaced_pods(
     The copy's `updates` describe the workloads that already exist.
     """
     by_key: dict[_ObjectKey, list[JsonObject]] = defaultdict(list)
-    replica_sets = state.index("ReplicaSet") if state.pods else {}
+    replica_sets = state.index_objects("ReplicaSet") if state.pods else {}
     for pod in state.pods:
         for key in _iter_workload_keys(pod, replica_sets):
             by_key[key].append(pod)
@@ -252,7 +252,7 @@ def _remove_replaced_pods(
         if update := find_update(workload.manifest, workload.obj, owned, state, upstream=upstream):
             updates.append(update)
         elif any(pod["spec"].get("nodeName") and not is_finished(pod) for pod in owned):
-            warnings.append(f"{workload.manifest.title}: {_POD_REPLACED_WARNING}")
+            warnings.append(f"{workload.manifest.display_name}: {_POD_REPLACED_WARNING}")
     remaining = [pod for pod in state.pods if id(pod) not in replaced_ids]
     replaced = [pod for pod in state.pods if id(pod) in replaced_ids]
     return replace(state, pods=remaining, replaced=replaced, updates=updates), warnings
@@ -280,7 +280,7 @@ def _check_pod_count(workloads: Sequence[_Workload], factories: Sequence[PodFact
     total = sum(factory.count for factory in factories)
     if total > max_pods:
         largest = max(range(len(factories)), key=lambda index: factories[index].count)
-        number, title = factories[largest].count, workloads[largest].manifest.title
+        number, title = factories[largest].count, workloads[largest].manifest.display_name
         raise PreviewError(f"{title}: creates {number} of {total} pods; the limit for a preview is {max_pods}")
 
 
@@ -311,7 +311,7 @@ def _build_pods(
     for workload, factory in zip(workloads, factories, strict=True):
         fixed = [factory.name(index) for index in range(factory.count)] if factory.name is not None else []
         conflicts = [name for name in fixed if not names.reserve(workload.namespace, name)]
-        problems += [f'{workload.manifest.title}: pods "{name}" already exists' for name in conflicts]
+        problems += [f'{workload.manifest.display_name}: pods "{name}" already exists' for name in conflicts]
     for pod in state.replaced:
         names.reserve(*get_object_key(pod))
     # Standalone pods are bound before any controller runs. Then each controller creates all of its pods.
@@ -319,7 +319,7 @@ def _build_pods(
     for workload, factory in sorted(
         zip(workloads, factories, strict=True), key=lambda pair: kind_order.index(pair[0].resource_type)
     ):
-        title = workload.manifest.title
+        title = workload.manifest.display_name
         try:
             objects = _build_workload_pods(workload, factory, names, cluster, lenient)
             pods += [CandidatePod(pod, workload.owner, title, factory.volume_paths) for pod in objects]
@@ -342,5 +342,5 @@ def _build_workload_pods(
             continue
         pod = first = factory.build_pod(index)
         pod["metadata"]["name"] = name
-        admit(pod, cluster, workload.manifest.title, lenient=lenient)
+        admit(pod, cluster, workload.manifest.display_name, lenient=lenient)
         yield pod

@@ -52,7 +52,7 @@ class AuditEntry:
     verb: str
     uri: str
     user: JsonObject = field(default_factory=dict)
-    agent: str = ""
+    user_agent: str = ""
     body: Any = None
     content_type: str = ""
     code: int = 200
@@ -65,7 +65,7 @@ class AuditEntry:
         return self.uri.partition("?")[0]
 
     @property
-    def info(self) -> RequestInfo:
+    def request_info(self) -> RequestInfo:
         path, _, query = self.uri.partition("?")
         return parse(METHODS[self.verb], path, parse_query(query))
 
@@ -80,7 +80,7 @@ METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELET
 
 def to_json(entry: AuditEntry) -> JsonObject:
     """Convert an entry to an `audit.k8s.io/v1` Event."""
-    info, timestamp = entry.info, format_rfc3339_micro(entry.time)
+    info, timestamp = entry.request_info, format_rfc3339_micro(entry.time)
     annotations = {
         CONTENT_TYPE_ANNOTATION: entry.content_type,
         REVISION_ANNOTATION: str(entry.revision or ""),
@@ -103,7 +103,7 @@ def to_json(entry: AuditEntry) -> JsonObject:
         "requestURI": entry.uri,
         "verb": entry.verb,
         "user": entry.user,
-        "userAgent": entry.agent,
+        "userAgent": entry.user_agent,
         "objectRef": {key: value for key, value in reference.items() if value},
         "responseStatus": {"metadata": {}, "code": entry.code},
         "requestReceivedTimestamp": timestamp,
@@ -136,7 +136,7 @@ def from_json(event: Mapping[str, Any]) -> AuditEntry | None:
         verb,
         uri,
         user=dict(_get_object(event, "user")),
-        agent=_get_str(event, "userAgent"),
+        user_agent=_get_str(event, "userAgent"),
         body=body,
         content_type=str(annotations.get(CONTENT_TYPE_ANNOTATION) or _guess_content_type(verb, uri, body)),
         code=code if isinstance(code, int) else 200,

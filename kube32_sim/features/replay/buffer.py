@@ -50,13 +50,13 @@ class _Cursor:
 class RecordingBuffer:
     """A bounded log that all active recordings read from.
 
-    `enabled` is true while a recording is active. `options` returns the server options that affect placement.
+    `is_enabled` is true while a recording is active. `options` returns the server options that affect placement.
     """
 
     def __init__(
         self, store: Store, clock: Clock, authorizer: Authorizer, options: Callable[[], Mapping[str, Any]]
     ) -> None:
-        self.enabled = False
+        self.is_enabled = False
         self._store, self._clock, self._authorizer, self._options = store, clock, authorizer, options
         self._real_clock = RealClock()
         self._readers: dict[str, _Cursor] = {}
@@ -154,9 +154,9 @@ class RecordingBuffer:
         return lines
 
     def _start(self) -> None:
-        if self.enabled:
+        if self.is_enabled:
             return
-        self.enabled = True
+        self.is_enabled = True
         self._schedule_expiry()
         self._placements, self._start_revision = PlacementTracker(self._clock.now()), self._store.revision
         for pod in sorted((stored.object() for stored in self._store.list(PODS)), key=get_creation_sort_key):
@@ -169,8 +169,8 @@ class RecordingBuffer:
         self._readers = {
             name: reader for name, reader in self._readers.items() if now - reader.polled_at < IDLE_TIMEOUT
         }
-        if not self._readers and self.enabled:
-            self.enabled = False
+        if not self._readers and self.is_enabled:
+            self.is_enabled = False
             self._cancel_timer()
             self._unsubscribe()
             self._placements = None
@@ -182,7 +182,7 @@ class RecordingBuffer:
 
     def _on_expiry_timer(self) -> None:
         self._expire_readers()
-        if self.enabled:
+        if self.is_enabled:
             self._schedule_expiry()
 
     async def stop(self) -> None:

@@ -51,7 +51,7 @@ class RecordingClient:
         saved.header["spec"] |= {"time": status["now"], "resourceVersion": str(self._start_revision)}
         self._write(saved.header)
         for resource_type in types:
-            async for page in saver.objects(resource_type, str(self._start_revision)):
+            async for page in saver.iter_object_pages(resource_type, str(self._start_revision)):
                 for obj in page:
                     self._write(obj)
                 self.stats.objects += len(page)

@@ -63,7 +63,7 @@ def read_recording(file: str) -> Recording:
         omitted = len(parser.problems) - MAX_ERRORS
         messages = [*parser.problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else [])]
         raise CommandError("\n".join(messages))
-    return parser.result()
+    return parser.build_recording()
 
 
 def read_steps(file: str) -> Sequence[PlacementStep]:
@@ -123,14 +123,14 @@ class _RecordingParser:
             recording.options = {str(name): str(value) for name, value in options.items()}
             recording.start = _parse_time_field(spec, "begin")
         elif kind == STEP_KIND:
-            recording.steps.append(history.from_json(spec))
+            recording.steps.append(history.parse_step(spec))
         elif kind == END_KIND:
             recording.end = _parse_time_field(spec, "end")
             recording.lost = int(spec.get("lost") or 0)
         else:
             recording.state.header = spec
 
-    def result(self) -> Recording:
+    def build_recording(self) -> Recording:
         recording, objects = self._recording, self._definitions + self._objects
         recording.state.lines = [line for line, _ in objects]
         recording.state.sources = [source for _, source in objects]

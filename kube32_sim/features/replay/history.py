@@ -45,7 +45,7 @@ class PlacementStep:
         return {key: value for key, value in asdict(self).items() if value != ""}
 
 
-def from_json(obj: Mapping[str, Any]) -> PlacementStep:
+def parse_step(obj: Mapping[str, Any]) -> PlacementStep:
     """Parse a placement step. Raise ValueError if it is invalid."""
     after, pod, step_type = obj.get("after"), obj.get("pod"), obj.get("what")
     if (
@@ -104,12 +104,12 @@ class PlacementTracker:
             self._names[key] = pod["metadata"]["name"]
         return key
 
-    def next_key(self, pod: JsonObject) -> str:
+    def peek_next_key(self, pod: JsonObject) -> str:
         """Return the key that a pod would get if it were created now."""
         owner = compute_pod_identity(pod)
         return f"{owner}{self._sequence_numbers[owner] + 1}" if owner.endswith("#") else owner
 
-    def name_of(self, key: str) -> str | None:
+    def get_pod_name(self, key: str) -> str | None:
         """Return the name of a pod in this run, or None if its key has not been seen."""
         return self._names.get(key)
 
@@ -171,7 +171,7 @@ class Difference:
     now: PlacementStep | None
     last: PlacementStep | None = None
 
-    def lines(self) -> Iterator[str]:
+    def format_lines(self) -> Iterator[str]:
         """Yield the lines that describe the difference."""
         if self.before is None and self.now is not None:
             yield f"{self.pod}: unexpected step: {_format_step(self.now)}"

@@ -30,7 +30,7 @@ async def record(
             verb=info.verb,
             uri=context.request.rel_url.raw_path_qs,
             user=context.user.info(),
-            agent=sanitize_text(context.request.headers.get("User-Agent", "")),
+            user_agent=sanitize_text(context.request.headers.get("User-Agent", "")),
             body=body,
             content_type=content_type,
             code=code,

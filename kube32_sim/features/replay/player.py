@@ -44,7 +44,7 @@ def add_reasons(observed: Sequence[ObservedStep], journal: Iterable[JournalEntry
 
 
 def _find_reason(index: JournalIndex, observed: ObservedStep) -> str:
-    history = index.by_uid(observed.uid)
+    history = index.list_by_uid(observed.uid)
     write = next((item for item in history if item.entry.revision == observed.revision), None)
     # Use the write that started the deletion.
     if observed.step.what == GONE and (write is None or not write.entry.starts_deletion):
@@ -218,7 +218,7 @@ class _RecordedNames:
         """Remove and return the recorded name for a new pod, or "" if there is none."""
         if group_resource != PODS:
             return ""
-        _, _, name = self._names.pop(self._placements.next_key(obj), "").partition("/")
+        _, _, name = self._names.pop(self._placements.peek_next_key(obj), "").partition("/")
         metadata = obj["metadata"]
         # Older recordings have template hashes of another length.
         prefix = metadata["generateName"].removesuffix(f"{(metadata.get('labels') or {}).get('pod-template-hash')}-")
@@ -236,11 +236,11 @@ def _should_replay(entry: AuditEntry) -> bool:
 
 def _is_from_kubelet(entry: AuditEntry) -> bool:
     """Return whether a separate `kube32-sim kubelet` process sent the request."""
-    return entry.agent.startswith(_KUBELET_AGENT_PREFIX) and entry.agent.endswith(_SIM_AGENT_SUFFIX)
+    return entry.user_agent.startswith(_KUBELET_AGENT_PREFIX) and entry.user_agent.endswith(_SIM_AGENT_SUFFIX)
 
 
 def _creates_node(entry: AuditEntry) -> bool:
-    return entry.verb == "create" and entry.info.plural == "nodes" and entry.info.group == ""
+    return entry.verb == "create" and entry.request_info.plural == "nodes" and entry.request_info.group == ""
 
 
 class _Player:
@@ -255,7 +255,7 @@ class _Player:
 
     async def send(self, entry: AuditEntry) -> Sequence[str]:
         """Send a recorded request and return its error messages, which are empty on success."""
-        info = entry.info
+        info = entry.request_info
         try:
             name = self._resolve_name(info)
             body = self._rewrite_body(entry, name)
@@ -281,7 +281,7 @@ class _Player:
         name = self._generated_names.get((info.plural, info.namespace, info.name))
         if name is None and info.plural == "pods":
             key = self._pods.get(f"{info.namespace}/{info.name}", "")
-            name = self._placements.name_of(key) if key else None
+            name = self._placements.get_pod_name(key) if key else None
         return name or info.name
 
     def _rewrite_body(self, entry: AuditEntry, name: str) -> Any:

@@ -109,8 +109,8 @@ def _build_final_part_spec(objects: SnapshotContents, options: LoadOptions) -> J
     return {
         "time": objects.time,
         "profile": objects.profile,
-        "complete": objects.complete,
-        "foreign": objects.foreign,
+        "complete": objects.is_complete,
+        "foreign": objects.is_from_real_cluster,
         "onConflict": options.on_conflict,
         "strict": options.strict,
         "leaveNodes": options.leave_nodes,

@@ -56,11 +56,11 @@ class SnapshotContents:
     warnings: list[str] = field(default_factory=list)
 
     @property
-    def complete(self) -> bool:
+    def is_complete(self) -> bool:
         return bool(self.header.get("complete"))
 
     @property
-    def foreign(self) -> bool:
+    def is_from_real_cluster(self) -> bool:
         """Whether the snapshot comes from a real cluster rather than a simulator."""
         declared = self.header.get("foreign")
         return bool(declared) if declared is not None else not any(_SIM_PROVIDER_ID in line for line in self.lines)
@@ -100,7 +100,7 @@ def read_snapshot(files: Sequence[str]) -> SnapshotContents:
         raise CommandError(
             "\n".join([*parser.problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else [])])
         )
-    return parser.result(len(files))
+    return parser.build_contents(len(files))
 
 
 class _KindCache(dict[bytes, str]):
@@ -133,7 +133,7 @@ class _SnapshotParser:
         else:
             self._parse_documents(data, display_name)
 
-    def result(self, file_count: int) -> SnapshotContents:
+    def build_contents(self, file_count: int) -> SnapshotContents:
         entries = self._crds + self._objects
         if len(self._headers) == file_count == 1:
             header = self._headers[0]
@@ -171,8 +171,8 @@ class _SnapshotParser:
         for number, document in enumerate(parse_documents(data), 1):
             source = SourceLocation(display_name, document=number)
             self._warnings += [f"{source}: {text}" for text in document.warnings]
-            if document.problem:
-                self.problems.append(f"{source}: {document.problem}")
+            if document.error_message:
+                self.problems.append(f"{source}: {document.error_message}")
             else:
                 self._add_value(document.value, source)
         if not number:

@@ -102,7 +102,7 @@ class SnapshotSaver:
         labels = clock.get("metadata", {}).get("labels", {})
         return {"time": clock["status"]["now"], "profile": labels.get(sim.PROFILE_LABEL, DEFAULT_PROFILE)}
 
-    async def objects(self, discovered: DiscoveredResource, revision: str) -> AsyncIterator[list[JsonObject]]:
+    async def iter_object_pages(self, discovered: DiscoveredResource, revision: str) -> AsyncIterator[list[JsonObject]]:
         """Yield pages of a type's objects at `revision`. Raises RevisionExpiredError if it is compacted."""
         query = {"limit": str(PAGE_SIZE), "resourceVersion": revision, "resourceVersionMatch": "Exact"}
         while True:
@@ -171,7 +171,7 @@ async def save(
     write(saved.header)
     for done, discovered in enumerate(types):
         progress(len(types), done)
-        async for page in saver.objects(discovered, revision):
+        async for page in saver.iter_object_pages(discovered, revision):
             for obj in page:
                 write(obj)
             saved.objects += len(page)

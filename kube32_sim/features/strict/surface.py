@@ -154,7 +154,7 @@ def parse_body(context: RequestContext, data: bytes) -> Any:
         return None
 
 
-def lookup(value: Any, *path: str) -> Any:
+def get_nested_field(value: Any, *path: str) -> Any:
     """Return a nested field of an unvalidated body, or None if it is missing."""
     for name in path:
         if not isinstance(value, dict):
@@ -169,9 +169,9 @@ def check_body(info: RequestInfo, body: Any) -> ApiError | None:
         return errors.bad_request("kube32 requires the request body to be valid JSON")
     if info.verb != "create":
         return None
-    if info.plural != "events" and not lookup(body, "metadata", "name"):
+    if info.plural != "events" and not get_nested_field(body, "metadata", "name"):
         return errors.bad_request("kube32 requires metadata.name and does not support generateName")
-    if info.plural == "pods" and not isinstance(lookup(body, "spec", "containers"), list):
+    if info.plural == "pods" and not isinstance(get_nested_field(body, "spec", "containers"), list):
         return errors.bad_request("kube32 requires spec.containers to be an array")
     return None
 

@@ -20,7 +20,7 @@ from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, describe_ignored_fields
 
 
-def with_warnings(blobs: BlobStore, handler: HandlerFunc) -> HandlerFunc:
+def wrap_with_warnings(blobs: BlobStore, handler: HandlerFunc) -> HandlerFunc:
     """Wrap a request handler so that it warns about differences from real kube32."""
 
     async def handle_write(context: RequestContext, accept: str) -> web.StreamResponse:
@@ -72,11 +72,11 @@ def _find_wasm_config_errors(blobs: BlobStore, result: bytes, dry_run: bool) -> 
     if not result.startswith(b"{") or not (has_wasm_probe or b'"kube32.io/wasm-s' in result):
         return
     obj = orjson.loads(result)
-    pod = surface.lookup(obj, "spec", "template") or obj
-    for container in surface.lookup(pod, "spec", "containers") or ():
+    pod = surface.get_nested_field(obj, "spec", "template") or obj
+    for container in surface.get_nested_field(pod, "spec", "containers") or ():
         if kinds := ", ".join(kind for kind in PROBES if omits_probe_handler(container, kind)):
             yield f"container {container['name']} has no handler in {kinds}; accepted because kube32 runs no probes"
-    annotations = surface.lookup(pod, "metadata", "annotations") or {}
+    annotations = surface.get_nested_field(pod, "metadata", "annotations") or {}
     if annotations.keys() & (WASM_SHA256, WASM_SIZE) and not dry_run:  # A dry run does not store its module.
         digest = annotations.get(WASM_SHA256, "")
         size = len(blobs.read(digest)) if is_sha256(digest) else 0

@@ -174,7 +174,7 @@ def build_causal_chain(index: JournalIndex, uid: str) -> list[CausalLink]:
     The pod's own links have `about.uid == uid`. The result is empty if the journal has no entry for the pod.
     """
     parts: dict[_LinkKey, IndexedEntry] = {}
-    stack = list(index.by_uid(uid))
+    stack = list(index.list_by_uid(uid))
     seen: set[int] = set()
     while stack:
         indexed = stack.pop()
@@ -183,7 +183,7 @@ def build_causal_chain(index: JournalIndex, uid: str) -> list[CausalLink]:
         seen.add(indexed.position)
         for part in _get_part_indexes(indexed.entry):
             parts[_LinkKey(indexed.position, part)] = indexed
-        stack += index.causes(indexed)
+        stack += index.find_causes(indexed)
     order = {part: number for number, part in enumerate(sorted(parts))}
     return [_build_link(index, parts[part], part, order) for part in order]
 
@@ -202,7 +202,7 @@ def _build_link(index: JournalIndex, indexed: IndexedEntry, part: _LinkKey, orde
         cause_indexes: tuple[int, ...] = (order[_LinkKey(part.position, 0)],)
         actor, reason, message = describe_placement(entry)
         return CausalLink(entry.at, actor, reason, message, about, entry.revision, "", entry.node, cause_indexes)
-    causes = index.causes(indexed)
+    causes = index.find_causes(indexed)
     cause_indexes = tuple(order[_LinkKey(cause.position, len(_get_part_indexes(cause.entry)) - 1)] for cause in causes)
     predecessor = next(
         (cause.entry for cause in causes if cause.entry.group_resource == PODS and cause.entry.uid != entry.uid), None

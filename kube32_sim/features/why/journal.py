@@ -86,7 +86,7 @@ class Journal:
         return (entry for entry in self._entries if not self._was_rolled_back(entry.revision))
 
     @property
-    def since(self) -> float:
+    def complete_since(self) -> float:
         """The Unix time from which the journal is complete."""
         full = len(self._entries) == self._entries.maxlen
         return self._entries[0].at if full else self.started_at

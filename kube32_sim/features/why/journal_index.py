@@ -66,26 +66,26 @@ class JournalIndex:
                 for uid in entry.owners:
                     self._owned.setdefault(uid, []).append(indexed)
 
-    def by_uid(self, uid: str) -> Sequence[IndexedEntry]:
+    def list_by_uid(self, uid: str) -> Sequence[IndexedEntry]:
         return self._by_uid.get(uid, ())
 
-    def by_pod_name(self, namespace: str, name: str) -> Sequence[IndexedEntry]:
+    def list_by_pod_name(self, namespace: str, name: str) -> Sequence[IndexedEntry]:
         """Return the entries of all pods that have had this name."""
         return self._by_name.get((PODS, namespace, name), ())
 
-    def pod_names(self, namespace: str) -> set[str]:
+    def collect_pod_names(self, namespace: str) -> set[str]:
         """Return the names of all recorded pods in a namespace."""
         return {name for group_resource, ns, name in self._by_name if group_resource == PODS and ns == namespace}
 
-    def causes(self, write: IndexedEntry) -> list[IndexedEntry]:
+    def find_causes(self, write: IndexedEntry) -> list[IndexedEntry]:
         """Return the earlier writes that directly caused `write`."""
         entry = write.entry
         if entry.action == REMOVED and not entry.starts_deletion:
-            deletions = [item for item in self.by_uid(entry.uid) if item.entry.action == DELETED]
+            deletions = [item for item in self.list_by_uid(entry.uid) if item.entry.action == DELETED]
             return self._as_list(self._find_last(deletions, write.position, _starts_deletion))
         binds = entry.group_resource == PODS and entry.action == CHANGED and entry.node and not entry.previous_node
         if binds or _get_cause_reason(entry) == "FailedScheduling":
-            return self._as_list(self._find_last(self.by_uid(entry.uid), write.position, lambda item: True))
+            return self._as_list(self._find_last(self.list_by_uid(entry.uid), write.position, lambda item: True))
         if entry.starts_deletion and entry.manager == KUBELET:  # The node was powered off.
             node_history = self._by_name.get((NODES, "", entry.node), ())
             return self._as_list(self._find_last(node_history, write.position, _is_fault_change))
@@ -108,7 +108,7 @@ class JournalIndex:
 
     def _find_by_ref(self, reference: ObjectRef) -> Sequence[IndexedEntry]:
         if reference.uid:
-            return self.by_uid(reference.uid)
+            return self.list_by_uid(reference.uid)
         return self._by_name.get((RESOURCE_BY_KIND.get(reference.kind, PODS), reference.namespace, reference.name), ())
 
     def _find_trigger(self, cause: Cause, reference: ObjectRef, before: int) -> IndexedEntry | None:
@@ -142,7 +142,7 @@ class JournalIndex:
         """Map the journal position of each pod created for `owner` to the deletion of the pod it replaces."""
         pairs: dict[int, IndexedEntry] = {}
         deletions: _Deletions = defaultdict(dict)
-        scale_positions = [item.position for item in self.by_uid(owner) if _is_scale(item.entry)]
+        scale_positions = [item.position for item in self.list_by_uid(owner) if _is_scale(item.entry)]
         for item in self._owned.get(owner, ()):
             if item.entry.action != CREATED:
                 if _get_cause_reason(item.entry) not in _NO_REPLACEMENT_REASONS:
@@ -155,7 +155,7 @@ class JournalIndex:
         return pairs
 
     def _find_node_failure(self, write: IndexedEntry, cause: Cause) -> IndexedEntry | None:
-        history = self.by_uid(write.entry.uid)
+        history = self.list_by_uid(write.entry.uid)
         if cause.reason == "Tainted":
             return self._find_last(history, write.position, lambda item: _get_cause_reason(item) == "LeaseExpired")
         if cause.reason != "LeaseExpired":

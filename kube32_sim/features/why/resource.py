@@ -106,20 +106,20 @@ MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy match
 SCHEDULER_NAMES = ("", "default-scheduler")
 
 
-class Scheduler(Protocol):
+class SchedulingExplainer(Protocol):
     """The part of the scheduler that explains why a pod is unschedulable."""
 
     def handles(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for this scheduler."""
 
-    def node_results(self, pod: JsonObject) -> dict[str, str]:
+    def explain_by_node(self, pod: JsonObject) -> dict[str, str]:
         """Map each node name to its reason for rejecting the pod, or "" if the pod fits."""
 
 
 class ExplanationResource:
     """Handler of the `explanations` resource. `scheduler` is None if scheduling is disabled."""
 
-    def __init__(self, registry: Registry, journal: Journal, scheduler: Scheduler | None) -> None:
+    def __init__(self, registry: Registry, journal: Journal, scheduler: SchedulingExplainer | None) -> None:
         self._registry = registry
         self._journal = journal
         self._scheduler = scheduler
@@ -142,7 +142,7 @@ class ExplanationResource:
         nodes, omitted = self._evaluate_nodes(pod) if pod is not None and may_list else ([], 0)
         status: JsonObject = {
             "now": format_rfc3339_micro(now),
-            "recordedSince": format_rfc3339_micro(self._journal.since),
+            "recordedSince": format_rfc3339_micro(self._journal.complete_since),
             "pod": _build_pod_state(pod_ref, pod),
             "summary": _summarize(pod, links),
             "causes": [_serialize_link(link) for link in links],
@@ -176,7 +176,7 @@ class ExplanationResource:
         stored = self._registry.store.get(PODS, f"{target.namespace}/{target.name}")
         if stored is not None and target.uid in ("", stored.uid):
             return target._replace(uid=stored.uid), stored
-        journal_uids = [item.entry.uid for item in index.by_pod_name(target.namespace, target.name)]
+        journal_uids = [item.entry.uid for item in index.list_by_pod_name(target.namespace, target.name)]
         event_uids = [item.value("involvedObject.uid") for item in self._list_events(target)]
         for uid in reversed([*event_uids, *journal_uids]):
             if uid and target.uid in ("", uid):
@@ -200,7 +200,7 @@ class ExplanationResource:
         names: list[str] = []
         if self._may_list(user, "pods", target.namespace):
             existing = [stored.name for stored in self._registry.store.list(PODS, target.namespace)]
-            names = sorted({*existing, *index.pod_names(target.namespace)})
+            names = sorted({*existing, *index.collect_pod_names(target.namespace)})
         similar = [name for name in names if name.startswith(f"{target.name}-")]
         if len(names) <= MAX_COMPARED_NAMES:
             similar += [
@@ -222,10 +222,10 @@ class ExplanationResource:
         self, pod_ref: ObjectRef, pod: JsonObject | None, index: JournalIndex
     ) -> tuple[list[CausalLink], list[str]]:
         links = build_causal_chain(index, pod_ref.uid)
-        creation = next((item for item in index.by_uid(pod_ref.uid) if item.entry.action == CREATED), None)
+        creation = next((item for item in index.list_by_uid(pod_ref.uid) if item.entry.action == CREATED), None)
         if creation is not None:
-            cause, since = creation.entry.cause, format_rfc3339(self._journal.since)
-            if cause is None or cause.trigger is None or index.causes(creation):
+            cause, since = creation.entry.cause, format_rfc3339(self._journal.complete_since)
+            if cause is None or cause.trigger is None or index.find_causes(creation):
                 return links, []
             owner = f"{cause.trigger.kind} {cause.trigger.name}"
             return links, [f"recorded history starts at {since}, after the change to {owner} that led to this pod"]
@@ -234,7 +234,7 @@ class ExplanationResource:
             link.node for link in links if link.about.uid == pod_ref.uid
         )
         pod_links = list(derive_links_from_pod(pod, scheduled)) if pod is not None else []
-        since = format_rfc3339(self._journal.since)
+        since = format_rfc3339(self._journal.complete_since)
         notice = f"recorded history starts at {since}; earlier steps are inferred from the pod and its events"
         return merge_chains([*pod_links, *event_links], links), [notice]
 
@@ -262,7 +262,7 @@ class ExplanationResource:
         """Return the per-node results for a pending pod, and the number of nodes omitted."""
         if self._scheduler is None or not self._is_pending(pod):
             return [], 0
-        results = self._scheduler.node_results(pod)
+        results = self._scheduler.explain_by_node(pod)
         listed = list(results.items())[:MAX_NODES]
         fits = "fits now; the pod is waiting for the next scheduling attempt"
         return [{"name": name, "reason": reason or fits} for name, reason in listed], len(results) - len(listed)

@@ -30,16 +30,16 @@ class KubernetesFramework(Framework):
         return self._evaluator.decide(spec, nominated.name if nominated else "")
 
     def run_filters(self, spec: PodSpec, nodes: Collection[Node]) -> dict[str, str]:
-        return self._evaluator.rejections(spec, [node.name for node in nodes])
+        return self._evaluator.explain_rejections(spec, [node.name for node in nodes])
 
     def evaluate(self, spec: PodSpec, nodes: Collection[Node]) -> tuple[dict[str, int], dict[str, str]]:
-        rejected, plugins = self.run_filters(spec, nodes), self.plugin_scores(spec).values()
+        rejected, plugins = self.run_filters(spec, nodes), self.compute_plugin_scores(spec).values()
         feasible = (node.name for node in nodes if node.name not in rejected)
         return {name: sum(scores[name] for scores in plugins) for name in feasible}, rejected
 
-    def plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
+    def compute_plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
         """Return the weighted scores by plugin and feasible node. Plugins that skip the pod are absent."""
-        return self._evaluator.plugin_scores(spec)
+        return self._evaluator.compute_plugin_scores(spec)
 
     def run_post_filters(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
         decision = self.decide(spec, nominated)
@@ -49,10 +49,10 @@ class KubernetesFramework(Framework):
         best = self._evaluator.select_node(spec)
         return None if best is None else (best[0], self.cache.table.nodes[best[1]])
 
-    def nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
-        return self._evaluator.nodes_with_score(spec, score)
+    def list_nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
+        return self._evaluator.list_nodes_with_score(spec, score)
 
-    def runner_up(self) -> tuple[int, str] | None:
+    def get_runner_up(self) -> tuple[int, str] | None:
         return self._evaluator.runner_up
 
 

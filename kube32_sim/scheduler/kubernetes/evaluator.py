@@ -48,8 +48,8 @@ class Evaluator:
     def _decide(self, spec: PodSpec, nominated: str) -> Decision:
         cycle, self.runner_up = self._start_cycle(spec), None
         rows = self._snapshot.rows
-        if cycle.pod.blocked or not rows:
-            return Decision(None, cycle.pod.blocked or "no nodes available to schedule pods")
+        if cycle.pod.blocked_reason or not rows:
+            return Decision(None, cycle.pod.blocked_reason or "no nodes available to schedule pods")
         diagnosis = run_filters(cycle)
         if not diagnosis.feasible.any():
             return preempt(cycle, diagnosis, nominated)
@@ -76,7 +76,7 @@ class Evaluator:
         self.runner_up = (int(totals[second]), names[second]) if totals[second] >= 0 else None
         return score, names[best]
 
-    def rejections(self, spec: PodSpec, names: Iterable[str]) -> dict[str, str]:
+    def explain_rejections(self, spec: PodSpec, names: Iterable[str]) -> dict[str, str]:
         """Map each node in `names` that rejects the pod to its comma-separated rejection reasons."""
         diagnosis, rows = run_filters(self._start_cycle(spec)), self._snapshot.rows
         return {
@@ -85,14 +85,14 @@ class Evaluator:
             if not diagnosis.feasible[rows[name]]
         }
 
-    def nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
+    def list_nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
         cycle = self._start_cycle(spec)
         nodes = run_filters(cycle).feasible
         if nodes.any():
             nodes = nodes & (sum(run_scores(cycle, nodes).values()) == score)
         return list(compress(self._snapshot.names, nodes.tolist()))
 
-    def plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
+    def compute_plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
         cycle = self._start_cycle(spec)
         feasible = run_filters(cycle).feasible
         names = list(compress(self._snapshot.names, feasible))

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.kestrel.models import Node, PodSpec, Taint, Toleration, build_request
 from kube32_sim.kestrel.policies import SchedulingPolicy
-from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel
+from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, PodRequirements, ResourceModel
 from kube32_sim.scheduler.kubernetes.constraints import (
     PREFERRED,
     REQUIRED,
@@ -81,7 +81,7 @@ class KubernetesPod(PodSpec):
     Attributes:
         owner: API version, kind and name of the pod's controller, or empty.
         preempted: The pod is terminating because the scheduler preempted it.
-        blocked: The reason why the pod cannot enter a scheduling cycle, or "".
+        blocked_reason: The reason why the pod cannot enter a scheduling cycle, or "".
         requests: All nonzero requests, including a request of 1 for the `pods` resource.
         scored_requests: The requests that NodeResourcesFit scores when placing this pod, without pod-level resources.
         scored_usage: The requests that NodeResourcesFit scores once this pod is bound.
@@ -93,7 +93,7 @@ class KubernetesPod(PodSpec):
     owner: tuple[str, ...]
     terminating: bool
     preempted: bool
-    blocked: str
+    blocked_reason: str
     requests: Mapping[str, int]
     scored_requests: Mapping[str, int]
     scored_usage: Mapping[str, int]
@@ -134,7 +134,7 @@ def read_node(obj: JsonObject) -> KubernetesNode:
     )
 
 
-def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> Requirements:
+def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> PodRequirements:
     """Return a pod's scheduling requirements. Pods with equal scheduling fields share a cached result."""
     metadata, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
     fields = {field: spec[field] for field in _SPEC_FIELDS if field in spec}
@@ -183,7 +183,7 @@ def _is_preemption(condition: JsonObject) -> bool:
 
 
 @lru_cache(maxsize=4096)
-def _parse_pod(encoded: bytes) -> Requirements:
+def _parse_pod(encoded: bytes) -> PodRequirements:
     fields = orjson.loads(encoded)
     namespace, labels = fields["namespace"], fields["labels"]
     containers = fields["initContainers"] + fields["containers"]
@@ -203,7 +203,7 @@ def _parse_pod(encoded: bytes) -> Requirements:
         owner=tuple(fields.get("owner", ())),
         terminating=fields.get("terminating", False),
         preempted=fields.get("preempted", False),
-        blocked=_find_blocked_reason(fields),
+        blocked_reason=_find_blocked_reason(fields),
         requests={"pods": 1} | {name: amount for name, amount in requests.items() if amount},
         scored_requests=compute_pod_requests(fields | {"resources": None}, SCORING_DEFAULTS),
         scored_usage=compute_pod_requests(fields, defaults),
@@ -224,7 +224,7 @@ def _parse_pod(encoded: bytes) -> Requirements:
         ),
         spread=tuple(parse_spread_constraints(fields, labels)),
     )
-    return Requirements(pod, usage=(0, requests.get("memory", 0)))
+    return PodRequirements(pod, usage=(0, requests.get("memory", 0)))
 
 
 def _find_blocked_reason(spec: JsonObject) -> str:

@@ -68,7 +68,7 @@ class Diagnosis:
                 self.rejections.append(Rejection(nodes & candidates, reason, resolvable))
                 self.feasible = self.feasible & ~nodes
 
-    def resolvable_nodes(self) -> Mask:
+    def select_resolvable_nodes(self) -> Mask:
         """Return the rejected nodes on which evicting pods might help."""
         nodes = ~self.feasible
         for rejection in self.rejections:
@@ -76,7 +76,7 @@ class Diagnosis:
                 nodes &= ~rejection.nodes
         return nodes
 
-    def message(self) -> str:
+    def format_message(self) -> str:
         if self.pre_filter_reason:
             return f"0/{len(self.feasible)} nodes are available: {self.pre_filter_reason}."
         counts = Counter[str]()
@@ -96,9 +96,9 @@ def run_filters(cycle: Cycle) -> Diagnosis:
     A node must pass both with and without its nominated pods whose priority is at least the incoming pod's.
     """
     snapshot = cycle.snapshot
-    if reason := cycle.pod.blocked or next(filter(None, (plugin(cycle) for plugin in PRE_FILTERS)), ""):
-        return Diagnosis(~snapshot.all_nodes(), [Rejection(snapshot.all_nodes(), reason)], reason)
-    diagnosis = Diagnosis(snapshot.all_nodes())
+    if reason := cycle.pod.blocked_reason or next(filter(None, (plugin(cycle) for plugin in PRE_FILTERS)), ""):
+        return Diagnosis(~snapshot.select_all_nodes(), [Rejection(snapshot.select_all_nodes(), reason)], reason)
+    diagnosis = Diagnosis(snapshot.select_all_nodes())
     with_nominated = Cycle(snapshot, cycle.pod, _build_nominated_pod_changes(cycle, snapshot.nominated))
     for plugin in NODE_FILTERS + CAPACITY_FILTERS:
         diagnosis.reject(plugin(with_nominated))

@@ -37,7 +37,7 @@ class Candidate(NamedTuple):
     victims: list[Victim]
     violations: int
 
-    def preference(self) -> tuple[int, int, int, int, str]:
+    def compute_preference_key(self) -> tuple[int, int, int, int, str]:
         """Return a key that is highest for the best candidate."""
         first = self.victims[0]
         priorities = sum(victim.pod.priority + 2**31 for victim in self.victims)  # Every victim must add to the sum.
@@ -46,8 +46,8 @@ class Candidate(NamedTuple):
 
 def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
     """Return the decision for a pod that fits on no node. `nominated` is its current nomination, or ""."""
-    snapshot, pod, resolvable = cycle.snapshot, cycle.pod, diagnosis.resolvable_nodes()
-    message = diagnosis.message()
+    snapshot, pod, resolvable = cycle.snapshot, cycle.pod, diagnosis.select_resolvable_nodes()
+    message = diagnosis.format_message()
     if diagnosis.pre_filter_reason:  # In 1.34, an earlier post-filter then fails with this error, and none follows.
         return Decision(None, f"{message} not found", nominated=nominated)
     failure = f"{message} no new claims to deallocate, preemption:"
@@ -72,7 +72,7 @@ def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
             break
     if not candidates:
         return Decision(None, f"{failure} {format_reasons(reasons, len(snapshot.names))}")
-    node, victims, _ = max(candidates, key=Candidate.preference)
+    node, victims, _ = max(candidates, key=Candidate.compute_preference_key)
     displaced = tuple(entry.name for entry in snapshot.nominated.get(node, ()) if entry.spec.priority < pod.priority)
     return Decision(None, message, nominated=node, victims=tuple(victim.key for victim in victims), displaced=displaced)
 
@@ -117,7 +117,7 @@ def _find_pdb_violations(cycle: Cycle, victims: list[Victim]) -> set[str]:
     """Return the keys of the victims that exceed a PodDisruptionBudget if all are evicted in order."""
     protected: set[str] = set()
     for namespace in {victim.pod.namespace for victim in victims}:
-        for budget in cycle.snapshot.cache.objects("PodDisruptionBudget", namespace).values():
+        for budget in cycle.snapshot.cache.get_objects("PodDisruptionBudget", namespace).values():
             # Unlike the Eviction API, kube-scheduler ignores empty selectors and pods without labels.
             selector, status = label_selector((budget.get("spec") or {}).get("selector")), budget.get("status") or {}
             if selector.matches_all:

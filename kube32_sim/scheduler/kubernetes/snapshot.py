@@ -56,7 +56,7 @@ class Topology(NamedTuple):
     domains: Numbers
     per_node: bool  # Every node is a domain of its own, as is usual for hostnames.
 
-    def totals(self, counts: Numbers) -> Numbers:
+    def sum_by_domain(self, counts: Numbers) -> Numbers:
         """Return the sum of `counts` over each node's domain, or 0 for a node without the label."""
         if self.per_node:
             return counts
@@ -97,7 +97,7 @@ class Snapshot:
     def update(self) -> None:
         """Update the snapshot with the nodes and pod assignments that have changed since the last call."""
         table = self.cache.table
-        changed = table.changed_since(self._position)
+        changed = table.list_changed_since(self._position)
         if self._layout != table.layout:
             self._node_arrays.clear()
         for name in {*self.nodes, *table.nodes} if changed is None else changed:
@@ -120,7 +120,7 @@ class Snapshot:
                 self._node_results.clear()
                 for (function, args), values in self._node_arrays.items():
                     values[self.rows[name]] = function(self.nodes[name], *args)
-            for key, entry in self.cache.bindings.pods_on(name).items():
+            for key, entry in self.cache.bindings.get_pods_on_node(name).items():
                 waiting = self.cache.waiting.get(key)
                 group = self.nominated if waiting and waiting.nominated == name else self.bound
                 group.setdefault(name, {})[entry] = cast(KubernetesPod, entry.spec)
@@ -140,7 +140,7 @@ class Snapshot:
         for term in pod.affinity + pod.preferred_pods:
             _adjust_count(self.scored_terms, term, sign)
 
-    def cached(self, compute: Callable[..., T], *args: Hashable) -> T:
+    def get_or_compute(self, compute: Callable[..., T], *args: Hashable) -> T:
         """Return `compute(snapshot, *args)`, which is cached until a node changes and must not depend on pods."""
         key = compute, args
         result: T | None = self._node_results.pop(key, None)
@@ -164,15 +164,15 @@ class Snapshot:
         _put_in_cache(self._node_arrays, (function, args), values)
         return values
 
-    def topology(self, key: str) -> Topology:
-        return self.cached(_build_topology, key)
+    def get_topology(self, key: str) -> Topology:
+        return self.get_or_compute(_build_topology, key)
 
     def sum_pods(self, function: Callable[..., int], *args: Hashable) -> Numbers:
         """Return the sum of `function(pod, *args)` over the bound pods of each node."""
         key = function, args
         sums, position = self._pod_sums.pop(key, (None, 0))
         if sums is None or position < self._log_start:
-            sums = self.zeros()
+            sums = self.create_zero_array()
             for pod, nodes in self._replicas.items():
                 if value := function(pod, *args):
                     for name, count in nodes.items():
@@ -200,10 +200,10 @@ class Snapshot:
         _put_in_cache(self._node_results, key, (values, self._log_start + len(self._log)))
         return values
 
-    def zeros(self) -> Numbers:
+    def create_zero_array(self) -> Numbers:
         return np.zeros(len(self.names), np.int64)
 
-    def all_nodes(self) -> Mask:
+    def select_all_nodes(self) -> Mask:
         return ~np.zeros(len(self.names), np.bool_)
 
 

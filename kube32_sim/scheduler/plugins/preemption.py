@@ -32,7 +32,7 @@ class PriorityPreemption:
     def _fits_after_termination(self, spec: PodSpec, node: Node) -> bool:
         cache = self._cache
         with cache.transaction():
-            for key, pod in list(cache.bindings.pods_on(node.name).items()):
+            for key, pod in list(cache.bindings.get_pods_on_node(node.name).items()):
                 if pod.spec.priority < spec.priority and key in cache.pods and cache.pods[key].terminating:
                     cache.forget(pod)
             return not self._framework.run_filters(spec, (node,))

@@ -23,12 +23,14 @@ class ScenarioFailedError(Exception):
         super().__init__(report.scenario.name)
         self.report = report
 
-    def lines(self) -> Iterator[str]:
+    def format_lines(self) -> Iterator[str]:
         """Yield the report: one line per executed step, followed by the failure details."""
         for outcome in self.report.outcomes:
             elapsed = f"+{format_duration(round(outcome.elapsed, 3))}"
-            yield escape_unprintable(f"{elapsed:>9}  {'FAILED' if outcome.problem else 'ok':<6}  {outcome.step.text}")
-            for line in outcome.problem.splitlines():
+            yield escape_unprintable(
+                f"{elapsed:>9}  {'FAILED' if outcome.failure_message else 'ok':<6}  {outcome.step.text}"
+            )
+            for line in outcome.failure_message.splitlines():
                 yield escape_unprintable(f"{' ' * 19}{line}")
 
 
@@ -53,12 +55,12 @@ class ScenarioItem(pytest.Item):
 
     def runtest(self) -> None:
         report = asyncio.run(run(self._scenario))
-        if report.failed:
+        if report.failed_steps:
             raise ScenarioFailedError(report)
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
         if isinstance(excinfo.value, ScenarioFailedError):
-            return "\n".join(excinfo.value.lines())
+            return "\n".join(excinfo.value.format_lines())
         return super().repr_failure(excinfo, style)
 
     def reportinfo(self) -> tuple[Any, int | None, str]:

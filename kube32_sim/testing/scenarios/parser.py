@@ -51,8 +51,8 @@ def read_scenarios(path: Path) -> list[Scenario]:
     scenarios, problems = [], []
     for number, document in enumerate(parse_documents(_read_file(path)), 1):
         try:
-            if document.problem:
-                raise ScenarioValidationError(document.problem)
+            if document.error_message:
+                raise ScenarioValidationError(document.error_message)
             scenarios.append(parse_scenario(document.value, path))
         except (ScenarioValidationError, OptionError) as error:
             problems.append(f"{path}, document {number}: {error}")
@@ -161,10 +161,10 @@ class _FieldReader:
         for name in value:
             if name not in allowed:
                 raise ScenarioValidationError(
-                    f"{self.path(str(name))}: {_format_unknown_field_message(str(name), allowed)}"
+                    f"{self.format_path(str(name))}: {_format_unknown_field_message(str(name), allowed)}"
                 )
 
-    def path(self, name: str) -> str:
+    def format_path(self, name: str) -> str:
         return f"{self.location}.{name}" if self.location else name
 
     def get_object(self, name: str) -> Mapping[str, Any]:
@@ -172,7 +172,7 @@ class _FieldReader:
         if value is None:
             return {}
         if not isinstance(value, dict):
-            raise ScenarioValidationError(f"{self.path(name)}: must be an object")
+            raise ScenarioValidationError(f"{self.format_path(name)}: must be an object")
         return value
 
     def get_string(self, name: str, *, required: bool = False) -> str:
@@ -180,7 +180,7 @@ class _FieldReader:
         if value is None and not required:
             return ""
         if not isinstance(value, str) or not value:
-            raise ScenarioValidationError(f"{self.path(name)}: must be a non-empty string")
+            raise ScenarioValidationError(f"{self.format_path(name)}: must be a non-empty string")
         return value
 
     def get_strings(self, name: str) -> list[str]:
@@ -188,14 +188,14 @@ class _FieldReader:
         value = self.value.get(name)
         items = value if isinstance(value, list) else [] if value is None else [value]
         if not all(isinstance(item, str) and item for item in items):
-            raise ScenarioValidationError(f"{self.path(name)}: must be a string or a list of strings")
+            raise ScenarioValidationError(f"{self.format_path(name)}: must be a string or a list of strings")
         return items
 
     def get_count(self, name: str) -> int | None:
         value = self.value.get(name)
         if value is None or (isinstance(value, int) and not isinstance(value, bool) and value >= 0):
             return value
-        raise ScenarioValidationError(f"{self.path(name)}: must be a non-negative integer")
+        raise ScenarioValidationError(f"{self.format_path(name)}: must be a non-negative integer")
 
 
 class _StepParser:
@@ -230,9 +230,9 @@ class _StepParser:
     def _parse_apply(self, fields: _FieldReader, namespace: str, name: str = "apply") -> Action:
         value = fields.value[name]
         items = value if isinstance(value, list) else [value]
-        manifests = [self._parse_manifest(item, f"{fields.path(name)}") for item in items]
+        manifests = [self._parse_manifest(item, f"{fields.format_path(name)}") for item in items]
         if not manifests:
-            raise ScenarioValidationError(f"{fields.path(name)}: must not be empty")
+            raise ScenarioValidationError(f"{fields.format_path(name)}: must not be empty")
         return steps.Apply(tuple(manifests), namespace, create=name == "create")
 
     def _parse_create(self, fields: _FieldReader, namespace: str) -> Action:
@@ -255,39 +255,39 @@ class _StepParser:
         return steps.Delete(tuple(_require_strings(fields, "delete")), namespace)
 
     def _parse_patch(self, fields: _FieldReader, namespace: str) -> Action:
-        inner = _FieldReader(fields.value["patch"], fields.path("patch"), ("object", "with", "subresource"))
+        inner = _FieldReader(fields.value["patch"], fields.format_path("patch"), ("object", "with", "subresource"))
         patch = inner.value.get("with")
         if not isinstance(patch, dict):
-            raise ScenarioValidationError(f"{inner.path('with')}: must be an object (a JSON merge patch)")
+            raise ScenarioValidationError(f"{inner.format_path('with')}: must be an object (a JSON merge patch)")
         return steps.Patch(inner.get_string("object", required=True), patch, inner.get_string("subresource"), namespace)
 
     def _parse_fail_step(self, fields: _FieldReader, namespace: str) -> Action:
-        inner = _FieldReader(fields.value["fail"], fields.path("fail"), ("node", "nodes", "fault"))
+        inner = _FieldReader(fields.value["fail"], fields.format_path("fail"), ("node", "nodes", "fault"))
         fault = inner.get_string("fault") or "stopped"
         if parse_fault(fault) is None:
             raise ScenarioValidationError(
-                f"{inner.path('fault')}: invalid fault {fault!r}; valid faults: {FAULT_SYNTAX}"
+                f"{inner.format_path('fault')}: invalid fault {fault!r}; valid faults: {FAULT_SYNTAX}"
             )
         nodes = inner.get_strings("node") + inner.get_strings("nodes")
         if not nodes:
-            raise ScenarioValidationError(f"{inner.path('node')}: a node name is required")
+            raise ScenarioValidationError(f"{inner.format_path('node')}: a node name is required")
         return steps.SetFault(tuple(nodes), fault)
 
     def _parse_heal(self, fields: _FieldReader, namespace: str) -> Action:
         return steps.SetFault(tuple(_require_strings(fields, "heal")), "")
 
     def _parse_advance(self, fields: _FieldReader, namespace: str) -> Action:
-        return steps.Advance(_parse_duration_field(fields.value["advance"], fields.path("advance")))
+        return steps.Advance(_parse_duration_field(fields.value["advance"], fields.format_path("advance")))
 
     def _parse_wait(self, fields: _FieldReader, namespace: str) -> Action:
-        inner = _FieldReader(fields.value["wait"], fields.path("wait"), ("object", "for", "labels", "timeout"))
+        inner = _FieldReader(fields.value["wait"], fields.format_path("wait"), ("object", "for", "labels", "timeout"))
         condition = inner.get_string("for", required=True)
         try:
             parse_condition(condition)
         except ValueError as error:
-            raise ScenarioValidationError(f"{inner.path('for')}: {error}") from None
+            raise ScenarioValidationError(f"{inner.format_path('for')}: {error}") from None
         timeout = inner.value.get("timeout")
-        seconds = None if timeout is None else _parse_duration_field(timeout, inner.path("timeout"))
+        seconds = None if timeout is None else _parse_duration_field(timeout, inner.format_path("timeout"))
         return steps.Wait(
             inner.get_string("object", required=True), condition, seconds, inner.get_string("labels"), namespace
         )
@@ -295,7 +295,7 @@ class _StepParser:
     def _parse_assert(self, fields: _FieldReader, namespace: str) -> Action:
         value = fields.value["assert"]
         items = value if isinstance(value, list) else [value]
-        location = fields.path("assert")
+        location = fields.format_path("assert")
         checks = [_parse_check(item, f"{location}[{number}]" if isinstance(value, list) else location)
                   for number, item in enumerate(items)]  # fmt: skip
         if not checks:
@@ -306,7 +306,7 @@ class _StepParser:
 def _require_strings(fields: _FieldReader, name: str) -> Iterator[str]:
     values = fields.get_strings(name)
     if not values:
-        raise ScenarioValidationError(f"{fields.path(name)}: must not be empty")
+        raise ScenarioValidationError(f"{fields.format_path(name)}: must not be empty")
     yield from values
 
 
@@ -330,10 +330,12 @@ def _parse_check(value: Any, location: str) -> Check:
     allowed = _CHECK_FIELDS[kind]
     for name in fields.value:
         if name != kind and name not in allowed:
-            raise ScenarioValidationError(f"{fields.path(name)}: cannot be combined with {kind}")
+            raise ScenarioValidationError(f"{fields.format_path(name)}: cannot be combined with {kind}")
     if kind == "object":
         if "has" not in fields.value:
-            raise ScenarioValidationError(f"{fields.path('has')}: required; list the fields that the object must have")
+            raise ScenarioValidationError(
+                f"{fields.format_path('has')}: required; list the fields that the object must have"
+            )
         return steps.ObjectCheck(fields.get_string("object", required=True), fields.value["has"])
     if kind == "absent":
         return steps.AbsenceCheck(fields.get_string("absent", required=True))

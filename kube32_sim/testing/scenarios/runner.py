@@ -16,11 +16,11 @@ from kube32_sim.testing.scenarios.steps import Scenario, Step, StepFailedError
 
 @dataclass(frozen=True, slots=True)
 class StepResult:
-    """The outcome of a step, `elapsed` virtual seconds into the scenario. `problem` is empty on success."""
+    """The outcome of a step, `elapsed` virtual seconds into the scenario. `failure_message` is empty on success."""
 
     step: Step
     elapsed: float
-    problem: str = ""
+    failure_message: str = ""
 
 
 @dataclass(slots=True)
@@ -32,11 +32,11 @@ class ScenarioReport:
     duration: float = 0.0
 
     @property
-    def failed(self) -> Sequence[StepResult]:
-        return [outcome for outcome in self.outcomes if outcome.problem]
+    def failed_steps(self) -> Sequence[StepResult]:
+        return [outcome for outcome in self.outcomes if outcome.failure_message]
 
     @property
-    def skipped(self) -> int:
+    def skipped_count(self) -> int:
         """The number of steps that did not run because an earlier one failed."""
         return len(self.scenario.steps) - len(self.outcomes)
 

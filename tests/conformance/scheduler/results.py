@@ -78,10 +78,14 @@ def simulate(framework: Framework, pod: JsonObject) -> JsonObject:
         if decision.nominated:
             result |= {"outcome": "preempts", "top": [decision.nominated], "victims": sorted(decision.victims)}
         return result
-    result = {"outcome": "scheduled", "feasible": feasible, "top": framework.nodes_with_score(spec, decision.score)}
+    result = {
+        "outcome": "scheduled",
+        "feasible": feasible,
+        "top": framework.list_nodes_with_score(spec, decision.score),
+    }
     assert decision.node == result["top"][0]
     if len(feasible) > 1:
-        plugins = framework.plugin_scores(spec)
+        plugins = framework.compute_plugin_scores(spec)
         result["totals"] = [totals[name] for name in feasible]
         result["plugins"] = {plugin: [scores[name] for name in feasible] for plugin, scores in plugins.items()}
     return result

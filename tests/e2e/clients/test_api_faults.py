@@ -153,7 +153,7 @@ async def test_kopf_operator_handles_all_objects_despite_faults() -> None:
         await operator
         assert handled == names
         hit_counts = {
-            counts["name"]: counts["hit"] for counts in next(iter(cluster.faults.objects()))["status"]["rules"]
+            counts["name"]: counts["hit"] for counts in next(iter(cluster.faults.list_objects()))["status"]["rules"]
         }
         assert all(hit_counts[name] for name in ("cut", "busy", "lost")), hit_counts
         cluster.store.check()

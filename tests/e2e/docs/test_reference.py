@@ -48,7 +48,7 @@ def test_board_tables_are_up_to_date() -> None:
     for name, board in load_board_types().items():
         assert board.chip is not None
         assert board.memory % KIB == 0
-        capacity, allocatable = format_amounts(board.capacity()), format_amounts(board.allocatable())
+        capacity, allocatable = format_amounts(board.compute_capacity()), format_amounts(board.compute_allocatable())
         amounts = [capacity["cpu"], capacity["memory"], allocatable["memory"], capacity.get(SD, "0")]
         resources.append([f"`{name}`", *amounts, *(capacity.get(f"esp32.io/{key}", "0") for key in peripherals)])
         chip = board.chip
@@ -63,7 +63,7 @@ def test_board_tables_are_up_to_date() -> None:
 
 def test_linux_node_table_is_up_to_date() -> None:
     (machine,) = load_machine_types().values()
-    capacity, allocatable = format_amounts(machine.capacity()), format_amounts(machine.allocatable())
+    capacity, allocatable = format_amounts(machine.compute_capacity()), format_amounts(machine.compute_allocatable())
     rows = [[f"`{name}`", amount, allocatable[name]] for name, amount in capacity.items()]
     NODES_PAGE.check_table(["Resource", "Capacity", "Allocatable"], rows)
 

@@ -83,13 +83,13 @@ async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monke
     monkeypatch.setattr(interfaces, "local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
     monkeypatch.setattr(interfaces, "local_hostname", lambda: "bench")
     chains: list[bytes] = []
-    original = tls.self_signed_context
+    original = tls.create_self_signed_context
 
     def recording_context(hosts: Any, now: float, authority: Any = None) -> Any:
         chains.append(issue_chain(hosts, now, authority))
         return original(hosts, now, authority)
 
-    monkeypatch.setattr(tls, "self_signed_context", recording_context)
+    monkeypatch.setattr(tls, "create_self_signed_context", recording_context)
     options = ServeOptions(host="0.0.0.0", port=0, nodes=0, controllers="none", tls_self_signed=True)
     async with Cluster(options) as cluster:
         assert cluster.url == f"https://0.0.0.0:{cluster.port}"

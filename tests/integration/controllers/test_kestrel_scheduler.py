@@ -213,7 +213,7 @@ async def test_dry_run_does_not_preempt(harness: SchedulerHarness) -> None:
     body = {"metadata": {"name": "urgent"}, "spec": {"containers": containers, "priorityClassName": "high"}}
     registry = harness.cluster.registry
     request = WriteRequest(registry.table.by_group_resource(("", "pods")), "default", dry_run=True)
-    created = (await registry.create(request, body)).object()
+    created = (await registry.create(request, body)).get_object()
     assert created["status"]["nominatedNodeName"] == "n1"
     await harness.cluster.advance("2s")
     assert await harness.terminating() == []

@@ -93,7 +93,7 @@ def test_unschedulable_condition_is_written_only_when_changed():
     assert obj["status"]["conditions"][0]["message"] == "old"
     obj["status"]["conditions"] = [build_unschedulable_condition("old", "2026-01-01T00:00:00Z", 1)]
     assert build_unschedulable_actions(obj, "old", NOW) == (
-        Emit(event.about, "Warning", "FailedScheduling", "old", "default-scheduler"),
+        Emit(event.involved_object, "Warning", "FailedScheduling", "old", "default-scheduler"),
     )
 
 
@@ -103,7 +103,7 @@ def test_binding_uses_binding_subresource():
     assert (bind.resource, bind.namespace, bind.name, bind.subresource) == (PODS, "default", "p", "binding")
     assert bind.obj["target"] == {"apiVersion": "v1", "kind": "Node", "name": "a"}
     assert bind.obj["metadata"]["uid"] == "uid-p"
-    assert bind.succeeded.message == "Successfully assigned default/p to a"
+    assert bind.success_event.message == "Successfully assigned default/p to a"
 
 
 def test_binding_of_an_evicted_pod_clears_reason_and_message_first():

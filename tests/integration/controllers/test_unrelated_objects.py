@@ -38,7 +38,7 @@ async def test_reconcile_decodes_only_the_pods_and_nodes_it_needs(monkeypatch, c
         controller, lister = create_controller(), StoreLister(sim.cluster.store)
         for resource in controller.watches:
             for obj in lister.list(resource):
-                list(controller.keys(resource, obj, lister))
+                list(controller.map_to_keys(resource, obj, lister))
 
         decoded, decode = [], StoredObject.object
         monkeypatch.setattr(StoredObject, "object", lambda stored: decoded.append(stored) or decode(stored))

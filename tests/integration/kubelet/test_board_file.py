@@ -10,7 +10,7 @@ from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.cli.main import run
 from kube32_sim.client import NODES, PODS
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
-from kube32_sim.kubelet.node_types import load_node_types, node_type_of
+from kube32_sim.kubelet.node_types import detect_node_type, load_node_types
 from kube32_sim.options import OptionError
 from tests.support.objects import node, pod, with_kind
 from tests.support.restart import RestartableCluster
@@ -86,7 +86,7 @@ async def test_node_stores_its_definition_until_its_type_changes(tmp_path: Path)
 @pytest.mark.parametrize("definition", ["{", "[]", '{"memory": null}'])
 def test_invalid_board_definition_annotation_yields_no_node_type(definition: str) -> None:
     metadata = {"labels": {"kube32.io/board": NAME}, "annotations": {BOARD_DEFINITION: definition}}
-    assert node_type_of(node("a", metadata=metadata)) is None
+    assert detect_node_type(node("a", metadata=metadata)) is None
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.admission import Grant, Rejection, create_ledger
+from kube32_sim.kubelet.admission import Rejection, ResourceGrant, create_ledger
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.node_object import build_node
 from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
@@ -59,7 +59,7 @@ async def memory_left(cluster: Cluster, node: str = "linux-0") -> int:
 
 
 def test_linux_node_has_no_board_resources_or_labels() -> None:
-    node = build_node("linux-0", MACHINE, MACHINE.allocatable(), 0.0)
+    node = build_node("linux-0", MACHINE, MACHINE.compute_allocatable(), 0.0)
     amounts = {"cpu": "4", "memory": "16Gi", "ephemeral-storage": "100Gi", "pods": "110"}
     assert node["status"]["capacity"] == amounts
     assert node["status"]["allocatable"] == amounts | {"memory": "15Gi"}
@@ -76,7 +76,7 @@ async def test_kubelet_holds_a_running_pod_only_as_the_stored_bytes() -> None:
         (stored,) = cluster.store.list(("", "pods"))
         (cached,) = (holder for holder in gc.get_referrers(stored.raw) if isinstance(holder, CachedPod))
         assert cached._decoded is None
-        assert cached.object()["status"]["phase"] == "Running"
+        assert cached.get_object()["status"]["phase"] == "Running"
 
 
 def test_node_info_reports_simulated_linux() -> None:
@@ -126,8 +126,8 @@ def test_linux_node_rejects_board_resources(resource: str) -> None:
 
 
 def test_allocatable_does_not_depend_on_running_pods() -> None:
-    allocatable = create_ledger(MACHINE).allocatable([Grant({"memory": 100 * MI, "cpu": 2})])
-    assert allocatable == MACHINE.allocatable()
+    allocatable = create_ledger(MACHINE).compute_allocatable([ResourceGrant({"memory": 100 * MI, "cpu": 2})])
+    assert allocatable == MACHINE.compute_allocatable()
 
 
 async def test_linux_workload_runs_only_on_linux_node() -> None:
@@ -137,7 +137,7 @@ async def test_linux_workload_runs_only_on_linux_node() -> None:
         await cluster.advance("30s")
         assert await pod_placements(cluster) == [("linux-0", "Running")] * 3
         assert (await cluster.client.get(DEPLOYMENTS, "default", "web"))["status"]["readyReplicas"] == 3
-        assert await memory_left(cluster) == MACHINE.allocatable()["memory"] - 300 * MI
+        assert await memory_left(cluster) == MACHINE.compute_allocatable()["memory"] - 300 * MI
         assert await memory_left(cluster, "esp32-s3-0") == before
 
 
@@ -166,7 +166,7 @@ async def test_pod_without_memory_request_counts_16_kib() -> None:
         await cluster.client.create(PODS, "default", pod("p", pod_spec()))
         await cluster.advance("5s")
         assert await pod_placements(cluster) == [("linux-0", "Running")]
-        assert await memory_left(cluster) == MACHINE.allocatable()["memory"] - 16 * 1024
+        assert await memory_left(cluster) == MACHINE.compute_allocatable()["memory"] - 16 * 1024
 
 
 async def test_small_pods_prefer_linux_nodes() -> None:
@@ -188,13 +188,13 @@ async def test_linux_node_rejection_is_reported_in_pod_status() -> None:
 
 def machine(memory: int) -> JsonObject:
     """Build an ordinary node with this much allocatable memory."""
-    node = build_node("linux-0", MACHINE, MACHINE.allocatable() | {"memory": memory}, 0.0)
+    node = build_node("linux-0", MACHINE, MACHINE.compute_allocatable() | {"memory": memory}, 0.0)
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
 
 def board(name: str = "esp32-node-01") -> JsonObject:
     node_type = load_board_types()["esp32-s3"]
-    node = build_node(name, node_type, node_type.allocatable(), 0.0)
+    node = build_node(name, node_type, node_type.compute_allocatable(), 0.0)
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
 

@@ -67,6 +67,6 @@ async def test_changed_label_affects_only_new_pods(tmp_path: Path) -> None:
 
 def test_status_patch_removes_board_resources() -> None:
     board, linux = get_builtin_node_types()["esp32-s3-psram8"], get_builtin_node_types()["linux"]
-    node = build_node("n", board, board.allocatable(), 0)
-    patch = build_full_status_patch(node, linux, linux.allocatable(), 0)["capacity"]
+    node = build_node("n", board, board.compute_allocatable(), 0)
+    patch = build_full_status_patch(node, linux, linux.compute_allocatable(), 0)["capacity"]
     assert {name for name in patch if patch[name] is None} == node["status"]["capacity"].keys() - {"cpu", "memory"}

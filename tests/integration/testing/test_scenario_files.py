@@ -43,8 +43,8 @@ async def run_steps(folder: Path, *steps: Any, **extra: Any) -> ScenarioReport:
 async def last_failure(folder: Path, *steps: Any, **extra: Any) -> str:
     """Run the steps and return the last one's failure message, asserting that the others pass."""
     report = await run_steps(folder, *steps, **extra)
-    assert not any(outcome.problem for outcome in report.outcomes[:-1])
-    return report.outcomes[-1].problem
+    assert not any(outcome.failure_message for outcome in report.outcomes[:-1])
+    return report.outcomes[-1].failure_message
 
 
 async def test_scenario_with_every_action_passes(tmp_path: Path) -> None:
@@ -83,8 +83,8 @@ async def test_scenario_with_every_action_passes(tmp_path: Path) -> None:
         {"advance": "1m"},
         {"assert": [{"absent": "pod/web"}, {"pods": "*", "count": 0}]},
     )
-    assert [(outcome.step.location, outcome.problem) for outcome in report.failed] == []
-    assert report.skipped == 0
+    assert [(outcome.step.location, outcome.failure_message) for outcome in report.failed_steps] == []
+    assert report.skipped_count == 0
     assert report.outcomes[-1].elapsed == pytest.approx(150)
 
 
@@ -92,22 +92,22 @@ async def test_unquoted_on_key_is_accepted(tmp_path: Path) -> None:
     path = write_scenario(tmp_path, {"create": POD}, {"assert": {"pods": "app=web", "notOn": "esp32-node-01"}})
     path.write_text(path.read_text(encoding="utf-8").replace("notOn:", "on:"), encoding="utf-8")
     (scenario,) = read_scenarios(path)
-    assert not (await run(scenario)).failed
+    assert not (await run(scenario)).failed_steps
 
 
 async def test_scenario_is_deterministic(tmp_path: Path) -> None:
     (scenario,) = read_scenarios(EXAMPLES / "lost-board.scenario.yaml")
     first, second = await run(scenario), await run(scenario)
-    assert [(outcome.elapsed, outcome.problem) for outcome in first.outcomes] == [
-        (outcome.elapsed, outcome.problem) for outcome in second.outcomes
+    assert [(outcome.elapsed, outcome.failure_message) for outcome in first.outcomes] == [
+        (outcome.elapsed, outcome.failure_message) for outcome in second.outcomes
     ]
-    assert not first.failed
+    assert not first.failed_steps
 
 
 @pytest.mark.parametrize("path", sorted(EXAMPLES.glob("*.yaml")), ids=lambda path: path.name)
 async def test_example_scenarios_pass(path: Path) -> None:
     for scenario in read_scenarios(path):
-        assert not (await run(scenario)).failed
+        assert not (await run(scenario)).failed_steps
 
 
 @pytest.mark.parametrize(
@@ -156,7 +156,7 @@ async def test_failed_action_reports_error(step: dict[str, Any], message: str, t
 
 async def test_steps_after_failure_are_skipped(tmp_path: Path) -> None:
     report = await run_steps(tmp_path, {"delete": "pod/none"}, {"create": POD}, {"advance": "1m"})
-    assert (len(report.outcomes), report.skipped) == (1, 2)
+    assert (len(report.outcomes), report.skipped_count) == (1, 2)
 
 
 async def test_step_time_in_the_past_fails(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.cli.arguments import build_parser
-from kube32_sim.cluster.controller_manager import node_timeouts
+from kube32_sim.cluster.controller_manager import build_node_timeouts
 from kube32_sim.cluster.wiring import get_placement_options
 from kube32_sim.features.replay.files import Recording
 from kube32_sim.features.replay.player import build_replay_options
@@ -31,7 +31,7 @@ def test_lease_interval_and_duration_default_to_each_other_and_are_recorded(inte
     options = ServeOptions(lease_interval=interval, node_lease_duration_seconds=duration)
     assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == expected
     replayed = build_replay_options(Recording(options=get_placement_options(options)))
-    assert (replayed.heartbeat, node_timeouts(replayed)) == (options.heartbeat, node_timeouts(options))
+    assert (replayed.heartbeat, build_node_timeouts(replayed)) == (options.heartbeat, build_node_timeouts(options))
 
 
 @pytest.mark.parametrize("interval", [0, 1e12])
@@ -46,4 +46,4 @@ def test_older_recording_keeps_its_timing(recorded: dict[str, str], unknown: int
         Recording(options={"eviction_timeout": "7.0", "node_lease_duration_seconds": "15", **recorded})
     )
     assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == (5, unknown)
-    assert node_timeouts(options).eviction == 7
+    assert build_node_timeouts(options).eviction == 7

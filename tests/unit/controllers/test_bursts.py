@@ -136,8 +136,8 @@ def test_index_set_behaves_like_builtin_set(left, right):
     assert left_set | right_set == to_index_set(left | right)
     assert left_set & right_set == to_index_set(left & right)
     assert len(left_set) == len(left)
-    assert left_set.below(4) == to_index_set(index for index in left if index < 4)
-    assert list(left_set.missing(7)) == [index for index in range(7) if index not in left]
+    assert left_set.select_below(4) == to_index_set(index for index in left if index < 4)
+    assert list(left_set.iter_missing(7)) == [index for index in range(7) if index not in left]
     assert {index for index in range(9) if index in left_set} == left
     assert None not in left_set
 

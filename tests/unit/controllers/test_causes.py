@@ -6,7 +6,11 @@ from kube32_controllers.job.controller import reconcile_job
 from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
 from kube32_controllers.node_lifecycle.controller import NodeObservation, reconcile_node
 from kube32_controllers.node_lifecycle.taint_eviction import build_eviction_actions
-from kube32_controllers.pod_garbage_collector import gc_orphaned, gc_terminated, gc_unscheduled_terminating
+from kube32_controllers.pod_garbage_collector import (
+    plan_orphaned_pod_cleanup,
+    plan_terminated_pod_cleanup,
+    plan_unscheduled_pod_cleanup,
+)
 from kube32_controllers.scheduler import build_bind_actions, build_unschedulable_actions
 
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
@@ -124,12 +128,12 @@ def test_eviction_cause_references_node():
 
 def test_pod_gc_deletions_have_specific_causes():
     bound = lone_pod("p", node_name="n")
-    (cause,) = causes(gc_orphaned([bound], NOW - 50, NOW), Delete)
+    (cause,) = causes(plan_orphaned_pod_cleanup([bound], NOW - 50, NOW), Delete)
     assert (cause.reason, cause.trigger.name) == ("NodeGone", "n")
     terminating = lone_pod("q")
     terminating["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
-    assert reasons(gc_unscheduled_terminating(terminating), Delete) == ["NeverBound"]
-    assert reasons(gc_terminated([lone_pod("r", phase="Failed")], 0), Delete) == ["TooManyEnded"]
+    assert reasons(plan_unscheduled_pod_cleanup(terminating), Delete) == ["NeverBound"]
+    assert reasons(plan_terminated_pod_cleanup([lone_pod("r", phase="Failed")], 0), Delete) == ["TooManyEnded"]
 
 
 def test_namespace_cleanup_cause_references_namespace():

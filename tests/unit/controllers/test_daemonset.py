@@ -54,7 +54,7 @@ def test_each_node_gets_one_pod_with_node_affinity():
         ),
     ]
     assert "nodeSelector" not in pod["spec"]
-    assert actions_of(result, Create)[0].succeeded.message == "Created pod: {name}"
+    assert actions_of(result, Create)[0].success_event.message == "Created pod: {name}"
 
 
 def test_default_tolerations_replace_time_limited_ones():
@@ -232,12 +232,12 @@ def test_only_node_creation_deletion_and_relabeling_enqueue_daemonsets():
     daemonset, node = make_daemonset(), make_node("a")
     objects = {DAEMONSETS: [daemonset], NODES: [node]}
     lister, controller = FakeLister(objects), DaemonSetController()
-    assert list(controller.keys(NODES, node, lister)) == ["default/web"]
-    assert list(controller.keys(NODES, node, lister)) == []
+    assert list(controller.map_to_keys(NODES, node, lister)) == ["default/web"]
+    assert list(controller.map_to_keys(NODES, node, lister)) == []
     objects[NODES] = [make_node("a", labels={"board": "s3"})]
-    assert list(controller.keys(NODES, objects[NODES][0], lister)) == ["default/web"]
+    assert list(controller.map_to_keys(NODES, objects[NODES][0], lister)) == ["default/web"]
     removed = objects.pop(NODES)[0]
-    assert list(controller.keys(NODES, removed, lister)) == ["default/web"]
+    assert list(controller.map_to_keys(NODES, removed, lister)) == ["default/web"]
 
 
 @pytest.mark.parametrize(

@@ -205,10 +205,10 @@ def test_changes_enqueue_only_matching_budgets():
     other["spec"] = {"selector": {"matchLabels": {"app": "other"}}}
     lister = FakeLister({BUDGETS: [budget(), other]})
     controller = DisruptionController(build_builtin_table())
-    assert controller.keys(PODS, pods(1)[0], lister) == ["default/web"]
-    assert controller.keys(DEPLOYMENTS, make_deployment(1), lister) == ["default/web"]
-    assert controller.keys(BUDGETS, other, lister) == ("default/other",)
-    assert controller.keys(PODS, pods(1)[0], FakeLister({})) == ()
+    assert controller.map_to_keys(PODS, pods(1)[0], lister) == ["default/web"]
+    assert controller.map_to_keys(DEPLOYMENTS, make_deployment(1), lister) == ["default/web"]
+    assert controller.map_to_keys(BUDGETS, other, lister) == ("default/other",)
+    assert controller.map_to_keys(PODS, pods(1)[0], FakeLister({})) == ()
 
 
 def create_evictor(cluster):

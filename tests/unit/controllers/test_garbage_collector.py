@@ -24,7 +24,7 @@ class CollectorHarness:
         self.store = MemoryStore(self.table, VirtualClock())
         self.collector = GarbageCollector(self.store, self.table, computed=[("discovery.k8s.io", "endpointslices")])
         self.keys = []
-        self.store.subscribe(lambda event: self.keys.extend(self.collector.keys_for_event(event)))
+        self.store.subscribe(lambda event: self.keys.extend(self.collector.map_event_to_keys(event)))
 
     async def add(self, name, *owners, group_resource=CONFIG, namespace="default", **metadata):
         namespace = "" if group_resource == NODES else namespace

@@ -23,7 +23,7 @@ def test_new_job_creates_pod_and_sets_start_time():
     assert create.obj["metadata"]["generateName"] == "sum-"
     assert create.obj["metadata"]["finalizers"] == [TRACKING_FINALIZER]
     assert create.obj["metadata"]["ownerReferences"][0]["kind"] == "Job"
-    assert create.succeeded.reason == "SuccessfulCreate"
+    assert create.success_event.reason == "SuccessfulCreate"
     assert job["status"] == {
         "startTime": format_rfc3339(NOW),
         "ready": 0,
@@ -264,8 +264,8 @@ def test_pods_of_deleted_job_are_released_and_deleted():
     job = make_job()
     pod = job_pod(job)
     lister, controller = FakeLister({PODS: [pod]}), JobController()
-    (key,) = controller.keys(PODS, pod, lister)
-    assert list(controller.keys(JOBS, job, lister)) == [key]
+    (key,) = controller.map_to_keys(PODS, pod, lister)
+    assert list(controller.map_to_keys(JOBS, job, lister)) == [key]
     release, deletion = controller.reconcile(key, lister, NOW).actions
     assert release.patch["metadata"]["finalizers"] is None
     assert deletion.name == pod["metadata"]["name"]
@@ -275,6 +275,6 @@ def test_orphaned_pod_loses_tracking_finalizer():
     pod = job_pod(make_job())
     del pod["metadata"]["ownerReferences"]
     lister, controller = FakeLister({PODS: [pod]}), JobController()
-    (key,) = controller.keys(PODS, pod, lister)
+    (key,) = controller.map_to_keys(PODS, pod, lister)
     (release,) = controller.reconcile(key, lister, NOW).actions
     assert release.patch["metadata"]["finalizers"] is None

@@ -94,7 +94,7 @@ def test_every_active_namespace_gets_a_default_service_account():
     active, terminating = make_namespace(deleting=False), make_namespace()
     controller = ServiceAccountController()
     lister = FakeLister({NAMESPACES: [active]})
-    assert list(controller.keys(NAMESPACES, active, lister)) == ["a"]
+    assert list(controller.map_to_keys(NAMESPACES, active, lister)) == ["a"]
     (create,) = controller.reconcile("a", lister, NOW).actions
     assert isinstance(create, Create)
     assert create.obj["metadata"] == {"name": "default", "namespace": "a"}
@@ -105,8 +105,8 @@ def test_every_active_namespace_gets_a_default_service_account():
 
 def test_only_default_service_account_triggers_reconcile():
     controller, lister = ServiceAccountController(), FakeLister({})
-    assert list(controller.keys(SERVICE_ACCOUNTS, item("default"), lister)) == ["a"]
-    assert list(controller.keys(SERVICE_ACCOUNTS, item("other"), lister)) == []
+    assert list(controller.map_to_keys(SERVICE_ACCOUNTS, item("default"), lister)) == ["a"]
+    assert list(controller.map_to_keys(SERVICE_ACCOUNTS, item("other"), lister)) == []
     assert PODS not in controller.watches
 
 

@@ -297,7 +297,7 @@ def test_pods_on_unreachable_node_are_marked_not_ready():
     result = monitor_node(NodeObservation(node("n"), NOW, None, pods), NOW)
     assert readiness_updates(result) == [("p", "False", format_rfc3339(NOW))]
     assert event_reasons(result) == ["NodeNotReady", "NodeNotReady"]
-    assert result.actions[-1].about["kind"] == "Pod"
+    assert result.actions[-1].involved_object["kind"] == "Pod"
     assert (result.actions[-1].type, result.actions[-1].message) == ("Warning", "Node is not ready")
 
 

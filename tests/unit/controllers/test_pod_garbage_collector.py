@@ -1,7 +1,7 @@
 """Tests for collecting orphaned, unscheduled terminating and excess finished pods."""
 
 import pytest
-from kube32_controllers.pod_garbage_collector import PodGarbageCollector, gc_unscheduled_terminating
+from kube32_controllers.pod_garbage_collector import PodGarbageCollector, plan_unscheduled_pod_cleanup
 
 from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
@@ -16,7 +16,7 @@ def pod(**options):
 def test_orphaned_pods_are_failed_and_deleted_after_40_seconds():
     bound = pod(ready=True, nodeName="gone")
     lister, collector = FakeLister({PODS: [bound]}), PodGarbageCollector()
-    (key,) = collector.keys(PODS, bound, lister)
+    (key,) = collector.map_to_keys(PODS, bound, lister)
     result = collector.reconcile(key, lister, NOW)
     assert (result.actions, result.requeue_at) == ((), NOW + 40)
     fail, delete = collector.reconcile(key, lister, NOW + 40).actions
@@ -33,7 +33,7 @@ def test_recreated_node_resets_quarantine():
     bound, node = pod(ready=True, nodeName="a"), make_node("a")
     objects = {PODS: [bound]}
     lister, collector = FakeLister(objects), PodGarbageCollector()
-    (key,) = collector.keys(NODES, node, lister)
+    (key,) = collector.map_to_keys(NODES, node, lister)
     collector.reconcile(key, lister, NOW)
     objects[NODES] = [node]
     assert collector.reconcile(key, lister, NOW + 39).actions == ()
@@ -70,9 +70,9 @@ def test_missing_node_is_forgotten_after_its_last_pod():
     lister, collector = FakeLister(objects), PodGarbageCollector()
     collector.reconcile("node/gone", lister, NOW)
     done = objects[PODS].pop()
-    assert list(collector.keys(PODS, done, lister)) == ["node/gone"]
+    assert list(collector.map_to_keys(PODS, done, lister)) == ["node/gone"]
     collector.reconcile("node/gone", lister, NOW + 40)
-    assert list(collector.keys(PODS, done, lister)) == []
+    assert list(collector.map_to_keys(PODS, done, lister)) == []
     objects[PODS].append(pod(ready=True, nodeName="gone"))
     assert collector.reconcile("node/gone", lister, NOW + 100).requeue_at == NOW + 140
 
@@ -86,11 +86,11 @@ def test_clock_set_back_does_not_extend_quarantine():
 def test_a_terminating_pod_without_a_node_is_removed():
     terminating = pod(deleting=True)
     lister, collector = FakeLister({PODS: [terminating]}), PodGarbageCollector()
-    (key,) = collector.keys(PODS, terminating, lister)
+    (key,) = collector.map_to_keys(PODS, terminating, lister)
     (delete,) = collector.reconcile(key, lister, NOW).actions
     assert delete.grace_period_seconds == 0
-    assert gc_unscheduled_terminating(pod()).actions == ()
-    assert gc_unscheduled_terminating(pod(deleting=True, nodeName="a")).actions == ()
+    assert plan_unscheduled_pod_cleanup(pod()).actions == ()
+    assert plan_unscheduled_pod_cleanup(pod(deleting=True, nodeName="a")).actions == ()
 
 
 def test_evicted_then_oldest_finished_pods_above_threshold_are_deleted():
@@ -99,7 +99,7 @@ def test_evicted_then_oldest_finished_pods_above_threshold_are_deleted():
     pods[-1]["status"]["reason"] = "Evicted"
     lister, collector = FakeLister({PODS: pods}), PodGarbageCollector(terminated_threshold=2)
     for item in pods:
-        list(collector.keys(PODS, item, lister))
+        list(collector.map_to_keys(PODS, item, lister))
     actions = collector.reconcile("finished", lister, NOW).actions
     assert [action.name for action in actions] == ["evicted", "age-40", "age-30"]
 
@@ -108,11 +108,11 @@ def test_finished_pod_collection_is_enqueued_only_above_threshold():
     pods = [pod(phase="Succeeded", nodeName="a") for _ in range(3)]
     objects = {PODS: pods, NODES: [make_node("a")]}
     lister, collector = FakeLister(objects), PodGarbageCollector(terminated_threshold=2)
-    keys = [list(collector.keys(PODS, item, lister)) for item in pods]
+    keys = [list(collector.map_to_keys(PODS, item, lister)) for item in pods]
     assert keys == [[], [], ["finished"]]
     deleted = objects[PODS].pop()
-    assert list(collector.keys(PODS, deleted, lister)) == []
-    assert list(collector.keys(PODS, pods[0], lister)) == []
+    assert list(collector.map_to_keys(PODS, deleted, lister)) == []
+    assert list(collector.map_to_keys(PODS, pods[0], lister)) == []
 
 
 def bound_pod(name, node, **metadata):

@@ -94,7 +94,7 @@ def test_only_usage_changes_enqueue_quota():
         return SimpleNamespace(group_resource=group_resource, namespace=namespace, name=name, object=lambda: obj)
 
     def keys(kind, now, before=None):
-        return list(controller.keys_for_event(SimpleNamespace(type=kind, stored=now, previous=before)))
+        return list(controller.map_event_to_keys(SimpleNamespace(type=kind, stored=now, previous=before)))
 
     assert keys("ADDED", stored(pod())) == []
     assert keys("ADDED", stored(quota(), group_resource=("", "resourcequotas"))) == ["ns/q"]

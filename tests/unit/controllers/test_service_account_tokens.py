@@ -69,8 +69,8 @@ def test_token_secret_is_deleted_without_matching_account() -> None:
 def test_account_event_enqueues_its_token_secrets() -> None:
     lister = FakeLister({SECRETS: [secret(), {"metadata": {"name": "other", "namespace": "ns"}, "type": "Opaque"}]})
     controller = ServiceAccountTokenController()
-    assert list(controller.keys(SERVICE_ACCOUNTS, ACCOUNT, lister)) == ["ns/s"]
-    assert list(controller.keys(SECRETS, secret(), lister)) == ["ns/s"]
+    assert list(controller.map_to_keys(SERVICE_ACCOUNTS, ACCOUNT, lister)) == ["ns/s"]
+    assert list(controller.map_to_keys(SECRETS, secret(), lister)) == ["ns/s"]
     assert controller.reconcile("ns/s", lister, NOW).actions == (Delete(SECRETS, "ns", "s", "s1"),)
 
 

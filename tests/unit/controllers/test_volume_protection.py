@@ -39,7 +39,7 @@ def release_actions(resource, obj, namespace=""):
 def test_unused_claim_is_released():
     lister = FakeLister({CLAIMS: [claim()]})
     controller = VolumeProtectionController()
-    assert list(controller.keys(CLAIMS, claim(), lister)) == ["claim/default/disk"]
+    assert list(controller.map_to_keys(CLAIMS, claim(), lister)) == ["claim/default/disk"]
     assert controller.reconcile("claim/default/disk", lister, NOW).actions == release_actions(
         CLAIMS, claim(), "default"
     )
@@ -57,22 +57,22 @@ def test_unused_claim_is_released():
 def test_claim_is_protected_only_by_scheduled_pod_that_mounts_it(volumes, node, is_released):
     lister = FakeLister({CLAIMS: [claim()], PODS: [pod(volumes, node)]})
     controller = VolumeProtectionController()
-    list(controller.keys(PODS, pod(volumes, node), lister))
+    list(controller.map_to_keys(PODS, pod(volumes, node), lister))
     assert bool(controller.reconcile("claim/default/disk", lister, NOW).actions) is is_released
 
 
 def test_late_event_for_replaced_pod_does_not_release_its_claim():
     lister, controller = FakeLister({CLAIMS: [claim()], PODS: [pod(MOUNTED)]}), VolumeProtectionController()
     for observed in (pod(MOUNTED), pod([]), pod(MOUNTED, node="")):
-        list(controller.keys(PODS, observed, lister))
+        list(controller.map_to_keys(PODS, observed, lister))
         assert controller.reconcile("claim/default/disk", lister, NOW).actions == ()
 
 
 def test_pod_deletion_enqueues_its_claims():
     controller = VolumeProtectionController()
-    assert list(controller.keys(PODS, pod(MOUNTED), FakeLister({PODS: [pod(MOUNTED)]}))) == []
+    assert list(controller.map_to_keys(PODS, pod(MOUNTED), FakeLister({PODS: [pod(MOUNTED)]}))) == []
     ephemeral = [{"name": "cache", "ephemeral": {}}]
-    assert list(controller.keys(PODS, pod(MOUNTED + ephemeral), FakeLister({}))) == [
+    assert list(controller.map_to_keys(PODS, pod(MOUNTED + ephemeral), FakeLister({}))) == [
         "claim/default/disk",
         "claim/default/web-cache",
     ]
@@ -95,7 +95,7 @@ def test_attributes_class_keeps_finalizer_while_referenced():
     attributes_class = protected("fast", "kubernetes.io/vac-protection")
     user = claim(deleting=False, volumeAttributesClassName="fast")
     controller = VolumeProtectionController()
-    assert list(controller.keys(CLAIMS, user, FakeLister({}))) == ["claim/default/disk", "class/fast"]
+    assert list(controller.map_to_keys(CLAIMS, user, FakeLister({}))) == ["claim/default/disk", "class/fast"]
     assert (
         controller.reconcile("class/fast", FakeLister({CLASSES: [attributes_class], CLAIMS: [user]}), NOW).actions == ()
     )

@@ -34,17 +34,17 @@ def assert_consistent(cluster):
     used = {name: [0, 0] for name in cluster.table.nodes}
     for pod in cluster.pods.values():
         if pod.node is None:
-            assert pod in cluster.pending()
+            assert pod in cluster.list_pending()
             continue
-        assert cluster.pods_on(pod.node.name)[pod.name] is pod
+        assert cluster.get_pods_on_node(pod.node.name)[pod.name] is pod
         for index, amount in enumerate(pod.spec.request.amounts):
             used[pod.node.name][index] += amount
     for name, node in cluster.table.nodes.items():
         assert node.free == tuple(have - taken for have, taken in zip(node.capacity, used[name], strict=True))
-        bound_pods = cluster.pods_on(name).values()
+        bound_pods = cluster.get_pods_on_node(name).values()
         assert sorted(
             bound_pods, key=lambda pod: (pod.spec.priority, -pod.seq)
-        ) == cluster._bindings.pods_in_victim_order(name)
+        ) == cluster._bindings.list_pods_in_victim_order(name)
     hosts = {}
     for pod in cluster.pods.values():
         if pod.node is not None:
@@ -239,6 +239,6 @@ def test_medium_replay_with_preemption_does_not_use_numpy(monkeypatch):
 def test_expensive_preemption_switches_small_cluster_to_numpy(monkeypatch):
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 40)
     cluster, too_large = full_cluster(40), spec(11, 1)
-    assert cluster.picker.columns(too_large.request) is None
+    assert cluster.picker.get_columns(too_large.request) is None
     assert cluster.submit("high", too_large) is None
-    assert cluster.picker.columns(too_large.request) is not None
+    assert cluster.picker.get_columns(too_large.request) is not None

@@ -25,7 +25,7 @@ def use_strategy(monkeypatch):
     def use_strategy(strategy):
         monkeypatch.setattr(selection, "MAX_SCAN_NODES", strategy[0])
         monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", strategy[1])
-        monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
+        monkeypatch.setattr(selection, "is_numpy_loaded", lambda: False)
 
     return use_strategy
 
@@ -41,10 +41,15 @@ def naive_results(table, request):
 def picker_results(picker, request):
     best = picker.choose(request)
     if best is None:
-        return None, None, [], picker.reasons(request)
-    second = picker.runner_up()
+        return None, None, [], picker.count_rejections(request)
+    second = picker.get_runner_up()
     named = None if second is None else (second[1], second[0])
-    return (best[1].name, best[0]), named, picker.nodes_with_score(request, best[0]), picker.reasons(request)
+    return (
+        (best[1].name, best[0]),
+        named,
+        picker.list_nodes_with_score(request, best[0]),
+        picker.count_rejections(request),
+    )
 
 
 class RandomNodes:
@@ -121,7 +126,7 @@ def place(table, picker, request):
 
 
 def test_numpy_is_used_only_after_evaluation_threshold(monkeypatch):
-    monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
+    monkeypatch.setattr(selection, "is_numpy_loaded", lambda: False)
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 1000)
     table = table_of(selection.VECTOR_OVERHEAD + 100)
     picker = NodePicker(table)
@@ -170,9 +175,9 @@ def test_lagging_ranking_is_discarded(use_strategy):
 def test_ranking_rebuilds_after_journal_is_trimmed():
     table = table_of(2)
     cached = ranking.Ranking(table, request_for(1, 1))
-    assert cached.best()[1].name == "n0000"
+    assert cached.get_best()[1].name == "n0000"
     for _ in range(5000):
         table.reserve(table.nodes["n0000"], (0, 0))
     table.reserve(table.nodes["n0000"], (1000, 0))
-    assert cached.best()[1].name == "n0001"
-    assert cached.reasons() == {"Insufficient cpu": 1}
+    assert cached.get_best()[1].name == "n0001"
+    assert cached.count_rejections() == {"Insufficient cpu": 1}

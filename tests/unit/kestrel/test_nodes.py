@@ -17,12 +17,12 @@ def test_journal_lists_each_changed_node_once():
     table.put(node("a"))
     table.put(node("b"))
     start = table.position
-    assert list(table.changed_since(start)) == []
+    assert list(table.list_changed_since(start)) == []
     table.reserve(table.nodes["b"], (1, 2))
     table.release(table.nodes["b"], (1, 0))
     table.put(node("a", (1, 1)))
     table.drop("a")
-    assert list(table.changed_since(start)) == ["b", "a"]
+    assert list(table.list_changed_since(start)) == ["b", "a"]
     assert table.nodes["b"].free == (5, 3)
 
 
@@ -51,9 +51,9 @@ def test_journal_size_is_limited():
     start = table.position
     for _ in range(4000):
         table.reserve(table.nodes["a"], (0, 0))
-    assert table.changed_since(start) is None
+    assert table.list_changed_since(start) is None
     assert len(table._journal) < 2000
-    assert list(table.changed_since(table.position - 1)) == ["a"]
+    assert list(table.list_changed_since(table.position - 1)) == ["a"]
 
 
 def test_changed_since_returns_all_changes_or_none(monkeypatch):
@@ -67,10 +67,10 @@ def test_changed_since_returns_all_changes_or_none(monkeypatch):
         table.reserve(table.nodes[changes[-1]], (0, 0))
         assert table.position == len(changes)
         for position in range(len(changes) + 1):
-            changed = table.changed_since(position)
+            changed = table.list_changed_since(position)
             assert changed is None or list(changed) == list(dict.fromkeys(changes[position:]))
-        assert table.changed_since(max(0, len(changes) - 5)) is not None
-    assert table.changed_since(0) is None
+        assert table.list_changed_since(max(0, len(changes) - 5)) is not None
+    assert table.list_changed_since(0) is None
 
 
 def test_zone_change_increments_layout_version():
@@ -85,9 +85,9 @@ def test_label_candidates_use_rarest_label():
     table = NodeTable(KESTREL)
     table.put(node("a", os="linux", gpu="yes"))
     table.put(node("b", os="linux"))
-    assert table.label_candidates((("os", "linux"), ("gpu", "yes"))) == {"a"}
-    assert table.label_candidates((("os", "linux"), ("tpu", "yes"))) == set()
+    assert table.find_label_candidates((("os", "linux"), ("gpu", "yes"))) == {"a"}
+    assert table.find_label_candidates((("os", "linux"), ("tpu", "yes"))) == set()
     table.put(node("a", os="linux"))
-    assert table.label_candidates((("gpu", "yes"),)) == set()
+    assert table.find_label_candidates((("gpu", "yes"),)) == set()
     table.drop("b")
-    assert table.label_candidates((("os", "linux"),)) == {"a"}
+    assert table.find_label_candidates((("os", "linux"),)) == {"a"}

@@ -6,7 +6,13 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.admission import Grant, Rejection, ResourceLedger, create_ledger, get_grant_restore_sort_key
+from kube32_sim.kubelet.admission import (
+    Rejection,
+    ResourceGrant,
+    ResourceLedger,
+    create_ledger,
+    get_grant_restore_sort_key,
+)
 from kube32_sim.kubelet.imported_nodes import ImportedNodeType
 from kube32_sim.kubelet.node_types import KIB, PSRAM, SD, get_builtin_node_types
 from tests.support import objects
@@ -32,9 +38,9 @@ def board(name: str) -> ResourceLedger:
     return create_ledger(replace(get_builtin_node_types()[name], control_plane=name == "generic"))
 
 
-def admit(ledger: ResourceLedger, obj: JsonObject) -> Grant:
+def admit(ledger: ResourceLedger, obj: JsonObject) -> ResourceGrant:
     grant = ledger.check(obj)
-    assert isinstance(grant, Grant), grant
+    assert isinstance(grant, ResourceGrant), grant
     ledger.add(grant)
     return grant
 
@@ -46,7 +52,7 @@ def reject(ledger: ResourceLedger, obj: JsonObject, reason: str = "CapabilityAdm
     return rejection.message
 
 
-def units(grant: Grant) -> set[str]:
+def units(grant: ResourceGrant) -> set[str]:
     return {f"{resource.partition('/')[2]}{number}" for resource, number in grant.units}
 
 
@@ -65,7 +71,7 @@ def units(grant: Grant) -> set[str]:
 )
 def test_linear_memory_is_taken_from_shared_pool(resources: list[JsonObject], kib: int) -> None:
     ledger = board("generic")
-    free = ledger.allocatable([admit(ledger, sized(*resources))])
+    free = ledger.compute_allocatable([admit(ledger, sized(*resources))])
     assert free["memory"] == free[PSRAM] == (1540 - kib) * KIB
 
 
@@ -153,7 +159,7 @@ def test_peripheral_units_are_exclusive_until_released(first: str, second: str) 
 
 def test_allocatable_counts_bus_pins_but_not_infrared_led() -> None:
     ledger = board("cardputer")
-    free = ledger.allocatable([admit(ledger, pod("i2c rmt-tx"))])
+    free = ledger.compute_allocatable([admit(ledger, pod("i2c rmt-tx"))])
     assert [free[f"esp32.io/{name}"] for name in ("gpio", "i2c", "uart", "rmt-tx")] == [9, 0, 1, 3]
 
 

@@ -45,7 +45,7 @@ def test_reserved_pins_are_not_offered() -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_allocatable_does_not_exceed_capacity(name: str) -> None:
-    capacity, allocatable = load_board_types()[name].capacity(), load_board_types()[name].allocatable()
+    capacity, allocatable = load_board_types()[name].compute_capacity(), load_board_types()[name].compute_allocatable()
     assert set(allocatable) == set(capacity)
     assert all(0 < allocatable[resource] <= capacity[resource] for resource in capacity)
 
@@ -88,7 +88,7 @@ def c3() -> NodeType:
 
 
 def test_transition_time_changes_only_with_status() -> None:
-    free = c3().allocatable()
+    free = c3().compute_allocatable()
     node = {"status": build_heartbeat_patch(c3(), free, None, 100.0)}
     node["status"]["conditions"][0] |= {"status": "Unknown", "lastTransitionTime": "1970-01-01T00:03:00Z"}
     conditions = {c["type"]: c for c in build_heartbeat_patch(c3(), free, node, 200.0)["conditions"]}

@@ -43,7 +43,7 @@ def test_long_running_pod_is_not_requeued() -> None:
 
 def test_init_containers_complete_and_sidecars_keep_running() -> None:
     state, _ = start_pod(pod("app", init=({"name": "prepare"}, {"name": "log", "restartPolicy": "Always"})), T0)
-    assert state.init == (
+    assert state.init_containers == (
         ContainerState("prepare", terminated=TerminatedState(0, T0, T0)),
         ContainerState("log", running_since=T0),
     )
@@ -192,7 +192,9 @@ def test_finished_pod_can_be_deleted_immediately() -> None:
 
 def test_sidecars_stop_when_containers_finish() -> None:
     obj = pod(policy="Never", init=({"name": "log", "restartPolicy": "Always"},), annotations={"run-seconds": "2"})
-    assert simulate(obj, 2).state.init == (ContainerState("log", terminated=TerminatedState(143, T0, T0 + 2)),)
+    assert simulate(obj, 2).state.init_containers == (
+        ContainerState("log", terminated=TerminatedState(143, T0, T0 + 2)),
+    )
 
 
 def test_active_deadline_fails_pod() -> None:
@@ -260,7 +262,7 @@ def test_power_loss_fails_pod_regardless_of_restart_policy(policy: str) -> None:
     obj = pod("a", policy=policy, init=({"name": "log", "restartPolicy": "Always"},))
     state, event = fail_after_power_loss(simulate(obj, 10).state, T0 + 10, T0 + 50)
     assert state.containers == (ContainerState("a", terminated=TerminatedState(255, T0, T0 + 10)),)
-    assert state.init == (ContainerState("log", terminated=TerminatedState(255, T0, T0 + 10)),)
+    assert state.init_containers == (ContainerState("log", terminated=TerminatedState(255, T0, T0 + 10)),)
     assert state.failure == POWER_LOSS_FAILURE
     assert event == PodLifecycleEvent("Warning", "Terminated", "Pod was lost because the node was powered off")
     assert advance(obj, state, T0 + 50) == AdvanceResult(state, can_delete=True)

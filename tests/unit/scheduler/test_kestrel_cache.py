@@ -141,7 +141,9 @@ def test_plugins_agree_with_vectorized_evaluation(seed: int) -> None:
             churn.step()
             pod = churn.cache.read_pod(churn.probe())
             decision = churn.framework.schedule(pod)
-            results.append((decision, churn.framework.nodes_with_score(pod.requirements.spec, decision.score or 0)))
+            results.append(
+                (decision, churn.framework.list_nodes_with_score(pod.requirements.spec, decision.score or 0))
+            )
         assert results[0] == results[1]
 
 

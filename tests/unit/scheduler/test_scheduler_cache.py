@@ -110,7 +110,7 @@ def test_decisions_match_reference_after_every_change(seed, mode, monkeypatch):
     max_scan, threshold = SELECTION_MODES[mode]
     monkeypatch.setattr(selection, "MAX_SCAN_NODES", max_scan)
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", threshold)
-    monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
+    monkeypatch.setattr(selection, "is_numpy_loaded", lambda: False)
     cluster = Cluster(seed)
     cluster.framework.plugins = replace(kube32.PLUGINS, vectorized=mode != "plugins")
     for _ in range(120):

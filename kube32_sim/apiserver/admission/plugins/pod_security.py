@@ -303,8 +303,8 @@ def _select_checks(level: str, version: str) -> tuple[Check, ...]:
     sysctls = frozenset[str]().union(*(names for since, names in _SAFE_SYSCTLS.items() if since <= minor))
     types = (*_SE_LINUX_TYPES, "container_engine_t") if minor >= 31 else _SE_LINUX_TYPES
     restricted = level == "restricted"
-    windows = _skip_on_windows if minor >= 25 else _never_skip
-    users = _skip_in_user_namespace if minor >= 35 else _never_skip
+    windows = _skip_on_windows if minor >= 25 else _run_always
+    users = _skip_in_user_namespace if minor >= 35 else _run_always
     table: tuple[tuple[bool, Check], ...] = (
         (True, _check_app_armor),
         (not restricted or minor < 22, _check_capabilities_baseline),
@@ -329,7 +329,7 @@ def _select_checks(level: str, version: str) -> tuple[Check, ...]:
     return tuple(check for enabled, check in table if enabled)
 
 
-def _never_skip(check: Check) -> Check:
+def _run_always(check: Check) -> Check:
     return check
 
 

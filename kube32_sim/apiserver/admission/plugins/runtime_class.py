@@ -30,7 +30,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     spec, runtime_class = obj["spec"], _get_runtime_class(obj, context)
     overhead = _get_overhead(runtime_class)
     if overhead:
-        if spec.get("overhead") and not _quantities_equal(spec["overhead"], overhead):
+        if spec.get("overhead") and not _are_quantities_equal(spec["overhead"], overhead):
             raise build_forbidden_error(context, obj, _OVERHEAD_MISMATCH)
         spec["overhead"] = dict(overhead)
     scheduling = runtime_class.get("scheduling") or {}
@@ -48,7 +48,7 @@ def _get_overhead(runtime_class: JsonObject) -> JsonObject:
     return overhead
 
 
-def _quantities_equal(left: JsonObject, right: JsonObject) -> bool:
+def _are_quantities_equal(left: JsonObject, right: JsonObject) -> bool:
     return {name: parse(text).nanos for name, text in left.items()} == {
         name: parse(text).nanos for name, text in right.items()
     }
@@ -93,7 +93,7 @@ def _toleration_covers(wide: JsonObject, narrow: JsonObject) -> bool:
 def validate(obj: JsonObject, context: WriteContext) -> None:
     """Raise a 403 ApiError if the pod's overhead differs from that of its RuntimeClass."""
     existing, overhead = obj["spec"].get("overhead") or {}, _get_overhead(_get_runtime_class(obj, context))
-    if overhead and not _quantities_equal(existing, overhead):
+    if overhead and not _are_quantities_equal(existing, overhead):
         raise build_forbidden_error(context, obj, _OVERHEAD_MISMATCH)
     if existing and not overhead:
         raise build_forbidden_error(context, obj, _OVERHEAD_WITHOUT_CLASS)

@@ -43,8 +43,8 @@ _HIDDEN_NAMESPACE_FIELDS = ("managedFields", "ownerReferences", "selfLink")  # o
 def build_request_variables(request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
     """Build the CEL variables that describe the request, in the version of the matched `resource_type`."""
     return {
-        "object": request.versioned_object(resource_type),
-        "oldObject": request.versioned_old_object(resource_type),
+        "object": request.get_versioned_object(resource_type),
+        "oldObject": request.get_versioned_old_object(resource_type),
         "request": _build_request(request, resource_type),
         "namespaceObject": None
         if request.resource_type.group_resource == NAMESPACES
@@ -54,7 +54,7 @@ def build_request_variables(request: AdmissionRequest, resource_type: ResourceTy
 
 def _build_request(request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
     """Build an `admission.k8s.io` AdmissionRequest without its UID, objects and empty fields."""
-    kind, request_kind = request.object_type(resource_type), request.object_type()
+    kind, request_kind = request.get_object_type(resource_type), request.get_object_type()
     fields: JsonObject = {
         "kind": build_group_version_kind(kind),
         "resource": build_group_version_resource(resource_type),
@@ -75,14 +75,14 @@ def _build_request(request: AdmissionRequest, resource_type: ResourceType) -> Js
 
 
 def _build_namespace_object(request: AdmissionRequest) -> JsonObject | None:
-    namespace = request.namespace_object()
+    namespace = request.get_namespace_object()
     if namespace is None:
         return None
     metadata = {name: value for name, value in namespace["metadata"].items() if name not in _HIDDEN_NAMESPACE_FIELDS}
     return {name: value for name, value in namespace.items() if name in ("spec", "status")} | {"metadata": metadata}
 
 
-class Evaluation:
+class EvaluationContext:
     """The CEL context for evaluating one policy against a request and an optional parameter object.
 
     Attributes:
@@ -106,7 +106,7 @@ class Evaluation:
         self._results: JsonObject = {}  # the value or EvaluationError of each variable that has been read
         self.budget = Budget()
 
-    def value(self, expression: Expression) -> Any:
+    def evaluate(self, expression: Expression) -> Any:
         """Evaluate an expression. Raise ExpressionError if it fails or exhausts the budget."""
         try:
             return expression.evaluate(self._build_activation(expression), self.budget)
@@ -163,7 +163,7 @@ class MatchConditions:
         # Compile on first use, inside a step that can be offloaded.
         self._compile = cache(lambda: [compiler.compile(item["expression"], returns=(BOOL,)) for item in conditions])
 
-    def match(self, evaluation: Evaluation) -> bool:
+    def match(self, evaluation: EvaluationContext) -> bool:
         """Return whether all conditions are true.
 
         Raises:
@@ -175,7 +175,7 @@ class MatchConditions:
         evaluation.budget = Budget(MATCH_CONDITIONS_COST_LIMIT)
         for expression in self._compile():
             try:
-                matches &= evaluation.value(expression) is not False
+                matches &= evaluation.evaluate(expression) is not False
             except BudgetExhaustedError:
                 if self._fail_open:
                     return False

@@ -43,7 +43,7 @@ from kube32_sim.apiserver.admission.policy.compiled import (
     compile_common_fields,
     find_invocations,
 )
-from kube32_sim.apiserver.admission.policy.evaluation import Evaluation
+from kube32_sim.apiserver.admission.policy.evaluation import EvaluationContext
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.registry.field_manager import get_resource_shape
 
@@ -240,11 +240,11 @@ def _apply_mutation(
     mutation: Mutation, invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer
 ) -> None:
     """Apply one mutation. Raise ExpressionError if it fails, or ApiError if the result cannot be decoded."""
-    resource_type = request.object_type(invocation.resource_type)
-    obj = request.versioned_object(invocation.resource_type)
+    resource_type = request.get_object_type(invocation.resource_type)
+    obj = request.get_versioned_object(invocation.resource_type)
     if obj is None:
         return
-    value = _create_evaluation(invocation, request, authorizer).value(mutation.expression)
+    value = _create_evaluation(invocation, request, authorizer).evaluate(mutation.expression)
     if _is_too_large(value):
         raise ExpressionError(f"expression '{mutation.expression.source}' resulted in error: {LIMIT_EXCEEDED}")
     apply_patch = apply_configuration if mutation.kind == APPLY else apply_operations
@@ -271,6 +271,8 @@ def _is_too_large(patch: Any) -> bool:
     return False
 
 
-def _create_evaluation(invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> Evaluation:
+def _create_evaluation(invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> EvaluationContext:
     variables = invocation.policy.variables
-    return Evaluation(request, invocation.resource_type, authorizer, params=invocation.params, variables=variables)
+    return EvaluationContext(
+        request, invocation.resource_type, authorizer, params=invocation.params, variables=variables
+    )

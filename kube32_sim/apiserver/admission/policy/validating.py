@@ -26,7 +26,7 @@ from kube32_sim.apiserver.admission.policy.compiled import (
     compile_common_fields,
     find_invocations,
 )
-from kube32_sim.apiserver.admission.policy.evaluation import Evaluation
+from kube32_sim.apiserver.admission.policy.evaluation import EvaluationContext
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 
 _EVALUATION_ERROR = ""
@@ -35,11 +35,11 @@ MAX_MESSAGE_BYTES = 5 * 1024  # a longer messageExpression result is ignored
 
 
 class Validation(NamedTuple):
-    """A compiled validation. `fallback` is used if the `message` expression is missing or unusable."""
+    """A compiled validation. `fallback_message` is used if the `message` expression is missing or unusable."""
 
     expression: Expression
     message: Expression | None
-    fallback: str
+    fallback_message: str
     reason: str
 
 
@@ -91,7 +91,7 @@ def validate(
             continue
         policy, binding = invocation.policy, invocation.binding
         assert isinstance(policy, ValidatingPolicy)
-        evaluation = Evaluation(
+        evaluation = EvaluationContext(
             request, invocation.resource_type, authorizer, params=invocation.params, variables=policy.variables
         )
         denials, annotation_errors = _evaluate(policy, evaluation)
@@ -117,7 +117,7 @@ def _build_denied_error(request: AdmissionRequest, policy: Policy, binding: Bind
     return error
 
 
-def _evaluate(policy: ValidatingPolicy, evaluation: Evaluation) -> tuple[list[Denial], list[Denial]]:
+def _evaluate(policy: ValidatingPolicy, evaluation: EvaluationContext) -> tuple[list[Denial], list[Denial]]:
     """Return a policy's failed validations and its audit annotation errors.
 
     Annotation errors deny the request regardless of validationActions. If the failurePolicy is Ignore, errors from
@@ -132,7 +132,7 @@ def _evaluate(policy: ValidatingPolicy, evaluation: Evaluation) -> tuple[list[De
     evaluation.budget = Budget()
     for validation in policy.validations:
         try:
-            if evaluation.value(validation.expression) is not True:
+            if evaluation.evaluate(validation.expression) is not True:
                 denials.append(Denial(_evaluate_message(validation, evaluation), validation.reason))
         except ExpressionError as error:
             denials.append(Denial(str(error)))
@@ -142,7 +142,7 @@ def _evaluate(policy: ValidatingPolicy, evaluation: Evaluation) -> tuple[list[De
     evaluation.budget = Budget()
     for annotation in policy.annotations:
         try:
-            evaluation.value(annotation)
+            evaluation.evaluate(annotation)
         except ExpressionError as error:
             annotation_errors.append(Denial(str(error)))
         if evaluation.budget.exhausted:
@@ -152,7 +152,7 @@ def _evaluate(policy: ValidatingPolicy, evaluation: Evaluation) -> tuple[list[De
     return denials, annotation_errors
 
 
-def _evaluate_message(validation: Validation, evaluation: Evaluation) -> str:
+def _evaluate_message(validation: Validation, evaluation: EvaluationContext) -> str:
     """Return the message for a failed validation.
 
     This is the result of the messageExpression. The fallback message is used if the expression is missing or fails, or
@@ -161,9 +161,9 @@ def _evaluate_message(validation: Validation, evaluation: Evaluation) -> str:
     result: Any = ""
     if validation.message is not None:
         try:
-            result = evaluation.value(validation.message)
+            result = evaluation.evaluate(validation.message)
         except ExpressionError:
             result = ""
     text = result.strip() if isinstance(result, str) else ""
     usable = text and "\n" not in text and len(text.encode()) <= MAX_MESSAGE_BYTES
-    return text if usable else validation.fallback
+    return text if usable else validation.fallback_message

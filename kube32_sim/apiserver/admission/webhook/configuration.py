@@ -33,23 +33,23 @@ class Webhook:
 
     Attributes:
         key: The unique (configuration name, webhook name) pair.
-        client: The clientConfig.
+        client_config: The clientConfig.
         version: The AdmissionReview version to send, or empty if the webhook lists no supported one.
         timeout: Call timeout in seconds.
         fail_open: Whether failurePolicy is Ignore.
         reinvoke: Whether reinvocationPolicy is IfNeeded.
-        dry_run: Whether the webhook can be called during a dry run.
+        supports_dry_run: Whether the webhook can be called during a dry run.
     """
 
     key: tuple[str, str]
     name: str
-    client: JsonObject
+    client_config: JsonObject
     matcher: RequestMatcher
     version: str
     timeout: int
     fail_open: bool
     reinvoke: bool
-    dry_run: bool
+    supports_dry_run: bool
     raw_conditions: Sequence[JsonObject]
 
     @cached_property

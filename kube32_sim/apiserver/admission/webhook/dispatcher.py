@@ -52,7 +52,7 @@ class _ReinvocationContext:
         self.invoked.clear()
 
 
-class Dispatcher:
+class StoreWebhookDispatcher:
     """Implementation of `WebhookDispatcher` that calls the webhooks configured in the store."""
 
     def __init__(
@@ -83,7 +83,7 @@ class Dispatcher:
         await self._client.close()
 
     @property
-    def active(self) -> bool:
+    def is_active(self) -> bool:
         return bool(self._mutating) or bool(self._validating)
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
@@ -125,7 +125,7 @@ class Dispatcher:
             raise review.build_denied_error(hook.name, response.status)
         if not response.patch:
             return False
-        obj = await run_with_conversions(request.versioned_object, resource_type)
+        obj = await run_with_conversions(request.get_versioned_object, resource_type)
         if obj is None:
             raise review.build_patch_unsupported_error(hook.name)
         return await run_with_conversions(request.replace_object, _apply_patch(obj, response.patch), resource_type)
@@ -164,11 +164,13 @@ class Dispatcher:
         if resource_type is None or hook.conditions is None:
             return resource_type
         from kube32_sim.apis.admissionregistration.expressions import ExpressionError
-        from kube32_sim.apiserver.admission.policy.evaluation import Evaluation
+        from kube32_sim.apiserver.admission.policy.evaluation import EvaluationContext
 
         match = hook.conditions.match
         try:
-            matches = await run_with_conversions(lambda: match(Evaluation(request, resource_type, self._authorizer)))
+            matches = await run_with_conversions(
+                lambda: match(EvaluationContext(request, resource_type, self._authorizer))
+            )
         except ExpressionError as error:
             raise errors.forbidden(
                 request.resource_type.group, request.resource_type.plural, request.name, str(error)
@@ -183,9 +185,9 @@ class Dispatcher:
         With `skip_simulated`, a webhook that is backed by simulated pods is not called, and the response allows the
         request with a warning.
         """
-        if request.dry_run and not hook.dry_run:
+        if request.dry_run and not hook.supports_dry_run:
             raise review.build_dry_run_unsupported_error(hook.name)
-        if self._skip_simulated and (reason := self._client.explain_simulated_backend(hook.client, self._store)):
+        if self._skip_simulated and (reason := self._client.explain_simulated_backend(hook.client_config, self._store)):
             return review.AdmissionResponse(True, {}, None, (f'skipped admission webhook "{hook.name}": {reason}',))
         try:
             return await self._call(hook, request, resource_type, mutating=mutating)
@@ -193,7 +195,7 @@ class Dispatcher:
             redact = isinstance(error, review.InvalidResponseError) and is_sensitive(request.resource_type)
             reason = "the webhook returned an invalid response" if redact else str(error)
             if not hook.fail_open:
-                raise review.call_failed_error(hook.name, reason) from None
+                raise review.build_webhook_failure_error(hook.name, reason) from None
             log.warning("failed calling webhook, failing open %s: %s", hook.name, reason)
             return None
 
@@ -205,7 +207,7 @@ class Dispatcher:
         uid = self._ids.uid()
         body = await run_with_conversions(review.build_review, uid, hook.version, request, resource_type)
         with self._clock.external_wait():
-            code, data = await self._client.call(hook.client, body, hook.timeout)
+            code, data = await self._client.call(hook.client_config, body, hook.timeout)
         return review.parse_response(code, data, uid, hook.version, mutating=mutating)
 
 

@@ -45,7 +45,7 @@ class AdmissionResponse(NamedTuple):
 
 def build_review(uid: str, version: str, request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
     """Build the AdmissionReview for a request, with its objects in the version of `resource_type`."""
-    object_type, requested_type = request.object_type(resource_type), request.object_type()
+    object_type, requested_type = request.get_object_type(resource_type), request.get_object_type()
     body: JsonObject = {
         "uid": uid,
         "kind": build_group_version_kind(object_type),
@@ -54,8 +54,8 @@ def build_review(uid: str, version: str, request: AdmissionRequest, resource_typ
         "requestResource": build_group_version_resource(request.resource_type),
         "operation": request.operation,
         "userInfo": request.user.info(),
-        "object": request.versioned_object(resource_type),
-        "oldObject": request.versioned_old_object(resource_type),
+        "object": request.get_versioned_object(resource_type),
+        "oldObject": request.get_versioned_old_object(resource_type),
         "dryRun": request.dry_run,
         "options": request.options,
     }
@@ -216,7 +216,7 @@ def _format_http_error(code: int, data: bytes) -> str:
     return f"the server responded with the status code {code} but did not return more information"
 
 
-def call_failed_error(name: str, reason: str) -> ApiError:
+def build_webhook_failure_error(name: str, reason: str) -> ApiError:
     """Build the error for a failed call to a webhook whose failurePolicy is Fail."""
     return errors.internal_error(f"failed calling webhook {go_value(name)}: {reason}")
 

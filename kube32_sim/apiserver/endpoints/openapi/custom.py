@@ -81,7 +81,7 @@ def get_published_versions(crd: JsonObject) -> dict[GroupVersionKind, PublishedV
     return {(published.group, published.version, published.kind): published for published in versions}
 
 
-def from_resource_type(resource_type: ResourceType) -> PublishedVersion:
+def build_schemaless_version(resource_type: ResourceType) -> PublishedVersion:
     """Return a schemaless PublishedVersion for a custom resource type that has no stored CRD."""
     gvk = resource_type.group, resource_type.version, resource_type.kind
     return PublishedVersion(*gvk, resource_type.list_kind, resource_type.plural, None, False, "")

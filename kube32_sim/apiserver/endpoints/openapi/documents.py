@@ -22,7 +22,7 @@ from kube32_sim.apiserver.endpoints.openapi.custom import (
     GroupVersionKind,
     PublishedVersion,
     build_crd_definitions,
-    from_resource_type,
+    build_schemaless_version,
     get_published_versions,
 )
 from kube32_sim.apiserver.endpoints.openapi.operations import (
@@ -61,7 +61,7 @@ _SECURITY = {
 class CRDSource(Protocol):
     """Interface for reading the stored CustomResourceDefinitions."""
 
-    def all(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
+    def get_loaders(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
         """Return a loader function for each CRD, under a key that changes whenever the CRD does.
 
         This method runs for every OpenAPI request, so it must be cheap.
@@ -72,7 +72,7 @@ class CRDSource(Protocol):
 class EmptyCRDSource:
     """A `CRDSource` that has no CRDs."""
 
-    def all(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
+    def get_loaders(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
         return {}
 
 
@@ -112,36 +112,37 @@ class DocumentCache:
 
     @on_event_loop
     def _read_sources(self) -> tuple[ResourceTable, Mapping[Hashable, Callable[[], JsonObject]]]:
-        return self._live_table.copy(), self._crds.all()
+        return self._live_table.copy(), self._crds.get_loaders()
 
-    def index(self) -> bytes:
+    def encode_index(self) -> bytes:
         """Return the index served at `/openapi/v3`."""
         paths = {
-            name: {"serverRelativeURL": f"/openapi/v3/{name}?hash={self.hash(name)}"} for name in sorted(self._sources)
+            name: {"serverRelativeURL": f"/openapi/v3/{name}?hash={self.compute_hash(name)}"}
+            for name in sorted(self._sources)
         }
         return orjson.dumps({"paths": paths})
 
-    def hash(self, name: str) -> str:
+    def compute_hash(self, name: str) -> str:
         return hashlib.sha512(name.encode() + b"\0" + self._sources[name]).hexdigest().upper()
 
-    def json(self, name: str) -> bytes:
+    def get_json(self, name: str) -> bytes:
         body = self._bodies.get(name)
         if body is None:
             body = self._bodies[name] = orjson.dumps(self._build_v2() if name == "v2" else self._build_v3(name))
         return body
 
-    def protobuf(self) -> bytes:
+    def get_v2_protobuf(self) -> bytes:
         """Return the v2 document encoded as protobuf."""
         body = self._bodies.get("protobuf")
         if body is None:
-            body = self._bodies["protobuf"] = encode(orjson.loads(self.json("v2")))
+            body = self._bodies["protobuf"] = encode(orjson.loads(self.get_json("v2")))
         return body
 
-    def v2_etag(self) -> str:
+    def compute_v2_etag(self) -> str:
         """Return the unquoted ETag of the v2 document."""
         tag = self._bodies.get("tag")
         if tag is None:
-            tag = self._bodies["tag"] = hashlib.sha512(self.json("v2")).hexdigest().upper().encode()
+            tag = self._bodies["tag"] = hashlib.sha512(self.get_json("v2")).hexdigest().upper().encode()
         return tag.decode()
 
     def _iter_fingerprints(self) -> Iterator[tuple[str, bytes]]:
@@ -179,7 +180,8 @@ class DocumentCache:
         for resource_type in self._table.resource_types(group, version):
             if not has_definition(resource_type):
                 versions.setdefault(
-                    (resource_type.group, resource_type.version, resource_type.kind), from_resource_type(resource_type)
+                    (resource_type.group, resource_type.version, resource_type.kind),
+                    build_schemaless_version(resource_type),
                 )
         return [versions[kind] for kind in sorted(versions)]
 
@@ -192,7 +194,7 @@ class DocumentCache:
             return self._build_discovery(name, group)
         resource_types = self._table.resource_types(group, version)
         custom = self._list_published_versions(group, version)
-        paths = OperationBuilder(3, _map_to_list_keys(custom)).paths(resource_types)
+        paths = OperationBuilder(3, _map_to_list_keys(custom)).build_paths(resource_types)
         builtin = any(has_definition(resource_type) for resource_type in resource_types)
         if builtin:
             paths[f"/{name}/"] = _build_resource_list_path(3, group, version)
@@ -213,7 +215,7 @@ class DocumentCache:
             for group, version in self._list_group_versions()
             for published in self._list_published_versions(group, version)
         ]
-        paths = OperationBuilder(2, _map_to_list_keys(custom)).paths(resource_types)
+        paths = OperationBuilder(2, _map_to_list_keys(custom)).build_paths(resource_types)
         for name in (name for name in self._sources if name.count("/") < 2 and not name.startswith("api/")):
             path, entry = _build_discovery_path(2, name, name.partition("/")[2])
             paths[path] = entry

@@ -52,7 +52,7 @@ class OpenAPIHandler:
         if info.rest == "v2":
             return self._handle_v2(accept, if_none_match)
         if info.rest == "v3":
-            return _respond_with_etag(self._documents.index(), _TEXT, if_none_match)
+            return _respond_with_etag(self._documents.encode_index(), _TEXT, if_none_match)
         name = info.rest.removeprefix("v3/")
         if name == info.rest or name not in self._documents:
             return OpenAPIResponse(404, b"404 page not found\n", _TEXT, {})
@@ -65,16 +65,16 @@ class OpenAPIHandler:
         if media_type is None:
             return _build_not_acceptable_response()
         # As in upstream, both encodings share an ETag, and caches distinguish them through Vary.
-        tag = self._documents.v2_etag()
+        tag = self._documents.compute_v2_etag()
         if media_type == JSON:
-            return _respond_with_etag(self._documents.json("v2"), JSON, if_none_match, tag)
-        return _respond_with_etag(self._documents.protobuf(), PROTOBUF, if_none_match, tag)
+            return _respond_with_etag(self._documents.get_json("v2"), JSON, if_none_match, tag)
+        return _respond_with_etag(self._documents.get_v2_protobuf(), PROTOBUF, if_none_match, tag)
 
     def _handle_v3(self, name: str, requested_hash: str, if_none_match: str) -> OpenAPIResponse:
-        current = self._documents.hash(name)
+        current = self._documents.compute_hash(name)
         if requested_hash and requested_hash != current:
             return OpenAPIResponse(301, b"", JSON, {"Location": f"/openapi/v3/{name}?hash={current}"})
-        response = _respond_with_etag(self._documents.json(name), JSON, if_none_match, current)
+        response = _respond_with_etag(self._documents.get_json(name), JSON, if_none_match, current)
         if not requested_hash:
             return response
         return response._replace(headers={**response.headers, "Cache-Control": "public, immutable"}, immutable=True)

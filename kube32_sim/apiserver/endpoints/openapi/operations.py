@@ -20,7 +20,7 @@ from kube32_sim.apiserver.endpoints.openapi.schemas import (
     REF_PREFIX,
     OpenAPIVersion,
     get_definition_key,
-    list_definition_key,
+    get_list_definition_key,
 )
 
 METHODS = {"get": "get", "create": "post", "update": "put", "patch": "patch", "delete": "delete"}
@@ -233,7 +233,7 @@ class _Route:
         return self.verb in ("watch", "watchlist")
 
     @property
-    def query(self) -> tuple[Parameter, ...]:
+    def query_parameters(self) -> tuple[Parameter, ...]:
         return get_query_parameters(self.verb, self.sub, connect=self.connect)
 
 
@@ -247,7 +247,7 @@ class OperationBuilder:
         self.openapi_version = openapi_version
         self._list_keys = list_keys or {}
 
-    def paths(self, resource_types: Iterable[ResourceType]) -> dict[str, JsonObject]:
+    def build_paths(self, resource_types: Iterable[ResourceType]) -> dict[str, JsonObject]:
         """Return the path items of the resource types, sorted by path."""
         result: dict[str, JsonObject] = {}
         for resource_type in resource_types:
@@ -267,7 +267,7 @@ class OperationBuilder:
         return {"get": result}
 
     def _build_path_item(self, path_parameters: tuple[Parameter, ...], operations: Sequence[_Route]) -> JsonObject:
-        shared = find_common_parameters([route.query for route in operations])
+        shared = find_common_parameters([route.query_parameters for route in operations])
         entry: JsonObject = {route.method: self._build_operation(route, shared) for route in operations}
         parameters = sorted((*path_parameters, *shared), key=lambda param: param.name)
         return {**entry, "parameters": [self._build_parameter(param) for param in parameters]}
@@ -285,7 +285,7 @@ class OperationBuilder:
     def _build_operation(self, route: _Route, shared: Sequence[Parameter]) -> JsonObject:
         method = route.method if route.connect else ""
         response_schema = self._build_response_schema(route)
-        query = sorted((param for param in route.query if param not in shared), key=lambda param: param.name)
+        query = sorted((param for param in route.query_parameters if param not in shared), key=lambda param: param.name)
         operation: JsonObject = {
             "description": describe_operation(route.resource_type, route.verb, route.sub, connect=method),
             "operationId": _build_operation_id(route),
@@ -336,7 +336,8 @@ class OperationBuilder:
             return self._build_ref(WATCH_EVENT)
         if route.verb == "list":
             return self._build_ref(
-                self._list_keys.get(get_definition_key(route.resource_type)) or list_definition_key(route.resource_type)
+                self._list_keys.get(get_definition_key(route.resource_type))
+                or get_list_definition_key(route.resource_type)
             )
         if route.verb == "deletecollection" or (
             route.verb == "delete" and not _returns_deleted_object(route.resource_type)

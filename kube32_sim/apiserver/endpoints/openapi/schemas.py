@@ -211,7 +211,7 @@ class _SchemaConverter:
         self._openapi_version: OpenAPIVersion = openapi_version
         self._on_reference = on_reference
 
-    def definition(self, key: str, schema: JsonObject) -> JsonObject:
+    def convert_definition(self, key: str, schema: JsonObject) -> JsonObject:
         override = _OVERRIDES.get((key, self._openapi_version), {})
         converted = {name: value for name, value in schema.items() if name not in ("properties", "type", "oneOf")}
         kind = json_type(schema)
@@ -308,7 +308,7 @@ def collect_definitions(
             collected[key] = custom[key]
             pending.extend(find_references(custom[key]))
         elif key in builtin:
-            collected[key] = converter.definition(key, builtin[key])
+            collected[key] = converter.convert_definition(key, builtin[key])
     return dict(sorted(collected.items()))
 
 
@@ -340,5 +340,5 @@ def get_definition_key(resource_type: ResourceType) -> str:
     )
 
 
-def list_definition_key(resource_type: ResourceType) -> str:
+def get_list_definition_key(resource_type: ResourceType) -> str:
     return f"{get_definition_key(resource_type)}List"

@@ -20,7 +20,7 @@ from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.objects import StoredObject
 
 
-class OnConflict(StrEnum):
+class ConflictPolicy(StrEnum):
     """The user's policy for objects that already exist."""
 
     FAIL = "Fail"
@@ -60,7 +60,7 @@ _LEASE_NAMESPACE = "kube-node-lease"
 
 
 def resolve_conflict(
-    new: ValidatedObject, existing: StoredObject, policy: OnConflict, simulated_nodes: Collection[str]
+    new: ValidatedObject, existing: StoredObject, policy: ConflictPolicy, simulated_nodes: Collection[str]
 ) -> ConflictResolution:
     """Decide whether an imported object replaces the existing one, is skipped, or fails the import."""
     if new.resource_type.group_resource == CRD_RESOURCE and _has_same_spec(new, existing):

@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.features.snapshot.importer.conflicts import OnConflict
+from kube32_sim.features.snapshot.importer.conflicts import ConflictPolicy
 from kube32_sim.features.snapshot.importer.conversion import WorkloadConverter
 from kube32_sim.features.snapshot.importer.transaction import (
     MAX_REPORTED,
@@ -100,7 +100,7 @@ class _ImportSession:
         identity = (validated.resource_type.group_resource, validated.key)
         if identity in self.keys:
             raise InvalidObjectError(
-                [FieldError("FieldValueDuplicate", "metadata.name", f"{validated.title} appears more than once")]
+                [FieldError("FieldValueDuplicate", "metadata.name", f"{validated.display_name} appears more than once")]
             )
         if validated.uid and validated.uid in self.uids:
             raise InvalidObjectError([errors.duplicate("metadata.uid", validated.uid)])
@@ -115,7 +115,7 @@ class _ImportSession:
                 _estimate_size(validated.encoded) if validated.encoded is not None else 0
             )
 
-    def notes(self) -> list[str]:
+    def build_notes(self) -> list[str]:
         notes = [
             f"{kind}: skipped {pluralize(count, 'object')} because {reason}"
             for (kind, reason), count in self.skipped.items()
@@ -194,7 +194,7 @@ class SnapshotResource:
             raise errors.conflict(GROUP, PLURAL, name, "an earlier part was invalid; nothing was loaded")
         if spec.get("strict") and (session.skipped or session.validator.unknown_fields):
             raise _build_invalid_error(
-                [FieldError("FieldValueNotSupported", "spec.strict", note) for note in session.notes()]
+                [FieldError("FieldValueNotSupported", "spec.strict", note) for note in session.build_notes()]
             )
         # Shield the import so that it completes even if the client disconnects.
         task = asyncio.get_running_loop().create_task(self._finish(request, spec, session, policy, time), name="load")
@@ -242,7 +242,12 @@ class SnapshotResource:
             session.cancel_timer()
 
     async def _finish(
-        self, request: WriteRequest, spec: JsonObject, session: _ImportSession, policy: OnConflict, time: float | None
+        self,
+        request: WriteRequest,
+        spec: JsonObject,
+        session: _ImportSession,
+        policy: ConflictPolicy,
+        time: float | None,
     ) -> JsonObject:
         options = ImportOptions(
             policy,
@@ -252,7 +257,7 @@ class SnapshotResource:
             dry_run=request.dry_run,
             simulated_nodes=self._simulated_nodes,
         )
-        notes = session.notes()
+        notes = session.build_notes()
         if not request.dry_run:
             notes += await self._set_clock(time)
             self._registry.ids.reseed(session.digest)  # The snapshot may come from the same seed.
@@ -261,7 +266,7 @@ class SnapshotResource:
         try:
             result = await (transaction.run() if request.dry_run else self._run_exclusive(transaction.run))
         except ApiError as error:
-            error.message += transaction.recovery_hint()
+            error.message += transaction.format_recovery_hint()
             raise
         result.notes = notes + result.notes
         if request.dry_run:
@@ -299,12 +304,12 @@ def _build_invalid_error(field_errors: list[FieldError]) -> ApiError:
     return error
 
 
-def _parse_conflict_policy(name: str, spec: JsonObject) -> OnConflict:
-    text = spec.get("onConflict") or OnConflict.FAIL.value
+def _parse_conflict_policy(name: str, spec: JsonObject) -> ConflictPolicy:
+    text = spec.get("onConflict") or ConflictPolicy.FAIL.value
     try:
-        return OnConflict(text)
+        return ConflictPolicy(text)
     except ValueError:
-        field_error = errors.not_supported("spec.onConflict", text, [policy.value for policy in OnConflict])
+        field_error = errors.not_supported("spec.onConflict", text, [policy.value for policy in ConflictPolicy])
         raise errors.invalid(GROUP, KIND, name, [field_error]) from None
 
 

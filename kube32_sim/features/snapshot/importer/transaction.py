@@ -26,7 +26,7 @@ from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.service_addresses import get_cluster_ips
 from kube32_sim.features.snapshot import CONFLICT_HINT
-from kube32_sim.features.snapshot.importer.conflicts import ConflictResolution, OnConflict, resolve_conflict
+from kube32_sim.features.snapshot.importer.conflicts import ConflictPolicy, ConflictResolution, resolve_conflict
 from kube32_sim.features.snapshot.importer.conversion import (
     NODES,
     WorkloadConverter,
@@ -105,7 +105,7 @@ MAX_REPORTED = 20  # errors per import, and names per note
 class ImportOptions:
     """The options from `SnapshotSpec`, plus the names of the nodes that already have a kubelet."""
 
-    policy: OnConflict = OnConflict.FAIL
+    policy: ConflictPolicy = ConflictPolicy.FAIL
     complete: bool = False
     foreign: bool = True
     leave_nodes: bool = False
@@ -152,7 +152,7 @@ class ImportTransaction:
         self._result = ImportResult()
 
     async def run(self) -> ImportResult:
-        """Import the objects. After an ApiError, `recovery_hint` describes how to continue."""
+        """Import the objects. After an ApiError, `format_recovery_hint` describes how to continue."""
         self._objects.sort(key=lambda validated: get_import_rank(validated.resource_type))
         objects = self._resolve_conflicts(self._objects)
         self._objects = []
@@ -173,7 +173,7 @@ class ImportTransaction:
         self._add_summary_notes()
         return self._result
 
-    def recovery_hint(self) -> str:
+    def format_recovery_hint(self) -> str:
         """Return an error message suffix that explains a partial import, or "" if nothing was stored."""
         loaded = self._result.loaded
         return f"; {loaded} objects were loaded; to load the rest, retry and {CONFLICT_HINT}" if loaded else ""
@@ -195,7 +195,7 @@ class ImportTransaction:
                 if existing.uid != validated.uid and group_resource != CRD_RESOURCE:
                     self._to_replace[group_resource, validated.key] = existing.uid
             elif resolution is ConflictResolution.FAIL:
-                message = f"{validated.title} already exists"
+                message = f"{validated.display_name} already exists"
                 conflicts.append(FieldError("FieldValueDuplicate", f"spec.lines[{validated.line}]", message))
             else:
                 self._map_uid(validated, existing.uid)
@@ -221,7 +221,7 @@ class ImportTransaction:
         for validated in services:
             for address in sorted(get_cluster_ips({"spec": {}, **orjson.loads(validated.raw)})):
                 if holders.setdefault(address, validated.key) != validated.key:
-                    message = f"{validated.title}: Service {holders[address]} already has cluster IP {address}"
+                    message = f"{validated.display_name}: Service {holders[address]} already has cluster IP {address}"
                     path = f"spec.lines[{validated.line}].spec.clusterIPs"
                     conflicts.append(FieldError("FieldValueDuplicate", path, message))
         if conflicts:
@@ -384,7 +384,9 @@ class ImportTransaction:
         With etcd, the write also invalidates concurrent scheduling and quota decisions that it could affect.
         """
         resource_type, store = validated.resource_type, self._store
-        guard_keys = self._hooks.guard_keys(resource_type, validated.key.partition("/")[0]) if store.optimistic else ()
+        guard_keys = (
+            self._hooks.get_guard_keys(resource_type, validated.key.partition("/")[0]) if store.optimistic else ()
+        )
         if resource_type.group_resource != SERVICES:
             async with store.invalidate_guards(*guard_keys):
                 await store.create(resource_type.group_resource, validated.key, obj)
@@ -402,7 +404,7 @@ class ImportTransaction:
         spec = service.setdefault("spec", {})
         if not spec.get("clusterIP") and spec.get("type") != "ExternalName":
             namespace, _, name = validated.key.partition("/")
-            context = self._registry.context(WriteRequest(validated.resource_type, namespace, name))
+            context = self._registry.build_write_context(WriteRequest(validated.resource_type, namespace, name))
             self._hooks.before_create(validated.resource_type, service, context)
         await self._hooks.reserve(validated.resource_type, service, None, self._now)
 
@@ -465,7 +467,7 @@ class ImportTransaction:
 
 
 def _build_concurrent_write_error(validated: ValidatedObject) -> ApiError:
-    reason = f"{validated.title} was written by another client during the import"
+    reason = f"{validated.display_name} was written by another client during the import"
     return errors.conflict(validated.resource_type.group, validated.resource_type.plural, validated.key, reason)
 
 

@@ -63,7 +63,7 @@ class ValidatedObject(NamedTuple):
     encoded: EncodedObject | None = None
 
     @property
-    def title(self) -> str:
+    def display_name(self) -> str:
         return f"{self.resource_type.kind} {self.key}"
 
 

@@ -22,8 +22,8 @@ def filter_affinity(cycle: Cycle) -> Iterator[Rejection]:
         return
     terms = [_resolve_namespaces(cycle, term) for term in cycle.pod.affinity]
     counts = cycle.sum_pods(_matches_all_terms, *terms)
-    topologies = [cycle.snapshot.topology(term.topology_key) for term in terms]
-    satisfied = [topology.totals(counts) > 0 for topology in topologies]
+    topologies = [cycle.snapshot.get_topology(term.topology_key) for term in terms]
+    satisfied = [topology.sum_by_domain(counts) > 0 for topology in topologies]
     if not np.any(satisfied) and _matches_all_terms(
         cycle.pod, *terms
     ):  # The first pod of a group may start in any domain.
@@ -34,7 +34,10 @@ def filter_affinity(cycle: Cycle) -> Iterator[Rejection]:
 def filter_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes whose topology domain has a pod that matches the incoming pod's required anti-affinity."""
     if cycle.pod.anti_affinity:
-        conflicts = sum((_count_matches(cycle, term) for term in cycle.pod.anti_affinity), cycle.snapshot.zeros()) > 0
+        conflicts = (
+            sum((_count_matches(cycle, term) for term in cycle.pod.anti_affinity), cycle.snapshot.create_zero_array())
+            > 0
+        )
         yield Rejection(conflicts, "node(s) didn't match pod anti-affinity rules", resolvable=True)
 
 
@@ -53,7 +56,7 @@ def filter_existing_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
 
 
 def _find_conflicts(cycle: Cycle, terms: Iterable[PodTerm]) -> Mask:
-    return sum((_count_declarations(cycle, term) for term in terms), cycle.snapshot.zeros()) > 0
+    return sum((_count_declarations(cycle, term) for term in terms), cycle.snapshot.create_zero_array()) > 0
 
 
 def score_inter_pod_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
@@ -67,21 +70,21 @@ def score_inter_pod_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
         parts.append(term.weight * _count_declarations(cycle, term))
     if not any(map(np.count_nonzero, parts)):
         return None
-    scores = sum(parts, cycle.snapshot.zeros())
+    scores = sum(parts, cycle.snapshot.create_zero_array())
     lowest, highest = int(scores[feasible].min()), int(scores[feasible].max())
     return (MAX_SCORE * ((scores - lowest) / max(highest - lowest, 1))).astype(np.int64)
 
 
 def _count_matches(cycle: Cycle, term: PodTerm) -> Numbers:
     """Count the pods that a term selects in each node's domain."""
-    return cycle.snapshot.topology(term.topology_key).totals(
+    return cycle.snapshot.get_topology(term.topology_key).sum_by_domain(
         cycle.sum_pods(_matches_all_terms, _resolve_namespaces(cycle, term))
     )
 
 
 def _count_declarations(cycle: Cycle, term: PodTerm) -> Numbers:
     """Count how often the pods in each node's domain declare a term."""
-    return cycle.snapshot.topology(term.topology_key).totals(cycle.sum_pods(_count_occurrences, term))
+    return cycle.snapshot.get_topology(term.topology_key).sum_by_domain(cycle.sum_pods(_count_occurrences, term))
 
 
 def _count_occurrences(pod: KubernetesPod, term: PodTerm) -> int:
@@ -106,7 +109,7 @@ def _resolve_namespaces(cycle: Cycle, term: PodTerm) -> PodTerm:
     selector = term.namespace_selector
     if selector is NOTHING or selector.matches_all:
         return term
-    known = {cycle.pod.namespace, *cycle.snapshot.cache.objects("Namespace")}
+    known = {cycle.pod.namespace, *cycle.snapshot.cache.get_objects("Namespace")}
     selected = {name for name in known if selector.matches(_get_namespace_labels(cycle, name))}
     return term._replace(namespaces=term.namespaces | selected)
 
@@ -122,6 +125,6 @@ def _find_terms_selecting_pod(cycle: Cycle, terms: Iterable[PodTerm]) -> set[Pod
 
 
 def _get_namespace_labels(cycle: Cycle, name: str) -> dict[str, str]:
-    namespace = cycle.snapshot.cache.objects("Namespace").get(name)
+    namespace = cycle.snapshot.cache.get_objects("Namespace").get(name)
     labels = namespace["metadata"].get("labels") if namespace else None
     return {**(labels or {}), "kubernetes.io/metadata.name": name}

@@ -40,7 +40,7 @@ def filter_node_name(cycle: Cycle) -> Iterator[Rejection]:
 
 
 def _select_all_nodes_except(snapshot: Snapshot, names: set[str]) -> Mask:
-    nodes = snapshot.all_nodes()
+    nodes = snapshot.select_all_nodes()
     nodes[[snapshot.rows[name] for name in names if name in snapshot.rows]] = False
     return nodes
 
@@ -108,11 +108,11 @@ def filter_node_affinity(cycle: Cycle) -> Iterator[Rejection]:
 
 def compute_node_affinity_mask(cycle: Cycle) -> Mask:
     """Return the nodes that match the pod's node selector and required node affinity."""
-    return cycle.snapshot.cached(_match_nodes, cycle.pod.request.selector, cycle.pod.required_nodes)
+    return cycle.snapshot.get_or_compute(_match_nodes, cycle.pod.request.selector, cycle.pod.required_nodes)
 
 
 def _match_nodes(snapshot: Snapshot, selector: Labels, terms: tuple[NodeTerm, ...] | None) -> Mask:
-    matching, required = ~snapshot.all_nodes(), dict(selector).items()
+    matching, required = ~snapshot.select_all_nodes(), dict(selector).items()
     for name in find_allowed_node_names(terms) or snapshot.names:
         if (node := snapshot.nodes.get(name)) and required <= node.labels.items():
             matching[snapshot.rows[name]] = terms is None or any(term.matches(name, node.labels) for term in terms)

@@ -100,11 +100,11 @@ def score_image_locality(cycle: Cycle, feasible: Mask) -> Numbers:
 
     Each image is weighted by its size and by the fraction of nodes that have it.
     """
-    return cycle.snapshot.cached(_score_images, cycle.pod.images)
+    return cycle.snapshot.get_or_compute(_score_images, cycle.pod.images)
 
 
 def _score_images(snapshot: Snapshot, images: tuple[str, ...]) -> Numbers:
-    total, limit = snapshot.zeros(), MAX_IMAGE_BYTES * max(len(images), 1)
+    total, limit = snapshot.create_zero_array(), MAX_IMAGE_BYTES * max(len(images), 1)
     for image in images:
         sizes = snapshot.map_nodes(_get_image_size, image)
         total += (sizes * (np.count_nonzero(sizes) / len(sizes))).astype(np.int64)

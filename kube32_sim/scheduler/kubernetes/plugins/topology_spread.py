@@ -27,13 +27,13 @@ def filter_topology_spread(cycle: Cycle) -> Iterator[Rejection]:
     constraints = [constraint for constraint in cycle.pod.spread if constraint.required]
     if not constraints:
         return
-    labeled, remaining = _select_labeled_nodes(cycle, constraints), cycle.snapshot.all_nodes()
+    labeled, remaining = _select_labeled_nodes(cycle, constraints), cycle.snapshot.select_all_nodes()
     for constraint in constraints:
         topology, eligible = (
-            cycle.snapshot.topology(constraint.topology_key),
+            cycle.snapshot.get_topology(constraint.topology_key),
             _select_eligible_nodes(cycle, constraint, labeled),
         )
-        counts = topology.totals(_count_pods(cycle, constraint) * eligible)
+        counts = topology.sum_by_domain(_count_pods(cycle, constraint) * eligible)
         minimum = counts[eligible].min() if topology.count_domains(eligible) >= constraint.min_domains else 0
         skewed = counts + constraint.selector.matches(cycle.pod.pod_labels) - minimum > constraint.max_skew
         yield Rejection(remaining & ~topology.labeled, f"{REASON} (missing required label)")
@@ -55,9 +55,9 @@ def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
     labeled = _select_labeled_nodes(cycle, explicit)
     scored, crowding = feasible & labeled, np.zeros(len(feasible))
     if not scored.any():
-        return cycle.snapshot.zeros()
+        return cycle.snapshot.create_zero_array()
     for constraint in constraints:
-        topology = cycle.snapshot.topology(constraint.topology_key)
+        topology = cycle.snapshot.get_topology(constraint.topology_key)
         if not np.count_nonzero(topology.labeled):
             continue
         counts = _count_pods(cycle, constraint)
@@ -65,7 +65,7 @@ def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
             domains = int(np.count_nonzero(scored))
         else:
             domains = topology.count_domains(scored)
-            counts = topology.totals(counts * _select_eligible_nodes(cycle, constraint, labeled))
+            counts = topology.sum_by_domain(counts * _select_eligible_nodes(cycle, constraint, labeled))
         crowding += (counts * log(domains + 2) + (constraint.max_skew - 1)) * topology.labeled
     rounded = (crowding + 0.5).astype(np.int64)
     candidates = rounded[scored]
@@ -81,13 +81,13 @@ def _build_default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
     pod, cache = cycle.pod, cycle.snapshot.cache
     labels: dict[str, str] = {}
     requirements: tuple[Requirement, ...] = ()
-    for service in cache.objects("Service", pod.namespace).values():
+    for service in cache.get_objects("Service", pod.namespace).values():
         selector = (service.get("spec") or {}).get("selector") or {}
         if selector.items() <= pod.pod_labels.items():
             labels |= selector
     if pod.owner[:2] in SPREAD_OWNERS:
         _, kind, name = pod.owner
-        selector = (cache.objects(kind, pod.namespace).get(name, {}).get("spec") or {}).get("selector") or {}
+        selector = (cache.get_objects(kind, pod.namespace).get(name, {}).get("spec") or {}).get("selector") or {}
         if kind == "ReplicationController":
             labels |= selector
         else:
@@ -99,9 +99,9 @@ def _build_default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
 
 
 def _select_labeled_nodes(cycle: Cycle, constraints: list[SpreadConstraint]) -> Mask:
-    nodes = cycle.snapshot.all_nodes()
+    nodes = cycle.snapshot.select_all_nodes()
     for constraint in constraints:
-        nodes &= cycle.snapshot.topology(constraint.topology_key).labeled
+        nodes &= cycle.snapshot.get_topology(constraint.topology_key).labeled
     return nodes
 
 

@@ -30,7 +30,7 @@ def check_claims(cycle: Cycle) -> str:
 
 
 def _iter_claim_errors(cycle: Cycle) -> Iterator[str]:
-    existing = cycle.snapshot.cache.objects("PersistentVolumeClaim", cycle.pod.namespace)
+    existing = cycle.snapshot.cache.get_objects("PersistentVolumeClaim", cycle.pod.namespace)
     for name, ephemeral in cycle.pod.claims.items():
         if name not in existing and not ephemeral:
             yield f'persistentvolumeclaim "{name}" not found'
@@ -44,7 +44,7 @@ def _iter_claim_errors(cycle: Cycle) -> Iterator[str]:
     if not all(_is_bound(claim) or _waits_for_first_consumer(cycle, claim) for claim in _get_claims(cycle)):
         yield "pod has unbound immediate PersistentVolumeClaims"
     for name in filter(None, map(_get_volume_name, _get_claims(cycle))):
-        if name not in cycle.snapshot.cache.objects("PersistentVolume"):
+        if name not in cycle.snapshot.cache.get_objects("PersistentVolume"):
             yield f'persistentvolume "{name}" not found'
 
 
@@ -53,7 +53,7 @@ def filter_exclusive_claims(cycle: Cycle) -> Iterator[Rejection]:
     for claim in _get_claims(cycle):
         exclusive = "ReadWriteOncePod" in (_get_nested_field(claim, "spec", "accessModes") or ())
         if exclusive and cycle.sum_pods(_uses_claim, cycle.pod.namespace, claim["metadata"]["name"]).any():
-            yield Rejection(cycle.snapshot.all_nodes(), CLAIM_IN_USE, resolvable=True)
+            yield Rejection(cycle.snapshot.select_all_nodes(), CLAIM_IN_USE, resolvable=True)
             return
 
 
@@ -65,11 +65,11 @@ def filter_volume_binding(cycle: Cycle) -> Iterator[Rejection]:
     """Reject nodes that cannot reach a bound volume, or that offer no volume for an unbound claim."""
     if not cycle.pod.claims:
         return
-    reachable, bindable = cycle.snapshot.all_nodes(), cycle.snapshot.all_nodes()
+    reachable, bindable = cycle.snapshot.select_all_nodes(), cycle.snapshot.select_all_nodes()
     for volume in _list_bound_volumes(cycle):
         reachable &= _select_reachable_nodes(cycle, volume)
     for _, options in _iter_binding_options(cycle):
-        bindable &= sum(options.values(), cycle.snapshot.zeros()) > 0
+        bindable &= sum(options.values(), cycle.snapshot.create_zero_array()) > 0
     yield Rejection(~reachable, "node(s) didn't match PersistentVolume's node affinity")
     yield Rejection(~bindable, "node(s) didn't find available persistent volumes to bind")
 
@@ -95,11 +95,11 @@ def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]
     """
     unused: dict[str, Mask] = {}
     for claim in sorted((claim for claim in _get_claims(cycle) if not _is_bound(claim)), key=get_requested_bytes):
-        remaining, options = cycle.snapshot.all_nodes(), {}
+        remaining, options = cycle.snapshot.select_all_nodes(), {}
         if selected := _get_nested_field(claim, "metadata", "annotations", SELECTED_NODE):
             remaining &= cycle.snapshot.select_nodes(_has_name, selected)
         else:
-            volumes = cycle.snapshot.cache.objects("PersistentVolume").values()
+            volumes = cycle.snapshot.cache.get_objects("PersistentVolume").values()
             same_class = (volume for volume in volumes if get_storage_class(volume) == get_storage_class(claim))
             for volume in find_matching_volumes(same_class, claim):
                 name = volume["metadata"]["name"]
@@ -112,7 +112,7 @@ def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]
 
 def _find_provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
     if storage_class.get("provisioner") == "kubernetes.io/no-provisioner":
-        return ~cycle.snapshot.all_nodes()
+        return ~cycle.snapshot.select_all_nodes()
     terms = []
     for topology in storage_class.get("allowedTopologies") or ():
         expressions = [{**entry, "operator": "In"} for entry in topology.get("matchLabelExpressions") or ()]
@@ -152,12 +152,13 @@ def _is_in_zones(node: KubernetesNode, zones: tuple[tuple[str, str], ...]) -> bo
 
 def _get_claims(cycle: Cycle) -> list[JsonObject]:
     return [
-        cycle.snapshot.cache.objects("PersistentVolumeClaim", cycle.pod.namespace)[name] for name in cycle.pod.claims
+        cycle.snapshot.cache.get_objects("PersistentVolumeClaim", cycle.pod.namespace)[name]
+        for name in cycle.pod.claims
     ]
 
 
 def _list_bound_volumes(cycle: Cycle) -> list[JsonObject]:
-    volumes = cycle.snapshot.cache.objects("PersistentVolume")
+    volumes = cycle.snapshot.cache.get_objects("PersistentVolume")
     return [volumes[_get_volume_name(claim)] for claim in _get_claims(cycle) if _is_bound(claim)]
 
 
@@ -174,7 +175,7 @@ def _waits_for_first_consumer(cycle: Cycle, claim: JsonObject) -> bool:
 
 
 def _find_storage_class(cycle: Cycle, claim: JsonObject) -> JsonObject:
-    return cycle.snapshot.cache.objects("StorageClass").get(get_storage_class(claim), {})
+    return cycle.snapshot.cache.get_objects("StorageClass").get(get_storage_class(claim), {})
 
 
 def _get_volume_name(claim: JsonObject) -> str:

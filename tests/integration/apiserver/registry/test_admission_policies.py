@@ -28,17 +28,17 @@ def get_resource_type(cluster: Cluster, plural: str, group: str = "") -> Resourc
 async def test_admission_is_active_only_with_policy_and_binding(cluster: Cluster) -> None:
     admission = policies.AdmissionPolicies(cluster.store, cluster.registry.table, cluster.registry.authorizer)
     maps = get_resource_type(cluster, "configmaps")
-    assert not admission.active
+    assert not admission.is_active
     await cluster.client.create(BINDINGS, "", binding())
-    assert not admission.active
+    assert not admission.is_active
     assert not admission.handles(maps, "", "CREATE")
     await cluster.client.create(POLICIES, "", policy("true", rules=MAP_RULES))
-    assert admission.active
+    assert admission.is_active
     assert admission.handles(maps, "", "CREATE")
     assert not admission.handles(maps, "", "DELETE")
     assert not admission.handles(get_resource_type(cluster, "pods"), "", "CREATE")
     await cluster.client.delete(BINDINGS, "", "b")
-    assert not admission.active
+    assert not admission.is_active
     assert not admission.handles(maps, "", "CREATE")
 
 

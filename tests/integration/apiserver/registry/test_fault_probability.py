@@ -41,7 +41,7 @@ def hits(scenario: ActiveScenario, count: int, request: RequestAttributes = REQU
 def test_frequency_options_select_expected_requests(options: JsonObject, expected: list[int]) -> None:
     scenario = start_scenario({**rule(), **options})
     assert hits(scenario, 8) == expected
-    counts = scenario.status()["rules"][0]
+    counts = scenario.build_status()["rules"][0]
     assert counts["hit"] == len(expected)
     assert counts["matched"] == (options.get("match") or {}).get("first", 8)
 
@@ -71,7 +71,7 @@ def test_delays_accumulate_until_first_failing_rule() -> None:
     scenario = start_scenario(late, later, rule("fails"), rule("never"))
     fault = scenario.evaluate(REQUEST._replace(verb="create"), "/p")
     assert (fault.delay_before, fault.delay_after, fault.rules) == (1.0, 2.0, ("late", "later", "fails"))
-    assert [counts["matched"] for counts in scenario.status()["rules"]] == [1, 1, 1, 0]
+    assert [counts["matched"] for counts in scenario.build_status()["rules"]] == [1, 1, 1, 0]
 
 
 async def test_time_window_uses_cluster_clock() -> None:
@@ -80,7 +80,7 @@ async def test_time_window_uses_cluster_clock() -> None:
     assert hits(scenario, 2) == []
     await clock.advance(15)
     assert hits(scenario, 2) == [1, 2]
-    assert scenario.status()["transcript"][0]["time"] == "2026-01-01T00:00:15.000000Z"
+    assert scenario.build_status()["transcript"][0]["time"] == "2026-01-01T00:00:15.000000Z"
     await clock.advance(5)
     assert hits(scenario, 2) == []
 
@@ -89,7 +89,7 @@ def test_transcript_is_bounded_and_counts_dropped_entries() -> None:
     scenario = start_scenario(rule())
     for _ in range(MAX_TRANSCRIPT_ENTRIES + 5):
         scenario.evaluate(REQUEST, "/p" * 10_000)
-    status = scenario.status()
+    status = scenario.build_status()
     assert (len(status["transcript"]), status["forgotten"], status["requests"]) == (
         MAX_TRANSCRIPT_ENTRIES,
         5,
@@ -131,7 +131,7 @@ def test_same_seed_and_requests_produce_same_faults(
     assert [first.evaluate(request, "/p") for request in requests] == [
         second.evaluate(request, "/p") for request in requests
     ]
-    status = first.status()
-    assert status == second.status()
+    status = first.build_status()
+    assert status == second.build_status()
     assert sum(counts["hit"] for counts in status["rules"]) == len(status["transcript"])
     assert all(counts["hit"] <= counts["matched"] for counts in status["rules"])

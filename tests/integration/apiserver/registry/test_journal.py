@@ -145,7 +145,7 @@ async def test_journal_truncates_large_changes(cluster: Cluster, pop_entries: Ca
 async def test_journal_keeps_newest_entries_and_updates_since(cluster: Cluster) -> None:
     journal = Journal(cluster.clock, max_entries=3)
     resource_type = cluster.registry.table.by_group_resource(("", "pods"))
-    assert journal.since == cluster.clock.now()
+    assert journal.complete_since == cluster.clock.now()
     for number in range(5):
         created = await cluster.client.create(PODS, "default", pod(f"p{number}"))
         stored = cluster.store.get(("", "pods"), f"default/{created['metadata']['name']}")
@@ -153,4 +153,4 @@ async def test_journal_keeps_newest_entries_and_updates_since(cluster: Cluster) 
         journal.after_create(WriteRequest(resource_type, "default", stored.name), stored)
         await cluster.advance("1s")
     assert [entry.name for entry in journal] == ["p2", "p3", "p4"]
-    assert journal.since == cluster.clock.now() - 3
+    assert journal.complete_since == cluster.clock.now() - 3

@@ -130,13 +130,13 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
 
     result = await registry.create(dry(PODS), pod("new"))
     assert result.stored is None
-    assert result.object()["metadata"]["uid"]
+    assert result.get_object()["metadata"]["uid"]
     balanced = service("new", {"a": "b"}, type="LoadBalancer", externalTrafficPolicy="Local")
-    assert (await registry.create(dry(SERVICES), balanced)).object()["spec"]["clusterIP"].startswith("10.96.")
+    assert (await registry.create(dry(SERVICES), balanced)).get_object()["spec"]["clusterIP"].startswith("10.96.")
     await registry.create(dry(NAMESPACES), {"metadata": {"generateName": "x-"}})
     for resource, name in ((PODS, "there"), (SERVICES, "there"), (NAMESPACES, "there"), (NODES, "n1")):
         patched = await registry.patch(dry(resource, name), changed)
-        assert patched.object()["metadata"]["labels"]["changed"] == "yes"
+        assert patched.get_object()["metadata"]["labels"]["changed"] == "yes"
         await registry.delete(write_request(cluster, resource, name), DeleteOptions(dry_run=True))
 
     def exposed(current: JsonObject) -> JsonObject:
@@ -144,7 +144,7 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
         result["spec"]["type"] = "NodePort"
         return result
 
-    assert (await registry.patch(dry(SERVICES, "there"), exposed)).object()["spec"]["ports"][0]["nodePort"]
+    assert (await registry.patch(dry(SERVICES, "there"), exposed)).get_object()["spec"]["ports"][0]["nodePort"]
     items = cluster.store.list(("", "pods"))
     await registry.delete_collection(write_request(cluster, PODS), items, DeleteOptions(dry_run=True))
     await subresources.create(registry, dry(PODS, "there", "eviction"), {"metadata": {"name": "there"}})

@@ -33,7 +33,7 @@ INCOMPLETE_REQUEST = encode_head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", 
 
 async def test_requests_over_limit_are_queued_in_order() -> None:
     seats = ConcurrencyLimiter(2, wait_seconds=60.0, option="--x")
-    seats.free -= 2
+    seats.free_seats -= 2
     order: list[int] = []
 
     async def request(number: int) -> None:
@@ -47,14 +47,14 @@ async def test_requests_over_limit_are_queued_in_order() -> None:
     seats.release()
     await asyncio.gather(*waiting, return_exceptions=True)
     assert order == [0, 2, 3]
-    assert seats.free == 1
+    assert seats.free_seats == 1
     seats.release()
-    assert seats.free == 2
+    assert seats.free_seats == 2
 
 
 async def test_queue_timeout_or_overflow_returns_429() -> None:
     seats = ConcurrencyLimiter(1, wait_seconds=0.01, option="--max-requests-inflight")
-    seats.free -= 1
+    seats.free_seats -= 1
     with pytest.raises(ApiError) as caught:
         await seats.wait()
     status = caught.value.status()
@@ -62,7 +62,7 @@ async def test_queue_timeout_or_overflow_returns_429() -> None:
     assert "1 are in flight (--max-requests-inflight)" in status["message"]
     assert caught.value.headers == (("Retry-After", "1"),)
     limiter = ConcurrencyLimiter(1, wait_seconds=60.0, option="--x")
-    limiter.free -= 1
+    limiter.free_seats -= 1
     waiting = [asyncio.create_task(limiter.wait()) for _ in range(25)]
     await asyncio.sleep(0)
     with pytest.raises(ApiError):
@@ -73,19 +73,19 @@ async def test_queue_timeout_or_overflow_returns_429() -> None:
         task.cancel()
     await asyncio.gather(*waiting, return_exceptions=True)
     limiter.release()
-    assert limiter.free == 1
+    assert limiter.free_seats == 1
 
 
 async def test_concurrency_seat_is_not_lost_when_release_races_with_cancellation() -> None:
     seats = ConcurrencyLimiter(1, wait_seconds=60.0, option="--x")
-    seats.free -= 1
+    seats.free_seats -= 1
     first = asyncio.create_task(seats.wait())
     await asyncio.sleep(0)
     first.cancel()
     seats.release()  # before the cancelled task runs again
     with pytest.raises(asyncio.CancelledError):
         await first
-    assert seats.free == 1
+    assert seats.free_seats == 1
 
 
 async def test_stalled_request_body_holds_no_seat_and_times_out() -> None:
@@ -103,7 +103,7 @@ async def test_stalled_request_body_holds_no_seat_and_times_out() -> None:
                     "Timeout: request did not complete within the allotted timeout",
                 )
         inflight = handler_of(cluster).inflight
-        assert (inflight.writes.free, len(inflight.deadlines)) == (1, 0)
+        assert (inflight.writes.free_seats, len(inflight.deadlines)) == (1, 0)
 
 
 async def test_timeout_parameter_shortens_request_deadline() -> None:
@@ -138,7 +138,7 @@ async def test_client_that_stops_reading_list_is_disconnected() -> None:
             await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 0, "the client is disconnected")
             with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
                 await stalled.read_response()
-        assert handler_of(cluster).inflight.reads.free == 400
+        assert handler_of(cluster).inflight.reads.free_seats == 400
 
 
 async def test_watches_are_exempt_from_request_timeout() -> None:
@@ -163,7 +163,7 @@ async def test_clock_advance_is_exempt_from_request_timeout() -> None:
 
 def test_default_watch_timeouts_are_jittered() -> None:
     streams = watch.StreamTracker(Limits(min_request_timeout=100))
-    timeouts = [streams.next_timeout() for _ in range(50)]
+    timeouts = [streams.choose_default_timeout() for _ in range(50)]
     assert all(100 <= seconds < 200 for seconds in timeouts)
     assert len({int(seconds / 10) for seconds in timeouts}) == 10
 
@@ -228,7 +228,7 @@ class FakeStream:
         self.backlog = unread
         self.terminated = False
 
-    def backlog_bytes(self) -> int:
+    def get_backlog_bytes(self) -> int:
         return self.backlog
 
     def terminate(self) -> None:
@@ -269,7 +269,7 @@ async def test_slow_watchers_are_terminated_at_total_backlog_limit() -> None:
         for number in range(20):
             await cluster.client.create(MAPS_TYPE, "default", config_map(f"m{number}", k="x" * 400_000))
             await asyncio.sleep(0)
-            held = sum(stream.backlog_bytes() for stream in handler_of(cluster).streams._open)  # type: ignore[attr-defined]
+            held = sum(stream.get_backlog_bytes() for stream in handler_of(cluster).streams._open)  # type: ignore[attr-defined]
             assert held < 7 << 20
         assert len(handler_of(cluster).streams) < 6
         assert (await wire("GET", "/healthz")).status == 200

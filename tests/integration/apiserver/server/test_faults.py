@@ -363,7 +363,7 @@ async def test_http_kubelet_recovers_from_faults() -> None:
 
             await eventually(is_running, "the pod runs")
             await kubelet.stop()
-        counts = {item["name"]: item["hit"] for item in next(iter(cluster.faults.objects()))["status"]["rules"]}
+        counts = {item["name"]: item["hit"] for item in next(iter(cluster.faults.list_objects()))["status"]["rules"]}
         assert all(counts[name] for name in ("broken", "lost", "reset")), counts
         cluster.store.check()
 
@@ -375,7 +375,7 @@ async def test_in_process_controllers_and_kubelets_are_exempt() -> None:
         await cluster.client.create(PODS, "default", pod)
         await cluster.advance(60)
         assert (await cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
-        status = next(iter(cluster.faults.objects()))["status"]
+        status = next(iter(cluster.faults.list_objects()))["status"]
         assert status["requests"] == 0
 
 

@@ -213,14 +213,14 @@ def test_histogram_buckets_are_cumulative_and_inclusive() -> None:
 def test_malformed_methods_are_labeled_other(method: str) -> None:
     metrics = RequestMetrics()
     metrics.record(None, method, 405, 0.1)
-    ((labels, _),) = metrics.counts()
+    ((labels, _),) = metrics.list_counts()
     assert labels["verb"] == ("BREW" if method == "BREW" else "other")
 
 
 def test_long_running_requests_have_no_duration() -> None:
     metrics = RequestMetrics()
     metrics.record(parse("GET", f"{PODS}/one/log", {}), "GET", 200, 1000.0)
-    assert metrics.durations() == []
+    assert metrics.list_durations() == []
 
 
 def test_dashboard_queries_only_existing_metrics() -> None:

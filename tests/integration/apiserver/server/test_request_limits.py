@@ -74,7 +74,7 @@ async def test_concurrent_uploads_share_body_budget(monkeypatch: pytest.MonkeyPa
         assert_error_status(response, 429, "TooManyRequests", "too many request bodies")
         assert response.header("retry-after") == "1"
         slow.abort()
-        await eventually(lambda: handler_of(cluster).inflight.body_budget.free == 4000, "the budget is released")
+        await eventually(lambda: handler_of(cluster).inflight.body_budget.free_bytes == 4000, "the budget is released")
 
 
 async def test_object_size_limit_applies_to_all_write_verbs(wire: RawConnection) -> None:

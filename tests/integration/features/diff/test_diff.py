@@ -60,7 +60,7 @@ async def test_idle_fork_stays_equal_to_parent() -> None:
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=3))
         await cluster.advance("30s")
         async with cluster.fork() as fork:
-            assert (await compare_clusters(cluster, fork)).equal
+            assert (await compare_clusters(cluster, fork)).is_equal
             await fork.advance("20m")
             comparison = await compare_clusters(cluster, fork)
             assert [*format_comparison(comparison, wide=True)] == ["after 20m0s: no differences"]
@@ -86,7 +86,7 @@ async def test_node_failure_is_reported_as_moved_pod_and_node_change() -> None:
             "stopped",
         )
         assert comparison.format_offset(change.at) == "15s"
-        assert comparison.object()["summary"]["evicted"] == 1
+        assert comparison.to_api_object()["summary"]["evicted"] == 1
 
 
 async def test_diff_reports_restarts_and_added_removed_and_changed_objects() -> None:
@@ -160,9 +160,9 @@ def test_diff_terminates_on_owner_reference_cycle() -> None:
         "metadata": {"name": "a", "namespace": "d", **owned_by("Deployment", "a")},
     }
     assert (
-        compare(snapshot_of(owner, build_pod("p", "n1", **owned_by("Deployment", "a"))), snapshot_of(owner)).count(
-            "lost"
-        )
+        compare(
+            snapshot_of(owner, build_pod("p", "n1", **owned_by("Deployment", "a"))), snapshot_of(owner)
+        ).count_pod_changes("lost")
         == 1
     )
 

@@ -222,7 +222,7 @@ async def test_deleted_fork_leaks_no_tasks_listeners_or_store() -> None:
         assert store() is None
         assert len(asyncio.all_tasks()) == tasks
         assert {key: len(item) for key, item in listeners.items()} == before
-        assert list((await cluster.registry.virtual.page(_fork_resource_type(cluster), _select_all())).items) == []
+        assert list((await cluster.registry.virtual.list_page(_fork_resource_type(cluster), _select_all())).items) == []
 
 
 def _fork_resource_type(cluster: Cluster) -> Any:

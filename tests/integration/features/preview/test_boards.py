@@ -22,9 +22,9 @@ def board(name: str, revision: int = 5, **free: str) -> JsonObject:
         "metadata": {"name": name, "labels": dict(build_node_labels(name, S3)), "resourceVersion": str(revision)},
         "spec": {},
         "status": {
-            "capacity": format_amounts(S3.capacity()),
+            "capacity": format_amounts(S3.compute_capacity()),
             "allocatable": {
-                **format_amounts(S3.allocatable()),
+                **format_amounts(S3.compute_allocatable()),
                 **{f"esp32.io/{k}" if k != "memory" else k: v for k, v in free.items()},
             },
             "conditions": [{"type": "Ready", "status": "True"}],

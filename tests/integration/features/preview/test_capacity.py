@@ -48,7 +48,7 @@ def test_capacity_equals_number_of_pods_that_can_be_placed(profile: str) -> None
         workload = template(CandidatePod(draw.pod("new", kestrel=profile == "kestrel")))
         estimate = estimate_capacity(state, [workload], profile)
         assert estimate.rounds == place_until_full(state, [workload.pod], profile).count(True), seed
-        assert estimate.stop is not None
+        assert estimate.stop_reason is not None
         assert estimate.additional_pods == (estimate.rounds,)
         assert sum(sum(counts) for counts in estimate.nodes.values()) == estimate.rounds
         distinct.add(estimate.rounds)
@@ -84,7 +84,7 @@ def test_pod_without_requests_has_unlimited_capacity() -> None:
     for profile in PROFILES:
         pod = {"metadata": {"name": "new", "namespace": "default"}, "spec": {"containers": [{"name": "c"}]}}
         estimate = estimate_capacity(ClusterState([node], ()), [template(CandidatePod(pod))], profile)
-        unlimited = (estimate.rounds, estimate.additional_pods, estimate.stop) == (None, None, None)
+        unlimited = (estimate.rounds, estimate.additional_pods, estimate.stop_reason) == (None, None, None)
         assert unlimited is (profile != "kube32"), "kube32 assumes 16Ki"
         assert MAX_PODS == 50_000
 
@@ -100,9 +100,9 @@ def test_estimate_reports_limiting_resource_and_node_count() -> None:
     pod = {"metadata": {"name": "new", "namespace": "default"}, "spec": {"containers": [{"name": "c"}]}}
     estimate = estimate_capacity(ClusterState(nodes, ()), [template(CandidatePod(pod))], "kube32")
     assert estimate.rounds == 12  # 16Ki each
-    assert estimate.stop is not None
-    assert estimate.stop.limiting_factor == ("memory", 2)
-    assert estimate.stop.reasons == {"Insufficient memory": 2, "node(s) were unschedulable": 1}
+    assert estimate.stop_reason is not None
+    assert estimate.stop_reason.limiting_factor == ("memory", 2)
+    assert estimate.stop_reason.reasons == {"Insufficient memory": 2, "node(s) were unschedulable": 1}
     assert [(usage.free_before, usage.free_after) for usage in estimate.usage if usage.resource == "memory"] == [
         (204800, 8192)
     ]

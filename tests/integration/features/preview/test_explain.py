@@ -39,12 +39,12 @@ def test_every_suggested_change_makes_pod_fit(profile: str) -> None:
         assert not (explanation.fits and explanation.changes)
         for changes in (
             *((change,) for change in explanation.changes),
-            *([explanation.pair] if explanation.pair else []),
+            *([explanation.change_pair] if explanation.change_pair else []),
         ):
             assert can_place(*apply_changes(changes, state, candidate), profile), (seed, changes)
             assert changes[-1].nodes
         kinds.update(change.kind for change in explanation.changes)
-        kinds["pair"] += bool(explanation.pair)
+        kinds["pair"] += bool(explanation.change_pair)
     expected = {"request", "selector", "uncordon", "delete", "board", "pair"}
     expected |= {"affinity", "toleration", "priority"} if profile == "kestrel" else {"ready"}
     assert expected <= {kind for kind, count in kinds.items() if count}, kinds

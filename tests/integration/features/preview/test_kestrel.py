@@ -237,8 +237,8 @@ def test_ties_and_scores_match_node_results():
     with_details = placements(state_of(operations), *(item.obj for item in submitted_pods(operations)), details=True)
     assert any(placement.tied for placement in with_details)
     for placement, plain in zip(with_details, preview_operations(operations), strict=True):
-        best = max((result.score for result in placement.node_results if result.feasible), default=None)
-        names = tuple(result.node for result in placement.node_results if result.feasible and result.score == best)
+        best = max((result.score for result in placement.node_results if result.is_feasible), default=None)
+        names = tuple(result.node for result in placement.node_results if result.is_feasible and result.score == best)
         assert placement.score == best
         assert placement.tied == (names if len(names) > 1 else ())
         assert (plain.node, plain.score, plain.tied) == (placement.node, placement.score, placement.tied)

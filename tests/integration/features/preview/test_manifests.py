@@ -173,7 +173,7 @@ def test_invalid_objects_are_rejected(tmp_path, text, expected):
 
 def test_generate_name_substitutes_for_name(tmp_path):
     (manifest,) = read(tmp_path, "apiVersion: v1\nkind: Pod\nmetadata: {generateName: a-}")
-    assert manifest.title == f"{tmp_path}/app.yaml, document 1 (Pod a-)"
+    assert manifest.display_name == f"{tmp_path}/app.yaml, document 1 (Pod a-)"
 
 
 def test_missing_namespace_uses_default(tmp_path):

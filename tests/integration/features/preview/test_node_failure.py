@@ -102,7 +102,7 @@ def test_resilient_capacity_matches_brute_force(profile: str, domain_type: str) 
         domains = find_failure_domains(state, domain_type)[0]
         survived = brute_force_survivable_counts(state, new, domain_type, profile)
         assert result.rounds == (survived[-1] if survived else None), seed
-        assert result.survives == bool(survived)
+        assert result.is_survivable == bool(survived)
         if result.rounds is not None and result.rounds < len(new):
             assert result.worst is not None
             assert result.worst.stranded
@@ -131,17 +131,17 @@ def test_unschedulable_new_pod_fails_survival_check() -> None:
     pod["spec"]["containers"][0]["resources"] = {"requests": {"memory": "1Gi"}}
     result = analyze_failures(state, [CandidatePod(pod)], "kube32", "node")
     assert result.unplaced == ("default/huge",)
-    assert not result.survives
+    assert not result.is_survivable
 
 
 def test_daemonset_pods_are_not_rescheduled() -> None:
     draw = StateGenerator(6)
     state = draw.state(kestrel=False, nodes=1, pods=1)
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "ds", "uid": "1", "controller": True}
-    assert not analyze_failures(state, [], "kube32", "node").survives
+    assert not analyze_failures(state, [], "kube32", "node").is_survivable
     state.pods[0]["metadata"]["ownerReferences"] = [owner]
     result = analyze_failures(state, [], "kube32", "node")
-    assert result.survives
+    assert result.is_survivable
     assert result.failures[0].moved == 0
 
 

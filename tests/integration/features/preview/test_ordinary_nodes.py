@@ -113,7 +113,7 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
         top = ClusterCache()
         top.replace_nodes([node])
         top.replace_pods((await client.list(PODS)).items)
-        assert top.node_rows()[0].free["memory"] == 5 << 30
+        assert top.build_node_rows()[0].free["memory"] == 5 << 30
         for pod, expected in ((make_pod("large", "6Gi"), None), (make_pod("small", "5Gi"), "linux-0")):
             for previewed in ("kube32", "kestrel"):
                 preview = await client.create(PREVIEWS, "", {"spec": {"objects": [pod], "profile": previewed}})
@@ -145,7 +145,8 @@ async def test_external_board_does_not_subtract_pods_twice_after_import_or_fork(
         node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
         assert node["status"]["allocatable"]["memory"] == "180Ki"
         assert (
-            dict(iter_running_nodes(cluster.store, cluster.clock.now()))["board"].allocatable()["memory"] == 280 << 10
+            dict(iter_running_nodes(cluster.store, cluster.clock.now()))["board"].compute_allocatable()["memory"]
+            == 280 << 10
         )
 
 

@@ -50,7 +50,7 @@ def test_workload_expands_to_expected_pods(source, expected):
     actual, _ = expand(source)
     assert [item.name for item in actual] == expected
     owner = "" if source.kind == "Pod" else f"{source.kind}/web"
-    assert {(item.owner, item.namespace, item.source) for item in actual} == {(owner, "default", source.title)}
+    assert {(item.owner, item.namespace, item.source) for item in actual} == {(owner, "default", source.display_name)}
 
 
 def test_bare_pods_come_first_then_workloads_in_manifest_order():
@@ -98,7 +98,7 @@ def test_upstream_job_without_completions_runs_parallelism_pods():
 def test_only_upstream_honors_paused_and_suspend(kind, field):
     held = workload(kind, **{field: True})
     assert names(held) == ["web-0"]
-    assert warnings(held, pod("a"), upstream=True) == [f"{held.title}: creates no pods: spec.{field} is true"]
+    assert warnings(held, pod("a"), upstream=True) == [f"{held.display_name}: creates no pods: spec.{field} is true"]
 
 
 def test_indexed_job_pods_get_completion_index():
@@ -133,7 +133,7 @@ def test_stateful_set_pods_get_hostname_claims_and_labels():
 )
 def test_workload_with_no_pods_reports_reason(empty_workload, reason):
     message = f"creates no pods: {reason}"
-    assert warnings(empty_workload, pod("a")) == [f"{empty_workload.title}: {message}"]
+    assert warnings(empty_workload, pod("a")) == [f"{empty_workload.display_name}: {message}"]
     assert problems(empty_workload) == [f"({empty_workload.kind} web): {message}"]
 
 
@@ -173,7 +173,7 @@ def test_unknown_kind_is_reported_with_suggestion(api_version, kind, suggestion)
 def test_cron_job_is_skipped_with_warning():
     cron_job = manifest("batch/v1", "CronJob", spec={})
     (message,) = warnings(cron_job, pod("a"))
-    assert message.startswith(f"{cron_job.title}: CronJobs are skipped")
+    assert message.startswith(f"{cron_job.display_name}: CronJobs are skipped")
     assert "spec.jobTemplate" in message
     assert problems(cron_job) == [message.removeprefix(cron_job.source + " ")]
 
@@ -274,7 +274,7 @@ def test_existing_bound_pod_is_replaced_with_warning():
     assert [item.name for item in actual] == ["a"]
     assert new_state.pods == [existing_pod("b")]
     message = "is already bound to a node; the preview replaces it"
-    assert new_state.warnings[1:] == [f"{pod('a').title}: {message}"]
+    assert new_state.warnings[1:] == [f"{pod('a').display_name}: {message}"]
 
 
 def test_existing_pending_pod_is_replaced_without_warning():

@@ -173,11 +173,11 @@ async def client(virtual_cluster: Cluster) -> AsyncIterator[Client]:
 
 
 async def test_buffer_stays_empty_without_active_recording(virtual_cluster: Cluster, client: Client) -> None:
-    assert not virtual_cluster._recording_buffer.enabled
+    assert not virtual_cluster._recording_buffer.is_enabled
     await poll_recording(client, "one")
     await client.create(MAPS, "default", config_map("one"))
     assert len((await poll_recording(client, "one", end=True))["lines"].splitlines()) == 1
-    assert not virtual_cluster._recording_buffer.enabled
+    assert not virtual_cluster._recording_buffer.is_enabled
     assert not virtual_cluster._recording_buffer._lines
     await client.create(MAPS, "default", config_map("two"))
     assert not virtual_cluster._recording_buffer._lines
@@ -204,7 +204,7 @@ async def test_idle_recording_expires(
     await poll_recording(client, "one")
     monkeypatch.setattr(buffer, "IDLE_TIMEOUT", -1.0)
     await poll_recording(client, "two", end=True)
-    assert not virtual_cluster._recording_buffer.enabled
+    assert not virtual_cluster._recording_buffer.is_enabled
     with pytest.raises(ApiError, match="no active recording has this name") as caught:
         await poll_recording(client, "one", after=3)
     assert caught.value.code == 422

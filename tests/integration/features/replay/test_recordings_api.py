@@ -159,7 +159,7 @@ async def test_out_of_range_after_cursor_is_rejected(wire: RawConnection, after:
 async def test_dry_run_does_not_start_or_stop_recording(cluster: Cluster, wire: RawConnection) -> None:
     dry = await post(wire, f"{PATH}?dryRun=All")
     assert dry.json()["status"]["resourceVersion"] == str(cluster.store.revision)
-    assert not cluster._recording_buffer.enabled
+    assert not cluster._recording_buffer.is_enabled
     await post(wire)
     await wire("POST", MAPS_PATH, {"metadata": {"name": "a"}})
     assert (await post(wire, f"{PATH}?dryRun=All", after=1, end=True)).status == 201
@@ -185,7 +185,7 @@ async def test_unpolled_recording_times_out(
     monkeypatch.setattr(buffer, "IDLE_TIMEOUT", 0.05)
     await post(wire)
     await cluster.client.create(PODS, "default", pod("a"))
-    await eventually(lambda: not cluster._recording_buffer.enabled, "the recording stops")
+    await eventually(lambda: not cluster._recording_buffer.is_enabled, "the recording stops")
 
 
 async def test_recording_requires_permission_to_list_secrets() -> None:

@@ -116,7 +116,9 @@ def test_compile_webhooks_applies_settings_and_defaults() -> None:
     ]
     compiled = compile_webhooks({"metadata": {"name": "m"}, "webhooks": hooks})
     assert [hook.key for hook in compiled] == [("m", "a"), ("m", "b"), ("m", "c")]
-    assert [(hook.version, hook.timeout, hook.fail_open, hook.reinvoke, hook.dry_run) for hook in compiled] == [
+    assert [
+        (hook.version, hook.timeout, hook.fail_open, hook.reinvoke, hook.supports_dry_run) for hook in compiled
+    ] == [
         ("v1beta1", 10, True, False, False),
         ("", 3, False, True, True),
         ("", 10, False, False, True),

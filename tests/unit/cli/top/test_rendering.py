@@ -82,10 +82,10 @@ def test_cluster_without_boards_shows_cpu_and_memory() -> None:
 
 
 def test_sort_key_cycles_through_displayed_columns() -> None:
-    layout = build_cache([linux_node("a")]).layout()
+    layout = build_cache([linux_node("a")]).select_layout()
     expected = {"name": "cpu", "cpu": "memory", "memory": "pods", "pods": "name", "pins": "name"}
-    assert {key: layout.next_sort_key(key) for key in expected} == expected
-    assert build_cache([linux_node("a"), node("b")]).layout().next_sort_key("name") == "heap"
+    assert {key: layout.get_next_sort_key(key) for key in expected} == expected
+    assert build_cache([linux_node("a"), node("b")]).select_layout().get_next_sort_key("name") == "heap"
 
 
 def test_plain_output_reports_empty_cluster() -> None:
@@ -98,17 +98,17 @@ def test_plain_output_reports_empty_cluster() -> None:
 )
 def test_node_rows_sort_most_loaded_first(sort: str, expected: list[str]) -> None:
     nodes = [node("c", gpio="1"), node("b", memory="10Ki"), node("a")]
-    result = build_cache(nodes, [pod("p", "a")]).node_rows(sort)
+    result = build_cache(nodes, [pod("p", "a")]).build_node_rows(sort)
     assert [board.name for board in result] == expected
 
 
 def test_free_memory_matches_scheduler_accounting() -> None:
     cache = build_cache([node("a", 5)], [pod("p", "a", revision=9)])
-    assert cache.node_rows()[0].free["memory"] == 200 * 1024
+    assert cache.build_node_rows()[0].free["memory"] == 200 * 1024
     cache.on_node_event(WatchEvent("MODIFIED", node("a", 10)))
-    assert cache.node_rows()[0].free["memory"] == 300 * 1024
+    assert cache.build_node_rows()[0].free["memory"] == 300 * 1024
     cache.on_pod_event(WatchEvent("DELETED", pod("p", "a", revision=11)))
-    assert (cache.node_rows()[0].free["memory"], cache.node_rows()[0].pods) == (300 * 1024, 0)
+    assert (cache.build_node_rows()[0].free["memory"], cache.build_node_rows()[0].pods) == (300 * 1024, 0)
 
 
 def test_heartbeat_does_not_trigger_redraw() -> None:
@@ -124,21 +124,21 @@ def test_relist_replaces_cached_objects() -> None:
     cache = build_cache([node("a"), node("b")], [pod("p", "a"), pod("q", message="why")])
     cache.replace_nodes([node("b", 9), node("c", 9)])
     cache.replace_pods([])
-    assert [board.name for board in cache.node_rows()] == ["b", "c"]
-    assert (cache.pending_pods(), cache.count_pods()) == ([], (0, 0))
+    assert [board.name for board in cache.build_node_rows()] == ["b", "c"]
+    assert (cache.list_pending_pods(), cache.count_pods()) == ([], (0, 0))
 
 
 def test_namespace_filters_pods_but_not_resource_usage() -> None:
     pods = [pod("p", "a", namespace="x", revision=9), pod("q", "a", revision=9), pod("r", namespace="y", message="m")]
     cache = build_cache([node("a", 5)], pods, "x")
-    (board,) = cache.node_rows()
-    assert (board.pods, cache.pending_pods(), board.free["memory"]) == (1, [], 100 * 1024)
+    (board,) = cache.build_node_rows()
+    assert (board.pods, cache.list_pending_pods(), board.free["memory"]) == (1, [], 100 * 1024)
 
 
 def test_status_shows_cordon_and_fault() -> None:
     broken = node("a", annotations={"sim.kube32.io/fault": "stopped"})
     broken["spec"] = {"unschedulable": True}
-    assert build_cache([broken]).node_rows()[0].status == "Ready,SchedulingDisabled,stopped"
+    assert build_cache([broken]).build_node_rows()[0].status == "Ready,SchedulingDisabled,stopped"
 
 
 @pytest.mark.parametrize("width", [200, 120, 100, 80, 60, 40, 20])

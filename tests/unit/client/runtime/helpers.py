@@ -53,7 +53,7 @@ class FakeController(Controller):
     def __init__(self, handler=None):
         self.seen, self.handler = [], handler or (lambda key, now: ReconcileResult())
 
-    def keys(self, resource, obj, lister):
+    def map_to_keys(self, resource, obj, lister):
         return (f"{obj['metadata']['namespace']}/{obj['metadata']['name']}",)
 
     def reconcile(self, key, lister, now):

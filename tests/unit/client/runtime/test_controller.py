@@ -60,7 +60,7 @@ async def test_runner_without_interval_reconciles_immediately():
 
 async def test_keys_come_from_old_and_new_object_states():
     class DataKeyedController(FakeController):
-        def keys(self, resource, obj, lister):
+        def map_to_keys(self, resource, obj, lister):
             return (obj["data"]["belongs"],)
 
     async with runner_environment() as env:
@@ -181,10 +181,10 @@ async def test_failing_key_backs_off_exponentially_until_success():
 
 async def test_object_is_logged_and_skipped_if_computing_its_keys_fails(caplog):
     class FailingKeysController(FakeController):
-        def keys(self, resource, obj, lister):
+        def map_to_keys(self, resource, obj, lister):
             if obj["metadata"]["name"] == "a":
                 raise ValueError("confused")
-            return super().keys(resource, obj, lister)
+            return super().map_to_keys(resource, obj, lister)
 
     async with runner_environment() as env:
         await env.put("a")
@@ -282,9 +282,9 @@ def test_delaying_queue_keeps_one_time_per_key_and_compacts_heap():
     queue.set("c", 5.0)
     queue.discard("c")
     assert len(queue._heap) < 200
-    assert queue.next_due_time() == 5.0
+    assert queue.get_next_due_time() == 5.0
     assert list(queue.pop_due(10_000.0)) == ["b", "a"]
-    assert queue.next_due_time() is None
+    assert queue.get_next_due_time() is None
 
 
 async def test_apply_runs_actions_in_order():
@@ -301,8 +301,8 @@ async def test_create_records_success_or_failure_event():
         PODS,
         "d",
         {"metadata": {"generateName": "p-"}},
-        succeeded=Emit({}, "Normal", "Made", "made {name}", "c"),
-        failed=Emit({}, "Warning", "Refused", "not made: {error}", "c"),
+        success_event=Emit({}, "Normal", "Made", "made {name}", "c"),
+        failure_event=Emit({}, "Warning", "Refused", "not made: {error}", "c"),
     )
     await apply((create,), client, client)
     assert client.calls[-1] == ("event", "Made", "made made-up")

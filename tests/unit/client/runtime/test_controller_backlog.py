@@ -42,8 +42,8 @@ async def test_prefetch_of_owned_objects_yields_and_stays_current():
         read = await work
         await env.store.update(GROUP_RESOURCE, "d/m007", lambda old: {**old.copy(), "data": {"new": "1"}})
         await env.store.delete(GROUP_RESOURCE, "d/m008", lambda _: None)
-        assert read.owned(MAPS, "o") == lister.owned(MAPS, "o")
-        assert len(read.owned(MAPS, "o")) == 599
+        assert read.list_owned(MAPS, "o") == lister.list_owned(MAPS, "o")
+        assert len(read.list_owned(MAPS, "o")) == 599
 
 
 def _owned(stored, owner):
@@ -57,7 +57,7 @@ async def test_runner_calls_owned_by_for_each_key():
         await env.put("a")
         controller = FakeController()
         keys = []
-        controller.prefetch_target = lambda key, lister: keys.append(key) or (MAPS, "o")
+        controller.get_prefetch_target = lambda key, lister: keys.append(key) or (MAPS, "o")
         env.run(controller, 1.0)
         await env.clock.settle()
         assert keys == ["d/a"]

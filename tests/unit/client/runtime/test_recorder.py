@@ -214,21 +214,21 @@ def test_last_observed_time_uses_latest_valid_timestamp():
 def test_event_is_deleted_one_hour_after_last_observation():
     old, repeated = event(), event(lastTimestamp="2026-01-01T00:00:05Z")
     controller, lister = EventTTLController(), SingleEventLister(repeated)
-    controller.keys(EVENTS, old, SingleEventLister(old))
-    (old_key,), (key,) = controller.keys(EVENTS, old, lister), controller.keys(EVENTS, repeated, lister)
+    controller.map_to_keys(EVENTS, old, SingleEventLister(old))
+    (old_key,), (key,) = controller.map_to_keys(EVENTS, old, lister), controller.map_to_keys(EVENTS, repeated, lister)
     assert controller.reconcile(old_key, lister, EPOCH + 3604) == ReconcileResult()
     assert controller.reconcile(key, lister, EPOCH + 3604) == ReconcileResult(requeue_at=EPOCH + 3605)
     deletion = Delete(EVENTS, "d", "e", "u", continue_on_error=True)
     assert controller.reconcile(key, lister, EPOCH + 3605) == ReconcileResult((deletion,))
-    assert controller.keys(EVENTS, repeated, SingleEventLister(None)) == (key,)
+    assert controller.map_to_keys(EVENTS, repeated, SingleEventLister(None)) == (key,)
     assert controller.reconcile(key, SingleEventLister(None), EPOCH) == ReconcileResult()
 
 
 def test_future_event_is_deleted_one_hour_after_its_last_write():
     future = event(lastTimestamp="2036-01-01T00:00:00Z")
     controller, lister = EventTTLController(), SingleEventLister(future)
-    (key,) = controller.keys(EVENTS, future, lister)
+    (key,) = controller.map_to_keys(EVENTS, future, lister)
     assert controller.reconcile(key, lister, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)
-    controller.keys(EVENTS, future, lister)
+    controller.map_to_keys(EVENTS, future, lister)
     assert controller.reconcile(key, lister, EPOCH + 5) == ReconcileResult(requeue_at=EPOCH + 3605)
     assert [action.name for action in controller.reconcile(key, lister, EPOCH + 3605).actions] == ["e"]

@@ -95,7 +95,7 @@ def test_invalid_jsonpath_is_rejected() -> None:
     ],
 )
 def test_reference_resolves_resource_aliases(text: str, expected: str) -> None:
-    assert parse_reference(build_builtin_table(), text, "shop").text == expected
+    assert parse_reference(build_builtin_table(), text, "shop").display_name == expected
 
 
 @pytest.mark.parametrize(

@@ -162,4 +162,4 @@ def test_fault_effect_is_formatted_as_summary() -> None:
             "watch": {"afterEvents": 3, "after": "10s", "ending": "Expired", "dropBookmarks": True}
         },
     }
-    assert {parse_rule(effect).effect.text for effect in expected.values()} == set(expected)
+    assert {parse_rule(effect).effect.summary for effect in expected.values()} == set(expected)

@@ -14,7 +14,7 @@ from kube32_sim.features.replay.history import (
     PlacementStep,
     PlacementTracker,
     compare,
-    from_json,
+    parse_step,
 )
 
 
@@ -76,8 +76,8 @@ def test_owned_pods_are_numbered_in_arrival_order() -> None:
     placements.observe(pod("web-c", "one", owner="web"), 1.0)
     placements.observe(pod("web-b", "two", owner="web"), 2.0)
     assert [step.pod for step in placements.steps] == ["default/Deployment/web#2", "default/Deployment/web#3"]
-    assert placements.name_of("default/Deployment/web#1") == "web-a"
-    assert placements.name_of("default/Deployment/web#3") == "web-b"
+    assert placements.get_pod_name("default/Deployment/web#1") == "web-a"
+    assert placements.get_pod_name("default/Deployment/web#3") == "web-b"
 
 
 def test_preexisting_pod_produces_no_step() -> None:
@@ -109,7 +109,7 @@ def test_compare_reports_first_difference_per_pod() -> None:
         step("b", UNSCHEDULABLE, why="0/2 nodes are available"),
         step("d", BOUND, "one", 9.0),
     ]
-    lines = [line for difference in compare(recorded, now) for line in difference.lines()]
+    lines = [line for difference in compare(recorded, now) for line in difference.format_lines()]
     assert lines == [
         "a: bound to one at +1.000s",
         "   now bound to two at +1.000s",
@@ -122,6 +122,6 @@ def test_compare_reports_first_difference_per_pod() -> None:
 
 def test_placement_step_round_trips_through_json() -> None:
     original = PlacementStep(1.5, "a", BOUND, "one", "default/a", "why")
-    assert from_json(original.to_json()) == original
+    assert parse_step(original.to_json()) == original
     with pytest.raises(ValueError, match="invalid placement step"):
-        from_json({"after": "1", "pod": "a", "what": "Bound"})
+        parse_step({"after": "1", "pod": "a", "what": "Bound"})
