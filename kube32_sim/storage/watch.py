@@ -1,7 +1,7 @@
 """Fan out store events to watchers.
 
 Watchers with the same selection and encoding share a `WatchGroup`, which matches and encodes each event once and
-delivers one batch per event loop iteration. Groups are indexed by name, field value or namespace, so an event does not
+delivers the events in batches. Groups are indexed by name, field value or namespace, so an event does not
 visit unrelated watchers.
 
 A new watcher buffers events while its caller sends the initial state, until `Watcher.go_live`. Register the watcher and
@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
@@ -23,6 +23,13 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 log = logging.getLogger(__name__)
+
+SENDS_PER_ITERATION = 32
+"""The number of watchers in one group that are sent a batch per event loop iteration.
+
+A send to a socket costs about the same for one event as for several. Events that occur while a large group is being
+served join its next batch, so the group neither blocks writes nor needs a send per event.
+"""
 
 
 class Matcher(Protocol):
@@ -42,7 +49,7 @@ class Encoder(Protocol):
     def encode(self, kind: str, stored: StoredObject) -> Any: ...
 
     def join(self, frames: Sequence[Any]) -> Any:
-        """Combine the frames of one event loop iteration into a payload."""
+        """Combine a batch of frames into one payload."""
 
 
 class PassthroughEncoder:
@@ -112,6 +119,8 @@ class WatchGroup:
         self.key = (selection.key, encoder.key, heartbeats)
         self.watchers: dict[Watcher, Any] = {}
         self.pending: list[Any] = []
+        self._batch: Any = None
+        self._recipients: deque[Watcher] = deque()  # watchers that have not been sent `_batch` yet
 
     def encode_event(self, event: Event, frame_cache: dict[Any, Any]) -> Any | None:
         """Encode an event, or return None if it is not selected. `frame_cache` is shared between groups."""
@@ -124,15 +133,25 @@ class WatchGroup:
             frame = frame_cache[key] = self.encoder.encode(*transition)
         return frame
 
-    def flush(self) -> None:
-        frames, self.pending = self.pending, []
-        payload = self.encoder.join(frames)
-        for watcher in tuple(self.watchers):
+    def send_batch(self) -> bool:
+        """Send the current batch to the next `SENDS_PER_ITERATION` watchers, and return whether more is left to send.
+
+        Once every watcher has been sent a batch, the pending events become the next one.
+        """
+        if not self._recipients:
+            frames, self.pending = self.pending, []
+            self._batch, self._recipients = self.encoder.join(frames), deque(self.watchers)
+        for _ in range(min(len(self._recipients), SENDS_PER_ITERATION)):
+            watcher = self._recipients.popleft()
             try:
-                watcher.send(payload)
+                if watcher in self.watchers:
+                    watcher.send(self._batch)
             except Exception:
                 log.exception("failed to send events to a watcher of %s", self.group_resource[1])
                 watcher.terminate()
+        if not self._recipients:
+            self._batch = None
+        return bool(self._recipients or self.pending)
 
     def terminate(self) -> None:
         """Terminate all watchers in the group, so that none of them silently misses an event."""
@@ -203,6 +222,7 @@ class WatchBroadcaster:
         self._heartbeat_groups: dict[GroupResource, int] = {}  # number of groups that want heartbeats
         self._unsubscribe_heartbeats: dict[GroupResource, Callable[[], None]] = {}
         self._dirty: dict[WatchGroup, None] = {}
+        self._flush_scheduled = False
         self.events_sent: Counter[GroupResource] = Counter()  # counted once per watcher
         store.subscribe(self._on_event, durable_only=durable_only)
 
@@ -309,19 +329,29 @@ class WatchBroadcaster:
                 continue
             if frame is None:
                 continue
-            if not self._dirty:
+            if not self._flush_scheduled:
+                self._flush_scheduled = True
                 self._active_tasks.increment()
                 asyncio.get_running_loop().call_soon(self._run_scheduled_flush)
             self._dirty[group] = None
             group.pending.append(frame)
+            self.events_sent[group.group_resource] += len(group.watchers)
 
     def _run_scheduled_flush(self) -> None:
-        self.flush()
-        self._active_tasks.decrement()
+        self._send_batches()
+        if self._dirty:
+            asyncio.get_running_loop().call_soon(self._run_scheduled_flush)
+        else:
+            self._flush_scheduled = False
+            self._active_tasks.decrement()
+
+    def _send_batches(self) -> None:
+        dirty, self._dirty = self._dirty, {}
+        for group in dirty:
+            if group.send_batch():
+                self._dirty[group] = None
 
     def flush(self) -> None:
         """Deliver all pending events now."""
-        dirty, self._dirty = self._dirty, {}
-        for group in dirty:
-            self.events_sent[group.group_resource] += len(group.pending) * len(group.watchers)
-            group.flush()
+        while self._dirty:
+            self._send_batches()

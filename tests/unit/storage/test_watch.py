@@ -6,10 +6,10 @@ import pytest
 
 from kube32_sim.apimachinery import selectors
 from kube32_sim.apimachinery.field_selectors import compile_field_selector
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.util.clock import VirtualClock, yield_to_loop
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.lists import build_selection
-from kube32_sim.storage.watch import Selection, WatchBroadcaster
+from kube32_sim.storage.watch import SENDS_PER_ITERATION, Selection, WatchBroadcaster
 from tests.support.seeds import seeds
 
 PODS = ("", "pods")
@@ -79,6 +79,42 @@ async def test_events_of_one_loop_iteration_are_batched_in_order(harness: WatchH
     assert batches == []
     await harness.clock.task_counter.wait_until_settled()
     assert [[kind for kind, _, _ in batch] for batch in batches] == [["ADDED", "MODIFIED", "DELETED"]]
+
+
+async def test_large_group_receives_consecutive_writes_in_shared_batches(harness: WatchHarness) -> None:
+    received: list[list] = [[] for _ in range(10 * SENDS_PER_ITERATION)]
+    for batches in received:
+        harness.broadcaster.add_watcher(
+            PODS, harness.selection(), TupleEncoder(), batches.append, lambda: None
+        ).go_live()
+    await harness.put("a", "0")
+    await yield_to_loop()
+    assert sum(map(len, received)) == SENDS_PER_ITERATION
+    for number in range(1, 5):
+        await harness.put("a", str(number))
+        await yield_to_loop()
+    await harness.clock.task_counter.wait_until_settled()
+    for batches in received:
+        assert [[key for _, key, _ in batch] for batch in batches] == [["a/0"], ["a/1", "a/2", "a/3", "a/4"]]
+
+
+async def test_watchers_can_join_and_leave_while_a_batch_is_being_sent(harness: WatchHarness) -> None:
+    received: list[list] = [[] for _ in range(3 * SENDS_PER_ITERATION)]
+    watchers = [harness.watch(harness.selection(), seen) for seen in received]
+    for watcher in watchers:
+        watcher.go_live()
+    await harness.put("a", "first")
+    await yield_to_loop()
+    watchers[-1].stop()
+    await harness.put("a", "second")
+    joined: list = []
+    harness.watch(harness.selection(), joined).go_live()
+    await harness.put("a", "third")
+    await harness.clock.task_counter.wait_until_settled()
+    assert received.pop() == []
+    assert [key for _, key, _ in joined] == ["a/third"]
+    for seen in received:
+        assert [key for _, key, _ in seen] == ["a/first", "a/second", "a/third"]
 
 
 async def test_events_are_buffered_until_watcher_goes_live(harness: WatchHarness) -> None:
