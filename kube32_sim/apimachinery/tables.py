@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from typing import Any, Literal
 
 import orjson
@@ -221,29 +222,12 @@ def encode_table(
     Each row is a template and its encoded payload: the metadata if `include` is "Metadata", or the full object if it is
     "Object". The payload is ignored for "None".
     """
-    before, after = _build_row_affixes(include, version)
-    pieces: list[bytes] = [
-        _encode_header(columns.encoded, encode_list_meta(resource_version, continue_, remaining), version)
-    ]
-    add = pieces.append
-    between, comma = before, after + b","
-    if include == "None":
-        for template, _ in rows:
-            add(render_row_prefix(template, now))
-            add(between)
-            add(comma)
-    else:
-        for template, payload in rows:
-            add(render_row_prefix(template, now))
-            add(between)
-            add(payload)
-            add(comma)
-    if len(pieces) > 1:
-        pieces[-1] = after
-    add(b"]}")
-    return b"".join(pieces)
+    head = _encode_header(columns.encoded, encode_list_meta(resource_version, continue_, remaining), version)
+    encoded = [encode_table_row(template, payload, include, now, version) for template, payload in rows]
+    return b"".join((head, b",".join(encoded), b"]}"))
 
 
+@cache
 def _build_row_affixes(include: IncludePolicy, version: str) -> tuple[bytes, bytes]:
     """Return the bytes that precede and follow a row's payload."""
     if include == "None":
@@ -258,7 +242,7 @@ def encode_table_row(
 ) -> bytes:
     """Encode one TableRow. See `encode_table` for `payload`."""
     before, after = _build_row_affixes(include, version)
-    return render_row_prefix(template, now) + before + (payload if include != "None" else b"") + after
+    return b"".join((render_row_prefix(template, now), before, payload if include != "None" else b"", after))
 
 
 def encode_single_row_table(

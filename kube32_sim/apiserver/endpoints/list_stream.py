@@ -18,7 +18,7 @@ from multidict import CIMultiDict
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.util.clock import yield_to_loop
-from kube32_sim.apimachinery.util.offload import on_event_loop, run_step
+from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, on_event_loop, run_step
 from kube32_sim.apiserver.endpoints import responses
 from kube32_sim.apiserver.endpoints.formats import JsonFormat, ResponseFormat, build_lazy_list
 from kube32_sim.apiserver.endpoints.responses import (
@@ -73,13 +73,15 @@ async def send_list(
             return build_response(b",".join(parts))
         if not pretty and not accepts_gzip(request):
             return await _send_json(request, headers, parts)
-    elif eager and sum(len(stored.raw) for stored in page.items) < STREAMING_THRESHOLD:
+    sizes = [stored.json_size for stored in page.items]
+    if eager and sum(sizes) < STREAMING_THRESHOLD:
         return build_response(response_format.encode_list(resource_type, page), content_type=accepted.content_type)
     headers["Content-Type"] = accepted.content_type
     lazy_list = build_lazy_list(response_format, resource_type, page)
-    # Formatting an item uses the store's caches, so only its transcoding can be offloaded.
-    lazy_list = lazy_list._replace(items=iter(on_event_loop(partial(next, iter(lazy_list.items), b"")), b""))
-    item_size = max((stored.size for stored in page.items), default=0)
+    item_size = max(sizes, default=0)
+    if item_size >= LARGE_INPUT_BYTES:
+        # Formatting an item uses the store's caches, so only its transcoding can be offloaded.
+        lazy_list = lazy_list._replace(items=iter(on_event_loop(partial(next, iter(lazy_list.items), b"")), b""))
     return await _send_lazy_list(request, headers, lazy_list, "pretty" if pretty else accepted.encoding, item_size)
 
 
