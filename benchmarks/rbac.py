@@ -6,7 +6,7 @@ import time
 from collections.abc import Sequence
 
 from benchmarks.measurement import Bench, Measurement
-from kube32_sim.apimachinery.authorization import Attributes, UnionAuthorizer
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes, UnionAuthorizer
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
 from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
@@ -35,7 +35,11 @@ def build_authorizer() -> RbacAuthorizer:
 
 
 def measure_decision(
-    authorizer: UnionAuthorizer, users: Sequence[User], attributes: Sequence[Attributes], runs: int, count: int
+    authorizer: UnionAuthorizer,
+    users: Sequence[User],
+    attributes: Sequence[AuthorizationAttributes],
+    runs: int,
+    count: int,
 ) -> float:
     """Return the CPU microseconds per decision in the best run."""
     used = []
@@ -51,7 +55,10 @@ async def measure_decisions(bench: Bench) -> list[Measurement]:
     authorizer = UnionAuthorizer([build_authorizer()])
     groups = ("system:authenticated",)
     one, many = [User("ann", "", groups)], [User(f"user-{number}", "", groups) for number in range(BINDINGS)]
-    reads = [Attributes("get", "", "v1", "configmaps", "", "default", f"config-{number}") for number in range(BINDINGS)]
+    reads = [
+        AuthorizationAttributes("get", "", "v1", "configmaps", "", "default", f"config-{number}")
+        for number in range(BINDINGS)
+    ]
     deletes = [attributes._replace(verb="delete") for attributes in reads]
     count = bench.scale_count(DECISIONS)
     allowed = measure_decision(authorizer, one, reads, bench.runs, count)

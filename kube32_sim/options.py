@@ -315,7 +315,7 @@ class StoreConfig:
     path: Path = Path()  # SQLite file
     endpoints: tuple[tuple[str, int], ...] = ()  # (host, port) of each etcd member
     prefix: str = ""  # etcd key prefix, with a leading but no trailing slash
-    access: EtcdTlsOptions = NO_ETCD_TLS
+    tls: EtcdTlsOptions = NO_ETCD_TLS
 
 
 def parse_store_url(url: str) -> StoreConfig:
@@ -553,7 +553,7 @@ class ServeOptions:
 
     @property
     def store_config(self) -> StoreConfig:
-        return replace(parse_store_url(self.store), access=self.etcd)
+        return replace(parse_store_url(self.store), tls=self.etcd)
 
     @property
     def leader_election_enabled(self) -> bool:
@@ -566,7 +566,7 @@ class ServeOptions:
         return self.tls_self_signed or self.tls_cert is not None
 
     @property
-    def authenticated(self) -> bool:
+    def requires_authentication(self) -> bool:
         """Whether requests need credentials. Otherwise, every client is an administrator."""
         return self.token_file is not None or self.tls
 
@@ -754,7 +754,7 @@ def _check_hosts(options: ServeOptions) -> None:
             raise OptionError(
                 format_invalid_value("--allowed-host", host, "must be a hostname or IP address without scheme or port")
             )
-    if not is_loopback(options.host) and not options.authenticated and not options.allow_anonymous:
+    if not is_loopback(options.host) and not options.requires_authentication and not options.allow_anonymous:
         raise OptionError(
             f"--host {options.host} would give other machines administrator access without authentication; add "
             "--tls-self-signed and --token-file, or --allow-anonymous to accept the risk"

@@ -14,7 +14,7 @@ from kube32_controllers.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.autoscaling.scale import to_scale
@@ -84,7 +84,7 @@ def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Sca
         status, requeue_at = _build_fail_safe_status(old, str(error), now), None
     else:
         if expected.unmanaged:
-            message = _UNMANAGED_MESSAGE.format(label_selector(budget["spec"].get("selector")).text)
+            message = _UNMANAGED_MESSAGE.format(compile_label_selector(budget["spec"].get("selector")).text)
             events.append(Emit(reference, "Warning", "UnmanagedPods", message, COMPONENT))
         healthy = sum(
             is_ready(pod) and not is_terminating(pod) and pod["metadata"]["name"] not in disrupted for pod in pods
@@ -240,10 +240,10 @@ class DisruptionController(Controller):
 
     def _get_scale(self, owner: JsonObject, namespace: str, lister: Lister) -> ControllerScale | str | None:
         group, _, version = owner["apiVersion"].rpartition("/")
-        resource_type = self._table.by_kind(group, version, owner["kind"])
+        resource_type = self._table.get_by_kind(group, version, owner["kind"])
         if resource_type is None:
             return f'no matches for kind "{owner["kind"]}" in version "{owner["apiVersion"]}"'
-        if resource_type.subresource("scale") is None:
+        if resource_type.get_subresource("scale") is None:
             return f"{qualify_resource(group, resource_type.plural)} does not implement the scale subresource"
         controller = lister.get(Resource(group, version, resource_type.plural), namespace, owner["name"])
         if controller is None or controller["metadata"]["uid"] != owner["uid"]:
@@ -255,7 +255,7 @@ class DisruptionController(Controller):
 
 
 def _parse_selector(budget: JsonObject) -> Any:
-    return label_selector(budget["spec"].get("selector"))
+    return compile_label_selector(budget["spec"].get("selector"))
 
 
 def _get_budget_key(budget: JsonObject) -> str:

@@ -15,7 +15,7 @@ from kube32_controllers.topology_hints import (
 )
 from kube32_controllers.util.ownership import build_controller_reference
 from kube32_sim.apimachinery.meta import get_annotations, get_labels
-from kube32_sim.apimachinery.selectors import selector_from_set
+from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_slices, generate_names
@@ -166,7 +166,7 @@ class EndpointsController(Controller):
         if name not in selections or selections[name].service["spec"] != service["spec"]:
             selection = selections[name] = _ServiceEndpointCache(service)
             if selects_pods(service):
-                pods = lister.select(PODS, namespace, selector_from_set(service["spec"]["selector"]))
+                pods = lister.select(PODS, namespace, compile_map_selector(service["spec"]["selector"]))
                 selection.changed = {pod["metadata"]["name"] for pod in pods}
         return selections[name]
 
@@ -192,7 +192,7 @@ def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: J
     listed = [entry for entry in entries if entry.serving or not entry.endpoint["conditions"]["terminating"]]
     annotations = {key: value for key, value in (get_annotations(old) if old else {}).items() if key != _OVER_CAPACITY}
     if len(listed) > MAX_ADDRESSES:
-        listed = sorted(listed, key=lambda entry: (not entry.serving, entry.order))[:MAX_ADDRESSES]
+        listed = sorted(listed, key=lambda entry: (not entry.serving, entry.sort_key))[:MAX_ADDRESSES]
         annotations[_OVER_CAPACITY] = "truncated"
     obj = build_endpoints(service, listed)
     obj["metadata"]["annotations"] = annotations

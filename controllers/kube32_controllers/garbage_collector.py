@@ -44,9 +44,9 @@ PRUNE_THRESHOLD = 500  # minimum size of the absent owner cache, as in kube-cont
 class ObjectGraph(Store, Protocol):
     """The store methods that the collector needs."""
 
-    def by_uid(self, uid: str) -> Any | None: ...
+    def get_by_uid(self, uid: str) -> Any | None: ...
 
-    def group_resources(self) -> Iterable[tuple[str, str]]: ...
+    def list_group_resources(self) -> Iterable[tuple[str, str]]: ...
 
 
 @dataclass(slots=True)
@@ -65,7 +65,7 @@ def get_finalizers(obj: JsonObject) -> list[str]:
 
 
 def is_deleting_dependents(stored: ObjectRevision) -> bool:
-    return stored.deleting and FOREGROUND in get_finalizers(stored.object())
+    return stored.deleting and FOREGROUND in get_finalizers(stored.get_object())
 
 
 class GarbageCollector(SweepingController):
@@ -92,7 +92,7 @@ class GarbageCollector(SweepingController):
 
     def iter_initial_keys(self) -> Iterator[str]:
         """Yield the UIDs of existing objects that need to be checked at startup."""
-        for group_resource in self._store.group_resources():
+        for group_resource in self._store.list_group_resources():
             for stored in self._store.list(group_resource):
                 yield from self._iter_affected_keys(stored)
 
@@ -100,7 +100,7 @@ class GarbageCollector(SweepingController):
         """Yield the UIDs to reconcile after a store event. This runs on every write and must be cheap."""
         stored, previous = event.stored, event.previous
         if event.type == "DELETED":
-            dependents = [dependent.uid for dependent in self._store.by_owner(stored.uid)]
+            dependents = [dependent.uid for dependent in self._store.list_by_owner(stored.uid)]
             if dependents:
                 self._record_absent_owner(stored)
             yield from dependents
@@ -116,7 +116,7 @@ class GarbageCollector(SweepingController):
         """Remember a deleted owner. If the cache is full, first prune the owners that have no dependents."""
         if len(self._absent_owners) >= self._prune_threshold:
             self._absent_owners = {
-                uid: entry for uid, entry in self._absent_owners.items() if self._store.by_owner(uid)
+                uid: entry for uid, entry in self._absent_owners.items() if self._store.list_by_owner(uid)
             }
             self._prune_threshold = max(PRUNE_THRESHOLD, 2 * len(self._absent_owners))
         self._absent_owners[owner.uid] = owner.group_resource[0], owner.name
@@ -128,23 +128,23 @@ class GarbageCollector(SweepingController):
             yield stored.uid
 
     def _is_solid_owner(self, uid: str, namespace: str) -> bool:
-        owner = self._store.by_uid(uid)
+        owner = self._store.get_by_uid(uid)
         return owner is not None and not owner.deleting and owner.namespace in ("", namespace)
 
     def _iter_terminating_owners(self, uids: Iterable[str]) -> Iterator[str]:
         for uid in uids:
-            owner = self._store.by_uid(uid)
+            owner = self._store.get_by_uid(uid)
             if owner is not None and owner.deleting:
                 yield uid
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        stored = self._store.by_uid(key)
+        stored = self._store.get_by_uid(key)
         resource_type = self._find_resource_type(stored) if stored is not None else None
         if stored is None or resource_type is None:
             return ReconcileResult()
         if not stored.deleting:
             return ReconcileResult(tuple(self._attempt_to_delete(stored, resource_type)))
-        pending_finalizers = get_finalizers(stored.object())
+        pending_finalizers = get_finalizers(stored.get_object())
         if ORPHAN in pending_finalizers:
             return _limit_batch(self._plan_orphaning(stored, resource_type), now)
         if FOREGROUND in pending_finalizers:
@@ -155,7 +155,7 @@ class GarbageCollector(SweepingController):
         if stored.group_resource in self._computed:
             return None
         try:
-            return self._table.by_group_resource(stored.group_resource)
+            return self._table.get_by_group_resource(stored.group_resource)
         except KeyError:
             return None  # its CustomResourceDefinition was just deleted
 
@@ -164,7 +164,7 @@ class GarbageCollector(SweepingController):
 
         If the object has no dependents left, yield a patch that removes its orphan finalizer instead.
         """
-        dependents = list(self._store.by_owner(stored.uid))
+        dependents = list(self._store.list_by_owner(stored.uid))
         for dependent in dependents:
             dependent_type = self._find_resource_type(dependent)
             if dependent_type is not None:
@@ -174,7 +174,7 @@ class GarbageCollector(SweepingController):
 
     def _plan_foreground_deletion(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
         blocking = False
-        for dependent in self._store.by_owner(stored.uid):
+        for dependent in self._store.list_by_owner(stored.uid):
             dependent_type = self._find_resource_type(dependent)
             if dependent_type is None:
                 continue
@@ -192,7 +192,7 @@ class GarbageCollector(SweepingController):
         stack = [stored]
         while stack:
             owner = stack.pop()
-            for dependent in self._store.by_owner(owner.uid):
+            for dependent in self._store.list_by_owner(owner.uid):
                 if (
                     dependent.uid in seen
                     or not is_deleting_dependents(dependent)
@@ -219,9 +219,9 @@ class GarbageCollector(SweepingController):
 
     def _build_deletion(self, stored: ObjectRevision, resource_type: ResourceType, owners: ClassifiedOwners) -> Delete:
         foreground = bool(owners.waiting)
-        pending_finalizers = get_finalizers(stored.object())
+        pending_finalizers = get_finalizers(stored.get_object())
         policy = "Background"
-        if foreground and any(True for _ in self._store.by_owner(stored.uid)):
+        if foreground and any(True for _ in self._store.list_by_owner(stored.uid)):
             policy = "Foreground"
         elif ORPHAN in pending_finalizers:
             policy = "Orphan"
@@ -241,12 +241,12 @@ class GarbageCollector(SweepingController):
         also be in the namespace of the dependent, `stored`.
         """
         group, _, version = owner["apiVersion"].rpartition("/")
-        kind = self._table.by_kind(group, version, owner["kind"])
+        kind = self._table.get_by_kind(group, version, owner["kind"])
         if kind is None or not kind.stored:
             was_deleted = self._absent_owners.get(owner["uid"]) == (group, owner["name"])
             (classified.dangling if was_deleted else classified.solid).append(owner)
             return
-        actual = self._store.by_uid(owner["uid"])
+        actual = self._store.get_by_uid(owner["uid"])
         if kind.namespaced and not resource_type.namespaced:
             classified.invalid_namespace.append(owner)
             classified.solid.append(owner)
@@ -276,7 +276,7 @@ def _limit_batch(actions: Iterator[Action], now: float) -> ReconcileResult:
 
 
 def _get_owner_references(stored: ObjectRevision) -> list[JsonObject]:
-    references: list[JsonObject] = stored.object()["metadata"].get("ownerReferences", [])
+    references: list[JsonObject] = stored.get_object()["metadata"].get("ownerReferences", [])
     return references
 
 
@@ -301,12 +301,12 @@ def _build_remove_owners_patch(stored: ObjectRevision, resource_type: ResourceTy
 
 
 def _build_remove_finalizer_patch(stored: ObjectRevision, resource_type: ResourceType, finalizer: str) -> Patch:
-    remaining = [name for name in get_finalizers(stored.object()) if name != finalizer]
+    remaining = [name for name in get_finalizers(stored.get_object()) if name != finalizer]
     return _build_metadata_patch(stored, resource_type, {"finalizers": remaining or None})
 
 
 def _build_invalid_namespace_event(stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject) -> Emit:
-    reference = build_object_reference(resource_type.api_version, resource_type.kind, stored.object())
+    reference = build_object_reference(resource_type.api_version, resource_type.kind, stored.get_object())
     identity = f"{owner['apiVersion']}/{owner['kind']}, namespace: {stored.namespace}, name: {owner['name']}"
     message = f'ownerRef [{identity}, uid: {owner["uid"]}] does not exist in namespace "{stored.namespace}"'
     return Emit(reference, "Warning", "OwnerRefInvalidNamespace", message, COMPONENT)

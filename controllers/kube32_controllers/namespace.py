@@ -189,11 +189,13 @@ class NamespaceController(SweepingController):
 
     def _list_remaining(self, namespace: str) -> list[RemainingObjects]:
         if self._pods_first:
-            pods = self._list_remaining_of_type(self._table.by_group_resource(("", "pods")), namespace)
+            pods = self._list_remaining_of_type(self._table.get_by_group_resource(("", "pods")), namespace)
             if pods.objects:
                 return [pods]
         types = (
-            self._table.by_group_resource(key) for key in self._table.group_resources() if key not in self._computed
+            self._table.get_by_group_resource(key)
+            for key in self._table.list_group_resources()
+            if key not in self._computed
         )
         kinds = (
             self._list_remaining_of_type(resource_type, namespace)
@@ -209,4 +211,4 @@ class NamespaceController(SweepingController):
             batch = [stored for stored in objects if not stored.deleting][:DELETE_BATCH_SIZE] or objects
         else:
             batch = objects
-        return RemainingObjects(resource_type, [stored.object() for stored in batch], len(objects) - len(batch))
+        return RemainingObjects(resource_type, [stored.get_object() for stored in batch], len(objects) - len(batch))

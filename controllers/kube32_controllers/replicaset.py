@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
-from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating, ready_condition
+from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_finished, is_ready, is_terminating
 from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS
 from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, build_object_reference
 
@@ -152,7 +152,7 @@ def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject],
         return int(max(0.0, now - parse_time(timestamp)) * 1e9).bit_length() if timestamp else -1
 
     def rank(pod: JsonObject) -> tuple[int | str, ...]:
-        node, status, ready = pod["spec"].get("nodeName", ""), pod.get("status", {}), ready_condition(pod)
+        node, status, ready = pod["spec"].get("nodeName", ""), pod.get("status", {}), find_true_ready_condition(pod)
         sidecars = {item["name"] for item in pod["spec"].get("initContainers", ()) if item.get("restartPolicy")}
         return (
             bool(node),

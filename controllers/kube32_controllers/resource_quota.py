@@ -83,7 +83,7 @@ class ResourceQuotaController(SweepingController):
                 yield f"{stored.namespace}/{name}"
 
     def _cache_quota(self, stored: Any) -> str:
-        self._quotas.setdefault(stored.namespace, {})[stored.name] = stored.object()
+        self._quotas.setdefault(stored.namespace, {})[stored.name] = stored.get_object()
         return f"{stored.namespace}/{stored.name}"
 
     def _drop_quota(self, stored: Any) -> None:
@@ -102,7 +102,7 @@ class ResourceQuotaController(SweepingController):
 
         def compute_usage(stored: Any) -> dict[str, Any]:
             return (
-                compute_scoped_usage(quota["spec"], names, group_resource, stored.object())
+                compute_scoped_usage(quota["spec"], names, group_resource, stored.get_object())
                 if stored is not None
                 else {}
             )
@@ -114,9 +114,9 @@ class ResourceQuotaController(SweepingController):
         quota = lister.get(QUOTAS, namespace, name)
         if quota is None:
             return ReconcileResult()
-        served = frozenset(self._table.group_resources())
+        served = frozenset(self._table.list_group_resources())
         types = {
-            key: to_resource(self._table.by_group_resource(key))
+            key: to_resource(self._table.get_by_group_resource(key))
             for key in group_limits_by_resource(quota)
             if key in served
         }

@@ -41,7 +41,7 @@ def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[JsonObject
     Raises:
         HintsUnavailableError: Zone information is missing, or there are too few zones or endpoints.
     """
-    ready = sorted((entry for entry in entries if entry.serving), key=lambda entry: entry.order)
+    ready = sorted((entry for entry in entries if entry.serving), key=lambda entry: entry.sort_key)
     desired = _compute_desired_counts(_sum_cpu_by_zone(nodes), len(ready))
     zones = [entry.endpoint.get("zone", "") for entry in ready]
     if not all(zones):

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
 
-from kube32_sim.apimachinery.errors import format_aggregate, go_value
+from kube32_sim.apimachinery.errors import format_aggregate, format_go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 
@@ -18,7 +18,7 @@ PUBLIC_PATHS = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version
 """Paths that any user may read, as granted upstream by system:public-info-viewer."""
 
 
-class Attributes(NamedTuple):
+class AuthorizationAttributes(NamedTuple):
     """The action to authorize, either on a `resource` (its plural name) or on a non-resource `path`.
 
     `verb` is a Kubernetes verb such as `list`, or the lowercase HTTP method for a non-resource path.
@@ -47,8 +47,8 @@ NO_OPINION = Decision(False)
 class SubjectRules(NamedTuple):
     """A user's permissions as reported by SelfSubjectRulesReview. If `incomplete`, `error` gives the cause."""
 
-    resource: Sequence[JsonObject]
-    path: Sequence[JsonObject]
+    resource_rules: Sequence[JsonObject]
+    non_resource_rules: Sequence[JsonObject]
     incomplete: bool = False
     error: str = ""
 
@@ -59,22 +59,22 @@ class ResolvedRules(NamedTuple):
     Attributes:
         source: Description of the binding, for use in decision reasons.
         role: Kind, namespace and name of the bound role.
-        failure: Error message if the role could not be resolved.
+        error: Error message if the role could not be resolved.
     """
 
     source: str
     role: tuple[str, str, str]
     rules: Sequence[JsonObject]
-    failure: str = ""
+    error: str = ""
 
 
 class RuleResolver(Protocol):
     """Interface for looking up the rules that RBAC roles and bindings grant."""
 
-    def rules_for(self, user: User, namespace: str) -> Iterable[ResolvedRules]:
+    def resolve_user_rules(self, user: User, namespace: str) -> Iterable[ResolvedRules]:
         """Yield the rules of each binding of the user: ClusterRoleBindings by name, then RoleBindings."""
 
-    def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
+    def get_role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
         """Return the rules of a role referenced from `namespace`, and an error message if the lookup failed."""
 
 
@@ -85,18 +85,18 @@ class Authorizer(Protocol):
     def rule_resolver(self) -> RuleResolver:
         """The resolver used for privilege escalation checks."""
 
-    def decide(self, user: User, attributes: Attributes) -> Decision: ...
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision: ...
 
-    def rules(self, user: User, namespace: str) -> SubjectRules: ...
+    def list_rules(self, user: User, namespace: str) -> SubjectRules: ...
 
 
 class EmptyRuleResolver:
     """Rule resolver for authorizers that do not use roles."""
 
-    def rules_for(self, user: User, namespace: str) -> Iterable[ResolvedRules]:
+    def resolve_user_rules(self, user: User, namespace: str) -> Iterable[ResolvedRules]:
         return iter(())
 
-    def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
+    def get_role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
         return (), ""
 
 
@@ -114,13 +114,13 @@ class AlwaysAllowAuthorizer:
 
     rule_resolver = EMPTY_RULE_RESOLVER
 
-    def decide(self, user: User, attributes: Attributes) -> Decision:
-        if user.anonymous or UNAUTHENTICATED_GROUP in user.groups:
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
+        if user.is_anonymous or UNAUTHENTICATED_GROUP in user.groups:
             return Decision(attributes.path in PUBLIC_PATHS and attributes.verb in ("get", "head"))
         return Decision(True, "kube32-sim: every authenticated user is an administrator")
 
-    def rules(self, user: User, namespace: str) -> SubjectRules:
-        return ALLOW_ALL_RULES if self.decide(user, Attributes("*")).allowed else SubjectRules((), ())
+    def list_rules(self, user: User, namespace: str) -> SubjectRules:
+        return ALLOW_ALL_RULES if self.decide(user, AuthorizationAttributes("*")).allowed else SubjectRules((), ())
 
 
 ALWAYS_ALLOW = AlwaysAllowAuthorizer()
@@ -138,13 +138,13 @@ class AdminAuthorizer:
         self._names = frozenset(names)
         self._allow_certificates = allow_certificates
 
-    def decide(self, user: User, attributes: Attributes) -> Decision:
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         if self._is_admin(user):
             credential = "certificate" if user.has_client_certificate else "token from the token file"
             return Decision(True, f"kube32-sim: every user with a {credential} is an administrator")
         return NO_OPINION
 
-    def rules(self, user: User, namespace: str) -> SubjectRules:
+    def list_rules(self, user: User, namespace: str) -> SubjectRules:
         return ALLOW_ALL_RULES if self._is_admin(user) else SubjectRules((), ())
 
     def _is_admin(self, user: User) -> bool:
@@ -156,10 +156,10 @@ class AlwaysDenyAuthorizer:
 
     rule_resolver = EMPTY_RULE_RESOLVER
 
-    def decide(self, user: User, attributes: Attributes) -> Decision:
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         return Decision(False, "Everything is forbidden.")
 
-    def rules(self, user: User, namespace: str) -> SubjectRules:
+    def list_rules(self, user: User, namespace: str) -> SubjectRules:
         return SubjectRules((), ())
 
 
@@ -171,7 +171,7 @@ class UnionAuthorizer:
         resolvers = [member.rule_resolver for member in authorizers if member.rule_resolver is not EMPTY_RULE_RESOLVER]
         self.rule_resolver: RuleResolver = resolvers[0] if resolvers else EMPTY_RULE_RESOLVER
 
-    def decide(self, user: User, attributes: Attributes) -> Decision:
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         if MASTERS_GROUP in user.groups:
             return Decision(True)
         reasons = []
@@ -183,28 +183,32 @@ class UnionAuthorizer:
                 reasons.append(decision.reason)
         return Decision(False, "\n".join(reasons)) if reasons else NO_OPINION
 
-    def rules(self, user: User, namespace: str) -> SubjectRules:
-        results = [authorizer.rules(user, namespace) for authorizer in self._authorizers]
+    def list_rules(self, user: User, namespace: str) -> SubjectRules:
+        results = [authorizer.list_rules(user, namespace) for authorizer in self._authorizers]
         return SubjectRules(
-            [rule for rules in results for rule in rules.resource],
-            [rule for rules in results for rule in rules.path],
+            [rule for rules in results for rule in rules.resource_rules],
+            [rule for rules in results for rule in rules.non_resource_rules],
             any(rules.incomplete for rules in results),
             format_aggregate([rules.error for rules in results if rules.error]),
         )
 
 
-def format_forbidden_message(user: User, attributes: Attributes, reason: str = "") -> str:
+def format_forbidden_message(user: User, attributes: AuthorizationAttributes, reason: str = "") -> str:
     """Return upstream's explanation of a denied request: the text that follows `is forbidden:`."""
     if attributes.path:
-        text = f"User {go_value(user.name)} cannot {attributes.verb} path {go_value(attributes.path)}"
+        text = f"User {format_go_value(user.name)} cannot {attributes.verb} path {format_go_value(attributes.path)}"
     else:
         resource = attributes.resource
         if attributes.subresource:
             resource = f"{resource}/{attributes.subresource}"
-        scope = f"in the namespace {go_value(attributes.namespace)}" if attributes.namespace else "at the cluster scope"
+        scope = (
+            f"in the namespace {format_go_value(attributes.namespace)}"
+            if attributes.namespace
+            else "at the cluster scope"
+        )
         text = (
-            f"User {go_value(user.name)} cannot {attributes.verb} resource {go_value(resource)} "
-            f"in API group {go_value(attributes.group)} {scope}"
+            f"User {format_go_value(user.name)} cannot {attributes.verb} resource {format_go_value(resource)} "
+            f"in API group {format_go_value(attributes.group)} {scope}"
         )
     text = text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
     return f"{text}: {reason}" if reason else text

@@ -76,18 +76,18 @@ def collect_field_errors(validate: Callable[[], list[FieldError]]) -> list[Field
     return [*collector.errors, FieldError("FieldValueTooMany", "", "Too many errors: validation stopped early")]
 
 
-def go_value(value: Any) -> str:
+def format_go_value(value: Any) -> str:
     """Format a value as Go's field errors do: strings quoted, other values as compact JSON."""
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
-def go_list(values: Iterable[str]) -> str:
+def format_go_list(values: Iterable[str]) -> str:
     """Format strings as Go's `%q` formats a slice."""
-    return f"[{' '.join(map(go_value, values))}]"
+    return f"[{' '.join(map(format_go_value, values))}]"
 
 
 def _format_message(kind: str, value: Any, detail: str) -> str:
-    head = f"{kind}: {go_value(value)}"
+    head = f"{kind}: {format_go_value(value)}"
     return f"{head}: {detail}" if detail else head
 
 
@@ -162,7 +162,7 @@ class ApiError(Exception):
         self.headers = tuple(headers)
         self.metadata = metadata or {}
 
-    def status(self) -> JsonObject:
+    def to_status(self) -> JsonObject:
         body: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": self.metadata, "status": "Failure"}
         body["message"] = self.message
         if self.reason:
@@ -246,12 +246,12 @@ def method_not_supported(group: str, plural: str, verb: str, reason: str = "") -
     return ApiError(405, "MethodNotAllowed", message, _build_status_details(group, plural, ""))
 
 
-def crd_terminating(group: str, plural: str, reason: str) -> ApiError:
+def build_crd_terminating_error(group: str, plural: str, reason: str) -> ApiError:
     """Return a 405 for creating a custom resource while its CRD is terminating."""
     return ApiError(405, "MethodNotAllowed", reason, _build_status_details(group, plural, ""))
 
 
-def scale_missing(group: str, plural: str, name: str, path: str) -> ApiError:
+def build_scale_missing_error(group: str, plural: str, name: str, path: str) -> ApiError:
     """Return a 404 for the Scale of a custom resource without a replicas field. Upstream returns a 500."""
     message = f'the spec replicas field "{path}" does not exist'
     return ApiError(404, "NotFound", message, _build_status_details(group, plural, name))
@@ -265,7 +265,7 @@ def unsupported_media_type(message: str) -> ApiError:
     return ApiError(415, "UnsupportedMediaType", message)
 
 
-def expired(message: str, continue_token: str = "") -> ApiError:
+def resource_expired(message: str, continue_token: str = "") -> ApiError:
     """Return a 410 error for an expired resourceVersion or continue token.
 
     If `continue_token` is given, the client can use it to fetch the rest of the list from a newer snapshot.
@@ -275,10 +275,10 @@ def expired(message: str, continue_token: str = "") -> ApiError:
 
 def resource_version_too_old(requested: int, oldest: int) -> ApiError:
     """Return a 410 for a watch that starts before the retained history."""
-    return expired(f"too old resource version: {requested} ({oldest})")
+    return resource_expired(f"too old resource version: {requested} ({oldest})")
 
 
-def too_large(message: str, limit: str = "") -> ApiError:
+def request_entity_too_large(message: str, limit: str = "") -> ApiError:
     error = ApiError(413, "RequestEntityTooLarge", message)
     error.limit = limit
     return error
@@ -317,7 +317,7 @@ def internal_error(reason: str) -> ApiError:
     return ApiError(500, "InternalError", f"Internal error occurred: {reason}", details)
 
 
-def unavailable(message: str, retry_after: int | None = None) -> ApiError:
+def service_unavailable(message: str, retry_after: int | None = None) -> ApiError:
     headers = [("Retry-After", str(retry_after))] if retry_after is not None else []
     return ApiError(503, "ServiceUnavailable", message, None, headers)
 

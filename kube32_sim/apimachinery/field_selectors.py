@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.errors import ApiError, bad_request, go_value
+from kube32_sim.apimachinery.errors import ApiError, bad_request, format_go_value
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.selectors import all_of
+from kube32_sim.apimachinery.selectors import combine_predicates
 
 
 class FieldRequirement(NamedTuple):
@@ -34,18 +34,18 @@ class FieldSelector:
         self.requirements = tuple(requirements)
         self.matches_all = not self.requirements
         self.text = ",".join(f"{path}{op}{value}" for path, op, value in self.requirements)
-        self.matches = all_of([_build_predicate(requirement) for requirement in self.requirements])
+        self.matches = combine_predicates([_build_predicate(requirement) for requirement in self.requirements])
 
-    def required_value(self, path: str) -> str | None:
+    def get_required_value(self, path: str) -> str | None:
         """Return the value that the selector requires `path` to equal, if any."""
         return next((r.value for r in self.requirements if r.path == path and r.op == "="), None)
 
-    def without(self, path: str) -> FieldSelector:
-        """Return a copy without the requirement that `path` equals `required_value(path)`.
+    def drop_requirement(self, path: str) -> FieldSelector:
+        """Return a copy without the requirement that `path` equals `get_required_value(path)`.
 
         Use this after an index lookup has already satisfied that requirement.
         """
-        satisfied = (path, "=", self.required_value(path))
+        satisfied = (path, "=", self.get_required_value(path))
         return FieldSelector(requirement for requirement in self.requirements if requirement != satisfied)
 
     def __repr__(self) -> str:
@@ -153,7 +153,7 @@ def _is_namespace_field(path: str, resource_type: ResourceType) -> bool:
 
 def _build_unknown_field_error(path: str, resource_type: ResourceType) -> ApiError:
     if resource_type.kind == "Job" and resource_type.group == "batch":
-        return bad_request(f"field label {go_value(path)} not supported for Job")
+        return bad_request(f"field label {format_go_value(path)} not supported for Job")
     if resource_type.kind == "ResourceSlice" and resource_type.group == "resource.k8s.io":
         return bad_request(
             f"field label not supported for {resource_type.api_version}, Kind={resource_type.kind}: {path}"
@@ -161,4 +161,4 @@ def _build_unknown_field_error(path: str, resource_type: ResourceType) -> ApiErr
     if resource_type.fields or resource_type.unstructured:
         return bad_request(f"field label not supported: {path}")
     supported = '"metadata.name", "metadata.namespace"'
-    return bad_request(f"{go_value(path)} is not a known field selector: only {supported}")
+    return bad_request(f"{format_go_value(path)} is not a known field selector: only {supported}")

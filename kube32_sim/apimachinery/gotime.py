@@ -28,7 +28,7 @@ _LAYOUT_ELEMENTS: tuple[tuple[str, str, tuple[str, int, int] | None], ...] = (
 )
 
 
-class TimeError(ValueError):
+class TimeParseError(ValueError):
     """An invalid timestamp. The message matches Go's `time.Parse`."""
 
 
@@ -61,8 +61,8 @@ def _quote(text: str) -> str:
     return '"' + "".join(c if " " <= c != "\x7f" else f"\\x{ord(c):02x}" for c in escaped) + '"'
 
 
-def _parse_error(text: str, layout: str, rest: str, element: str) -> TimeError:
-    return TimeError(
+def _build_parse_error(text: str, layout: str, rest: str, element: str) -> TimeParseError:
+    return TimeParseError(
         f"parsing time {_quote(text)} as {_quote(layout)}: cannot parse {_quote(rest)} as {_quote(element)}"
     )
 
@@ -74,13 +74,13 @@ def _parse(text: str, layout: str) -> tuple[list[int], str]:
     for element, pattern, limits in _LAYOUT_ELEMENTS:
         match = re.match(pattern, rest)
         if match is None:
-            raise _parse_error(text, layout, rest, element)
+            raise _build_parse_error(text, layout, rest, element)
         rest = rest[match.end() :]
         if element in "-T:":
             continue
         numbers.append(int(match[0]))
         if limits is not None and not limits[1] <= numbers[-1] <= limits[2]:
-            raise TimeError(f"parsing time {_quote(text)}: {limits[0]} out of range")
+            raise TimeParseError(f"parsing time {_quote(text)}: {limits[0]} out of range")
     return numbers, rest
 
 
@@ -89,19 +89,19 @@ def _to_utc(text: str, layout: str, parsed: tuple[list[int], str]) -> datetime:
     micro, rest = _parse_fraction(text, layout, rest)
     offset, rest = _parse_zone(text, layout, rest)
     if rest:
-        raise TimeError(f"parsing time {_quote(text)}: extra text: {_quote(rest)}")
+        raise TimeParseError(f"parsing time {_quote(text)}: extra text: {_quote(rest)}")
     try:
         timestamp = datetime(*numbers, micro, tzinfo=timezone(offset))  # type: ignore[arg-type,misc]
         return timestamp.astimezone(UTC)
     except (ValueError, OverflowError):
-        raise TimeError(f"parsing time {_quote(text)}: day out of range") from None
+        raise TimeParseError(f"parsing time {_quote(text)}: day out of range") from None
 
 
 def _parse_fraction(text: str, layout: str, rest: str) -> tuple[int, str]:
     if layout == _MICRO_LAYOUT:
         match = re.match(r"[.,]([0-9]{6})(?![0-9])", rest)
         if match is None:
-            raise _parse_error(text, layout, rest, ".000000")
+            raise _build_parse_error(text, layout, rest, ".000000")
         return int(match[1]), rest[7:]
     match = re.match(r"[.,][0-9]+", rest)
     return (0, rest[match.end() :]) if match else (0, rest)
@@ -112,11 +112,11 @@ def _parse_zone(text: str, layout: str, rest: str) -> tuple[timedelta, str]:
         return timedelta(0), rest[1:]
     match = re.match(r"([+-])([0-9]{2}):([0-9]{2})", rest)
     if match is None:
-        raise _parse_error(text, layout, rest, "Z07:00")
+        raise _build_parse_error(text, layout, rest, "Z07:00")
     hours, minutes = int(match[2]), int(match[3])
     if hours > 24:
-        raise TimeError(f"parsing time {_quote(text)}: time zone offset hour out of range")
+        raise TimeParseError(f"parsing time {_quote(text)}: time zone offset hour out of range")
     if minutes > 60:
-        raise TimeError(f"parsing time {_quote(text)}: time zone offset minute out of range")
+        raise TimeParseError(f"parsing time {_quote(text)}: time zone offset minute out of range")
     offset = timedelta(hours=hours, minutes=minutes)
     return (-offset if match[1] == "-" else offset), rest[6:]

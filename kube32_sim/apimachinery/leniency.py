@@ -14,7 +14,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import FieldError, collect_field_errors
 from kube32_sim.apimachinery.types import JsonObject
 
-VOLUME = "io.k8s.api.core.v1.Volume"
+VOLUME_SCHEMA_KEY = "io.k8s.api.core.v1.Volume"
 SD_SOURCE = "kube32.io/sd"
 SD_SCHEMA: JsonObject = {
     "description": "A directory on the microSD card of a kube32 node.",

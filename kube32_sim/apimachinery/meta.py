@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
+def get_object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
     """Return an object's storage key: `namespace/name`, or `name` for a cluster-scoped type."""
     return f"{namespace}/{name}" if resource_type.namespaced else name
 
@@ -54,11 +54,11 @@ def format_field_value(value: Any) -> str:
 def build_field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
     """Build a function that extracts the values of `resource_type.fields`, in order, from a stored object.
 
-    `Strategy.fields` takes precedence over looking up each field by its path.
+    `Strategy.compute_selectable_fields` takes precedence over looking up each field by its path.
     """
     if not resource_type.fields:
         return lambda _: ()
-    strategy_fields = resource_type.strategy.fields
+    strategy_fields = resource_type.strategy.compute_selectable_fields
     paths = [(_FIELD_ALIASES.get(path, path).split("."), _ZERO_VALUES.get(path, "")) for path in resource_type.fields]
     readers = [(parts[0], parts[1:], zero) for parts, zero in paths]
     has_source = resource_type.kind == "Event" and "source" in resource_type.fields
@@ -105,7 +105,7 @@ def get_annotations(obj: JsonObject) -> JsonObject:
     return obj["metadata"].get("annotations") or {}
 
 
-def without_managed_fields(obj: JsonObject) -> JsonObject:
+def strip_managed_fields(obj: JsonObject) -> JsonObject:
     """Return a shallow copy of an object, with a new metadata dict that has no managedFields."""
     metadata = obj["metadata"].copy()
     metadata.pop("managedFields", None)

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.errors import (
     FieldError,
     bad_request,
     forbidden_field,
-    go_value,
+    format_go_value,
     invalid,
     invalid_value,
     not_supported,
@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.errors import (
     too_long,
 )
 from kube32_sim.apimachinery.field_selectors import ALL_FIELDS, FieldRequirement, FieldSelector, compile_field_selector
-from kube32_sim.apimachinery.gotime import TimeError, canonicalize
+from kube32_sim.apimachinery.gotime import TimeParseError, canonicalize
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector, parse_label_selector
@@ -79,17 +79,17 @@ class DeleteOptions:
     """Options for delete and deletecollection requests.
 
     Attributes:
-        grace: The requested gracePeriodSeconds, which may be negative.
-        propagation: The propagationPolicy, or the equivalent of the deprecated orphanDependents.
-        orphan: The value of orphanDependents, if it was set.
+        grace_period_seconds: The requested gracePeriodSeconds, which may be negative.
+        propagation_policy: The propagationPolicy, or the equivalent of the deprecated orphanDependents.
+        orphan_dependents: The value of orphanDependents, if it was set.
     """
 
     dry_run: bool = False
-    grace: int | None = None
-    propagation: str | None = None
+    grace_period_seconds: int | None = None
+    propagation_policy: str | None = None
     uid: str | None = None
     resource_version: str | None = None
-    orphan: bool | None = None
+    orphan_dependents: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,10 +123,10 @@ def _parse_int_param(query: Query, key: str) -> int | None:
         return None
     text = values[0]
     if not _INT(text):
-        raise bad_request(f"strconv.ParseInt: parsing {go_value(text)}: invalid syntax")
+        raise bad_request(f"strconv.ParseInt: parsing {format_go_value(text)}: invalid syntax")
     value = parse_clamped(text)
     if not -(2**63) <= value < 2**63:
-        raise bad_request(f"strconv.ParseInt: parsing {go_value(text)}: value out of range")
+        raise bad_request(f"strconv.ParseInt: parsing {format_go_value(text)}: value out of range")
     return value
 
 
@@ -147,7 +147,7 @@ def parse_resource_version(text: str) -> int | None:
 
 
 def _build_invalid_version_error(text: str, reason: str) -> ApiError:
-    quoted = go_value(text)
+    quoted = format_go_value(text)
     detail = f"resourceVersion: Invalid value: {quoted}: strconv.ParseUint: parsing {quoted}: {reason}"
     return bad_request(f"invalid resource version: {detail}")
 
@@ -206,7 +206,7 @@ def _restrict_to_name(fields: FieldSelector, name: str) -> FieldSelector:
 
     Raise a 400 if `fields` is not empty and does not require that name.
     """
-    if not fields.matches_all and fields.required_value("metadata.name") != name:
+    if not fields.matches_all and fields.get_required_value("metadata.name") != name:
         raise bad_request("fieldSelector metadata.name doesn't match requested name")
     return fields if not fields.matches_all else FieldSelector([FieldRequirement("metadata.name", "=", name)])
 
@@ -346,7 +346,7 @@ def _parse_time_param(text: str) -> float | None:
     """Parse a time parameter as Unix seconds. Return None if it is empty or Go's zero time."""
     try:
         timestamp = canonicalize(text) if text not in ("", "null") else None
-    except TimeError as error:
+    except TimeParseError as error:
         raise bad_request(str(error)) from None
     return parse_time(timestamp) if timestamp is not None else None
 
@@ -383,7 +383,8 @@ def _check_kind(body: JsonObject) -> None:
         raise bad_request("couldn't get version/kind; json parse error: kind and apiVersion must be strings")
     if kind != "DeleteOptions":
         raise bad_request(
-            f'no kind {go_value(kind)} is registered for version {go_value(version)} in scheme "pkg/api/legacyscheme"'
+            f"no kind {format_go_value(kind)} is registered for version {format_go_value(version)} "
+            'in scheme "pkg/api/legacyscheme"'
         )
 
 

@@ -14,7 +14,7 @@ from urllib.parse import unquote, unquote_plus
 
 from kube32_sim.apimachinery.errors import (
     bad_request,
-    go_value,
+    format_go_value,
     method_not_allowed,
     method_not_supported,
     not_found,
@@ -163,7 +163,7 @@ _OBJECT_VERBS = frozenset(("get", "update", "patch", "delete"))
 
 def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
     """Look up a request's resource type. Raise a 404, 405 or 400 for a bad path, verb or name respectively."""
-    resource_type = table.by_path(info.group, info.version, info.plural)
+    resource_type = table.get_by_path(info.group, info.version, info.plural)
     if resource_type is None or (info.namespace and not resource_type.namespaced):
         raise path_not_found()
     all_namespaces = resource_type.namespaced and not info.namespace
@@ -196,7 +196,7 @@ def _check_name(info: RequestInfo) -> None:
     elif "%" in info.name:
         reason = "may not contain '%'"
     if reason:
-        raise bad_request(f"Name parameter invalid: {go_value(info.name)}: {reason}")
+        raise bad_request(f"Name parameter invalid: {format_go_value(info.name)}: {reason}")
 
 
 def _is_served(resource_type: ResourceType, info: RequestInfo, all_namespaces: bool) -> bool:
@@ -211,7 +211,7 @@ def _is_served(resource_type: ResourceType, info: RequestInfo, all_namespaces: b
 
 
 def _resolve_subresource(resource_type: ResourceType, info: RequestInfo) -> Subresource:
-    subresource = resource_type.subresource(info.subresource)
+    subresource = resource_type.get_subresource(info.subresource)
     if subresource is None and resource_type.custom is not None:
         raise not_found(resource_type.group, resource_type.plural, info.name)
     if subresource is None or info.legacy_watch or (info.rest and info.subresource != "proxy"):
@@ -242,11 +242,11 @@ def uses_plain_text_not_found(table: ResourceTable, info: RequestInfo) -> bool:
     """
     if info.prefix != "apis":
         return info.prefix != "api"
-    resource_type = table.by_path(info.group, info.version, info.plural)
+    resource_type = table.get_by_path(info.group, info.version, info.plural)
     if resource_type is None:
-        if info.kind == "discovery" and table.resource_types(info.group or None, info.version or None):
+        if info.kind == "discovery" and table.list_resource_types(info.group or None, info.version or None):
             return False
-        return all(other.custom is not None for other in table.resource_types(info.group))
+        return all(other.custom is not None for other in table.list_resource_types(info.group))
     if resource_type.custom is None:
         return False
     if info.namespace:

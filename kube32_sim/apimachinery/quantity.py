@@ -74,7 +74,7 @@ def canonicalize(text: str) -> str:
     return parse(text).text
 
 
-def value(text: str) -> int:
+def parse_value(text: str) -> int:
     """Parse a quantity into whole units, rounded away from zero. Raise `QuantityError` if it is invalid."""
     return parse(text).value
 
@@ -94,7 +94,7 @@ def add(left: Quantity, right: Quantity) -> Quantity:
     return from_nanos(left.nanos + right.nanos, left.format if left.nanos else right.format)
 
 
-def sub(left: Quantity, right: Quantity) -> Quantity:
+def subtract(left: Quantity, right: Quantity) -> Quantity:
     """Return the difference in the format of `left`, or of `right` if `left` is zero."""
     return from_nanos(left.nanos - right.nanos, left.format if left.nanos else right.format)
 

@@ -50,12 +50,12 @@ class CustomSchema(Protocol):
     """The behavior that one version of a CustomResourceDefinition gives to its resource type.
 
     Attributes:
-        as_stored: Whether stored objects can be served in this version without conversion.
+        matches_storage_schema: Whether stored objects can be served in this version without conversion.
         fields: The paths in this version's `selectableFields`.
         deprecation: The warning to return to clients if this version is deprecated.
     """
 
-    as_stored: bool
+    matches_storage_schema: bool
     fields: tuple[str, ...]
     deprecation: str | None
 
@@ -67,10 +67,10 @@ class CustomSchema(Protocol):
     def scale(self) -> tuple[tuple[str, ...], ...] | None:
         """The paths of the spec replicas, status replicas and label selector, if there is a scale subresource."""
 
-    def shape(self) -> Shape:
+    def get_shape(self) -> Shape:
         """Return the structure by which field ownership is tracked."""
 
-    def sibling(self, api_version: str) -> CustomSchema | None:
+    def get_sibling(self, api_version: str) -> CustomSchema | None:
         """Return another version of the same definition, if it exists."""
 
     def prune(self, obj: JsonObject, *, keep_nulls: bool = False) -> tuple[JsonObject, list[str]]:
@@ -154,7 +154,7 @@ class ResourceType:
         if not self.list_kind:
             object.__setattr__(self, "list_kind", f"{self.kind}List")
 
-    def subresource(self, name: str) -> Subresource | None:
+    def get_subresource(self, name: str) -> Subresource | None:
         return self._subresources_by_name.get(name)
 
 
@@ -215,13 +215,13 @@ class ResourceTable:
         vars(other).update({name: copy(value) for name, value in vars(self).items()})
         return other
 
-    def by_path(self, group: str, version: str, plural: str) -> ResourceType | None:
+    def get_by_path(self, group: str, version: str, plural: str) -> ResourceType | None:
         return self._by_path.get((group, version, plural))
 
-    def by_kind(self, group: str, version: str, kind: str) -> ResourceType | None:
+    def get_by_kind(self, group: str, version: str, kind: str) -> ResourceType | None:
         return self._by_kind.get((group, version, kind))
 
-    def by_group_resource(self, group_resource: tuple[str, str]) -> ResourceType:
+    def get_by_group_resource(self, group_resource: tuple[str, str]) -> ResourceType:
         """Return the resource type of a resource's storage version. Raise KeyError if it is unknown.
 
         Recently removed types are also found, because in-flight requests may still need them.
@@ -233,11 +233,11 @@ class ResourceTable:
         """Return whether the table currently has a type for `group_resource`."""
         return group_resource in self._by_group_resource
 
-    def group_resources(self) -> Sequence[tuple[str, str]]:
+    def list_group_resources(self) -> Sequence[tuple[str, str]]:
         return tuple(self._by_group_resource)
 
     def ensure_known(self, group_resource: tuple[str, str]) -> bool:
-        """Ensure that `by_group_resource` finds a resource, and return whether the resource is served.
+        """Ensure that `get_by_group_resource` finds a resource, and return whether the resource is served.
 
         An unknown resource gets a placeholder type, because the store can receive a custom resource before its CRD has
         been processed. Placeholders do not count as served.
@@ -248,7 +248,7 @@ class ResourceTable:
             self._removed[group_resource] = _strip_schema(resource_type)
         return group_resource in self._by_group_resource
 
-    def groups(self) -> dict[str, list[str]]:
+    def get_versions_by_group(self) -> dict[str, list[str]]:
         """Return the versions of each API group, in the order they were added."""
         groups: dict[str, list[str]] = {}
         for group, version, _ in self._by_path:
@@ -257,7 +257,7 @@ class ResourceTable:
                 versions.append(version)
         return groups
 
-    def resource_types(self, group: str | None = None, version: str | None = None) -> list[ResourceType]:
+    def list_resource_types(self, group: str | None = None, version: str | None = None) -> list[ResourceType]:
         return [r for r in self if (group is None or r.group == group) and (version is None or r.version == version)]
 
     def __iter__(self) -> Iterator[ResourceType]:

@@ -43,7 +43,7 @@ def get_all_definitions() -> Mapping[str, JsonObject]:
     return definitions
 
 
-def definition(key: str) -> JsonObject:
+def get_definition(key: str) -> JsonObject:
     """Return a definition, raising KeyError if it does not exist."""
     return get_all_definitions()[key]
 
@@ -76,28 +76,28 @@ def get_ref_key(schema: JsonObject) -> str | None:
 def resolve_ref(schema: JsonObject) -> JsonObject:
     """Return the definition that a schema references, or the schema itself if it has no `$ref`."""
     key = get_ref_key(schema)
-    return schema if key is None else definition(key)
+    return schema if key is None else get_definition(key)
 
 
-def json_type(schema: JsonObject) -> str | None:
+def get_json_type(schema: JsonObject) -> str | None:
     """Return a schema's JSON type, ignoring the "null" that marks optional fields."""
     declared = schema.get("type")
     kind: str | None = declared[0] if isinstance(declared, list) else declared
     return kind
 
 
-def properties(key: str) -> Mapping[str, JsonObject]:
-    fields: Mapping[str, JsonObject] = definition(key).get("properties", {})
+def get_properties(key: str) -> Mapping[str, JsonObject]:
+    fields: Mapping[str, JsonObject] = get_definition(key).get("properties", {})
     return fields
 
 
-def list_type(schema: JsonObject) -> str:
+def get_list_type(schema: JsonObject) -> str:
     """Return a list's `x-kubernetes-list-type`: `map`, `set` or `atomic` (the default)."""
     kind: str = schema.get("x-kubernetes-list-type", "atomic")
     return kind
 
 
-def list_map_keys(schema: JsonObject) -> tuple[str, ...]:
+def get_list_map_keys(schema: JsonObject) -> tuple[str, ...]:
     """Return the fields that identify the items of a list of type `map`."""
     return tuple(schema.get("x-kubernetes-list-map-keys", ()))
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.errors import FieldError, bad_request, format_aggregate, go_value
+from kube32_sim.apimachinery.errors import FieldError, bad_request, format_aggregate, format_go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
@@ -76,7 +76,7 @@ def _build_predicate(requirement: Requirement) -> Callable[[Labels], bool]:
     return lambda labels: labels.get(key) in allowed
 
 
-def all_of(predicates: Sequence[Callable[[Any], bool]]) -> Callable[[Any], bool]:
+def combine_predicates(predicates: Sequence[Callable[[Any], bool]]) -> Callable[[Any], bool]:
     if not predicates:
         return lambda _: True
     if len(predicates) == 1:
@@ -98,7 +98,7 @@ class LabelSelector:
         self.requirements = tuple(sorted(requirements, key=lambda requirement: requirement.key))
         self.matches_all = not self.requirements
         self.text = ",".join(str(requirement) for requirement in self.requirements)
-        self.matches = all_of([_build_predicate(requirement) for requirement in self.requirements])
+        self.matches = combine_predicates([_build_predicate(requirement) for requirement in self.requirements])
 
     def __repr__(self) -> str:
         return f"LabelSelector({self.text!r})"
@@ -141,11 +141,11 @@ def _validate_values(key: str, operator: str, values: Sequence[str], path: str =
         for index, value in enumerate(values):
             if _parse_int(value) is None:
                 detail = "for 'Gt', 'Lt' operators, the value must be an integer"
-                errors.append(FieldError("", f"{path}[{index}]", f"Invalid value: {go_value(value)}: {detail}"))
+                errors.append(FieldError("", f"{path}[{index}]", f"Invalid value: {format_go_value(value)}: {detail}"))
     for index, value in enumerate(values):
         problems = validate_label_value(value)
         if problems:
-            text = f"Invalid value: {go_value(value)}: {'; '.join(problems)}"
+            text = f"Invalid value: {format_go_value(value)}: {'; '.join(problems)}"
             errors.append(FieldError("", f"{path}[{index}][{key}]", text))
     return errors
 
@@ -198,7 +198,7 @@ class _Parser:
             raise _ParseError(f"found '{key}', expected: identifier")
         problems = validate_qualified_name(key)
         if problems:
-            raise _ParseError(f"<nil>: Invalid value: {go_value(key)}: {'; '.join(problems)}")
+            raise _ParseError(f"<nil>: Invalid value: {format_go_value(key)}: {'; '.join(problems)}")
         if negated:  # the caller rejects any trailing tokens
             return Requirement(key, "!")
         if self.peek() in ("", ","):
@@ -269,7 +269,7 @@ def parse_label_selector(text: str) -> LabelSelector:
 _OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!"}
 
 
-def label_selector(selector: JsonObject | None) -> LabelSelector:
+def compile_label_selector(selector: JsonObject | None) -> LabelSelector:
     """Compile a validated LabelSelector object (matchLabels and matchExpressions).
 
     `{}` selects everything. None, or a selector with an unknown operator, selects nothing.
@@ -286,6 +286,6 @@ def label_selector(selector: JsonObject | None) -> LabelSelector:
     return LabelSelector(requirements) if requirements else EVERYTHING
 
 
-def selector_from_set(labels: Labels | None) -> LabelSelector:
+def compile_map_selector(labels: Labels | None) -> LabelSelector:
     """Compile a map selector, such as a Service's. As upstream, None or `{}` selects everything."""
     return LabelSelector(Requirement(key, "=", (value,)) for key, value in (labels or {}).items())

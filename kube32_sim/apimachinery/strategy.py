@@ -49,7 +49,7 @@ class ResourceInfo(Protocol):
     def generation(self) -> bool: ...
     @property
     def custom(self) -> object | None: ...
-    def subresource(self, name: str) -> object | None: ...
+    def get_subresource(self, name: str) -> object | None: ...
 
 
 @dataclass(slots=True)
@@ -72,15 +72,15 @@ class Strategy:
     """The default create, update and delete behavior. Kinds subclass it to override individual hooks."""
 
     # A PUT to a missing object creates it (upstream: AllowCreateOnUpdate).
-    create_on_update = False
+    allow_create_on_update = False
     # PUT without resourceVersion is accepted (upstream: AllowUnconditionalUpdate).
-    unconditional_update = True
+    allow_unconditional_update = True
     # A status write counts as a report even if it changes nothing (see `Registry`).
     status_is_report = False
     # If false, a graceful DELETE sets `deletionTimestamp` to now, and a second one removes the object.
     waits_for_grace_period = True
     # DELETE returns the deleted object instead of a Status (upstream: ReturnDeletedObject).
-    returns_deleted = False
+    returns_deleted_object = False
     # DELETE without a propagationPolicy orphans dependents (upstream's old default of some kinds).
     orphans_by_default = False
     # A DELETE sets the garbage collector's finalizers according to its propagation policy.
@@ -94,19 +94,19 @@ class Strategy:
     # A 422 that concerns only this field has a message but no details.
     message_only_field: str | None = None
 
-    def name_alphabet(self, obj: JsonObject) -> str:
+    def get_name_alphabet(self, obj: JsonObject) -> str:
         """Return the characters for the suffix of a generated name, or "" if the name gets no suffix."""
         return ALPHABET
 
-    def grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
+    def get_grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
         """Return the grace period in seconds, or None if the kind does not support graceful deletion."""
         return None
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         """Fill in the defaults of the kind's schema version (idempotent; runs after every decode)."""
 
-    def default_status(self, obj: JsonObject) -> None:
-        """Fill in the defaults of the status. Runs instead of `default` if a status write left the spec untouched."""
+    def set_status_defaults(self, obj: JsonObject) -> None:
+        """Fill in the defaults of the status. Runs instead of `set_defaults` if a status write kept the spec."""
 
     def check_served(self, context: WriteContext) -> None:
         """Check that the resource type is still served, just before a new object is stored.
@@ -119,7 +119,7 @@ class Strategy:
 
         The status is reset if the type has a status subresource. The generation is set to 1 if the type tracks it.
         """
-        if context.resource_type.subresource("status") is not None:
+        if context.resource_type.get_subresource("status") is not None:
             self.reset_status(obj)
         if context.resource_type.generation:
             obj["metadata"]["generation"] = 1
@@ -132,9 +132,9 @@ class Strategy:
         """Restore the fields that clients cannot change in an update.
 
         The old status is kept if the type has a status subresource. The old generation is kept too, and is incremented
-        if the type tracks generations and the result of `spec_of` has changed.
+        if the type tracks generations and the result of `get_generation_fields` has changed.
         """
-        if context.resource_type.subresource("status") is not None:
+        if context.resource_type.get_subresource("status") is not None:
             if "status" in old:
                 obj["status"] = old["status"]
             else:
@@ -142,10 +142,10 @@ class Strategy:
         metadata = obj["metadata"]
         if "generation" in old["metadata"]:
             metadata["generation"] = old["metadata"]["generation"]
-            if context.resource_type.generation and self.spec_of(obj) != self.spec_of(old):
+            if context.resource_type.generation and self.get_generation_fields(obj) != self.get_generation_fields(old):
                 metadata["generation"] += 1
 
-    def spec_of(self, obj: JsonObject) -> JsonObject:
+    def get_generation_fields(self, obj: JsonObject) -> JsonObject:
         """Return the fields whose changes increment the generation."""
         return {key: value for key, value in obj.items() if key not in ("metadata", "status", "apiVersion", "kind")}
 
@@ -157,7 +157,7 @@ class Strategy:
             if key not in ("status", "metadata"):
                 obj[key] = value
 
-    def deletion_finalizers(self, obj: JsonObject) -> tuple[str, ...]:
+    def get_deletion_finalizers(self, obj: JsonObject) -> tuple[str, ...]:
         """Return the finalizers that the first DELETE adds to the object."""
         return ()
 
@@ -194,10 +194,10 @@ class Strategy:
     def canonicalize(self, obj: JsonObject) -> None:
         """Normalize a validated object before it is stored, as upstream does when it reads the object back."""
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         """Return messages for `Warning` headers. `old` is None on create."""
         return []
 
-    def fields(self, obj: JsonObject) -> dict[str, str] | None:
+    def compute_selectable_fields(self, obj: JsonObject) -> dict[str, str] | None:
         """Compute the values of the selectable fields, or return None to look each one up by its path."""
         return None

@@ -49,7 +49,7 @@ class ColumnDefinition:
     priority: int = 0
 
 
-def _no_conditions(_: JsonObject) -> Sequence[JsonObject]:
+def _get_no_conditions(_: JsonObject) -> Sequence[JsonObject]:
     return ()
 
 
@@ -59,7 +59,7 @@ class Columns:
 
     definitions: tuple[ColumnDefinition, ...]
     cells: Callable[[JsonObject], Sequence[Cell]]
-    conditions: Callable[[JsonObject], Sequence[JsonObject]] = _no_conditions
+    conditions: Callable[[JsonObject], Sequence[JsonObject]] = _get_no_conditions
     encoded: bytes = field(init=False, repr=False)
 
     def __post_init__(self) -> None:
@@ -68,7 +68,7 @@ class Columns:
         object.__setattr__(self, "encoded", orjson.dumps(columns))
 
 
-def human_duration(seconds: float) -> str:
+def format_human_duration(seconds: float) -> str:
     """Format a duration in at most two units, like apimachinery's `duration.HumanDuration`."""
     whole_seconds = int(seconds)  # truncation tolerates up to two seconds of clock skew
     if whole_seconds < -1:
@@ -107,7 +107,7 @@ def _format_age(seconds: float) -> bytes:
     if text is None:
         if len(_age_cache) >= _AGE_CACHE_SIZE:
             _age_cache.clear()
-        text = _age_cache[whole_seconds] = human_duration(whole_seconds).encode()
+        text = _age_cache[whole_seconds] = format_human_duration(whole_seconds).encode()
     return text
 
 

@@ -19,10 +19,10 @@ class User:
     has_client_certificate: bool = False
 
     @property
-    def anonymous(self) -> bool:
+    def is_anonymous(self) -> bool:
         return self.name == "system:anonymous"
 
-    def info(self) -> JsonObject:
+    def to_user_info(self) -> JsonObject:
         """Return the user as an authentication.k8s.io UserInfo."""
         user_info: JsonObject = {"username": self.name}
         if self.uid:

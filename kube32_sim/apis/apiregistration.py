@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 
-from kube32_sim.apimachinery.errors import FieldError, go_value, invalid_value, not_supported, required
+from kube32_sim.apimachinery.errors import FieldError, format_go_value, invalid_value, not_supported, required
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
@@ -20,7 +20,7 @@ def validate_api_service(obj: JsonObject) -> list[FieldError]:
     for field in ("generateName", "name"):
         name = obj["metadata"].get(field)
         if name and not names.validate_path_segment(name) and name != f"{version}.{group}":
-            reason = f'must be `spec.version+"."+spec.group`: {go_value(f"{version}.{group}")}'
+            reason = f'must be `spec.version+"."+spec.group`: {format_go_value(f"{version}.{group}")}'
             errors.append(invalid_value(f"metadata.{field}", name, reason))
     if not group and version != "v1":
         errors.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
@@ -85,7 +85,7 @@ class ApiServiceStrategy(ConditionalUpdateStrategy):
 
     status_reset_metadata = ("labels", "annotations", "finalizers", "ownerReferences")
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         service = spec.get("service")
         if service is not None:
             service.setdefault("port", 443)

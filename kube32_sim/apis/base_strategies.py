@@ -32,19 +32,19 @@ class SpecStrategy(Strategy):
     """
 
     # Status fields that are set to 0 on create.
-    counters: tuple[str, ...] = ()
+    initial_status_counters: tuple[str, ...] = ()
     # Metadata keys that a status update cannot change.
     status_reset_metadata: tuple[str, ...] = ()
     annotations_bump_generation = False
 
-    def default(self, obj: JsonObject) -> None:
-        self.default_spec(obj, obj.setdefault("spec", {}))
+    def set_defaults(self, obj: JsonObject) -> None:
+        self.set_spec_defaults(obj, obj.setdefault("spec", {}))
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         """Fill in the defaults of the spec."""
 
     def reset_status(self, obj: JsonObject) -> None:
-        obj["status"] = dict.fromkeys(self.counters, 0)
+        obj["status"] = dict.fromkeys(self.initial_status_counters, 0)
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
@@ -66,10 +66,10 @@ ALL_METADATA = ("labels", "annotations", "finalizers", "ownerReferences", "delet
 class ConditionalUpdateStrategy(SpecStrategy):
     """Strategy for a kind that requires a resourceVersion in a PUT."""
 
-    unconditional_update = False
+    allow_unconditional_update = False
 
 
 class CreateOnUpdateStrategy(SpecStrategy):
     """Strategy for a kind whose objects can be created with a PUT."""
 
-    create_on_update = True
+    allow_create_on_update = True

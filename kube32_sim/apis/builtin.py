@@ -1,7 +1,7 @@
 """Define the built-in resource types: all GA types of Kubernetes 1.36, plus those of kube32 and the simulator.
 
-Groups are listed in kube-apiserver's discovery order. To add a type, add a `_Kind` entry. Write behavior is defined in
-`strategies`, and table output in `apis.printers`.
+Groups are listed in kube-apiserver's discovery order. To add a type, add a `_KindDefinition` entry. Write
+behavior is defined in `strategies`, and table output in `apis.printers`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from functools import cache
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.resources import ALL_VERBS, ResourceTable, ResourceType, Subresource
 from kube32_sim.apis import kube32, sim
-from kube32_sim.apis.kube32.schemas import definitions as kube32_definitions
+from kube32_sim.apis.kube32.schemas import build_definitions as kube32_definitions
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.apis.printers import get_columns
 from kube32_sim.apis.strategies import get_strategy
@@ -26,7 +26,7 @@ PROXY = ("create", "delete", "get", "patch", "update")
 
 
 @dataclass(frozen=True, slots=True)
-class _Subresource:
+class _SubresourceDefinition:
     """Compact definition of a subresource. An empty `kind` means the kind of the parent resource."""
 
     name: str
@@ -37,14 +37,14 @@ class _Subresource:
 
 
 @dataclass(frozen=True, slots=True)
-class _Kind:
+class _KindDefinition:
     """Compact definition of a resource type. `short_names` and `fields` are space-separated."""
 
     kind: str
     short_names: str = ""
     category: str = ""
     namespaced: bool = True
-    subresources: tuple[_Subresource, ...] = ()
+    subresources: tuple[_SubresourceDefinition, ...] = ()
     fields: str = ""
     indexed: tuple[str, ...] = ()
     generation: bool = False
@@ -57,11 +57,11 @@ class _Kind:
 class _GroupVersion:
     group: str
     version: str
-    kinds: tuple[_Kind, ...]
+    kinds: tuple[_KindDefinition, ...]
 
 
-_STATUS = (_Subresource("status"),)
-_SCALE = (_Subresource("scale", READ_WRITE, "Scale", "autoscaling", "v1"), *_STATUS)
+_STATUS = (_SubresourceDefinition("status"),)
+_SCALE = (_SubresourceDefinition("scale", READ_WRITE, "Scale", "autoscaling", "v1"), *_STATUS)
 _NO_DELETE_COLLECTION_VERBS = ("create", "delete", "get", "list", "patch", "update", "watch")
 _NO_WATCH_VERBS = ("create", "delete", "get", "list", "patch", "update")
 _OBJECT_REFERENCE_FIELDS = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath")
@@ -76,43 +76,43 @@ _POD_FIELDS = (
     "status.phase status.podIP status.podIPs status.nominatedNodeName"
 )
 _POD_SUBRESOURCES = (
-    _Subresource("attach", CONNECT, "PodAttachOptions"),
-    _Subresource("binding", CREATE, "Binding"),
-    _Subresource("ephemeralcontainers"),
-    _Subresource("eviction", CREATE, "Eviction", "policy", "v1"),
-    _Subresource("exec", CONNECT, "PodExecOptions"),
-    _Subresource("log", ("get",)),
-    _Subresource("portforward", CONNECT, "PodPortForwardOptions"),
-    _Subresource("proxy", PROXY, "PodProxyOptions"),
-    _Subresource("resize"),
-    _Subresource("status"),
+    _SubresourceDefinition("attach", CONNECT, "PodAttachOptions"),
+    _SubresourceDefinition("binding", CREATE, "Binding"),
+    _SubresourceDefinition("ephemeralcontainers"),
+    _SubresourceDefinition("eviction", CREATE, "Eviction", "policy", "v1"),
+    _SubresourceDefinition("exec", CONNECT, "PodExecOptions"),
+    _SubresourceDefinition("log", ("get",)),
+    _SubresourceDefinition("portforward", CONNECT, "PodPortForwardOptions"),
+    _SubresourceDefinition("proxy", PROXY, "PodProxyOptions"),
+    _SubresourceDefinition("resize"),
+    _SubresourceDefinition("status"),
 )
 
 _CORE = (
-    _Kind("Binding", verbs=CREATE, stored=False),
-    _Kind("ComponentStatus", "cs", namespaced=False, verbs=("get", "list")),
-    _Kind("ConfigMap", "cm"),
-    _Kind("Endpoints", "ep"),
-    _Kind("Event", "ev", fields=_EVENT_FIELDS, indexed=("involvedObject.name",)),
-    _Kind("LimitRange", "limits"),
-    _Kind(
+    _KindDefinition("Binding", verbs=CREATE, stored=False),
+    _KindDefinition("ComponentStatus", "cs", namespaced=False, verbs=("get", "list")),
+    _KindDefinition("ConfigMap", "cm"),
+    _KindDefinition("Endpoints", "ep"),
+    _KindDefinition("Event", "ev", fields=_EVENT_FIELDS, indexed=("involvedObject.name",)),
+    _KindDefinition("LimitRange", "limits"),
+    _KindDefinition(
         "Namespace",
         "ns",
         namespaced=False,
-        subresources=(_Subresource("finalize", ("update",)), *_STATUS),
+        subresources=(_SubresourceDefinition("finalize", ("update",)), *_STATUS),
         fields="status.phase",
         verbs=_NO_DELETE_COLLECTION_VERBS,
     ),
-    _Kind(
+    _KindDefinition(
         "Node",
         "no",
         namespaced=False,
-        subresources=(_Subresource("proxy", PROXY, "NodeProxyOptions"), *_STATUS),
+        subresources=(_SubresourceDefinition("proxy", PROXY, "NodeProxyOptions"), *_STATUS),
         fields="spec.unschedulable",
     ),
-    _Kind("PersistentVolume", "pv", namespaced=False, subresources=_STATUS),
-    _Kind("PersistentVolumeClaim", "pvc", subresources=_STATUS),
-    _Kind(
+    _KindDefinition("PersistentVolume", "pv", namespaced=False, subresources=_STATUS),
+    _KindDefinition("PersistentVolumeClaim", "pvc", subresources=_STATUS),
+    _KindDefinition(
         "Pod",
         "po",
         "all",
@@ -121,122 +121,133 @@ _CORE = (
         indexed=("spec.nodeName",),
         generation=True,
     ),
-    _Kind("PodTemplate", generation=True),
-    _Kind("ReplicationController", "rc", "all", subresources=_SCALE, fields="status.replicas", generation=True),
-    _Kind("ResourceQuota", "quota", subresources=_STATUS),
-    _Kind("Secret", fields="type"),
-    _Kind(
+    _KindDefinition("PodTemplate", generation=True),
+    _KindDefinition(
+        "ReplicationController", "rc", "all", subresources=_SCALE, fields="status.replicas", generation=True
+    ),
+    _KindDefinition("ResourceQuota", "quota", subresources=_STATUS),
+    _KindDefinition("Secret", fields="type"),
+    _KindDefinition(
         "Service",
         "svc",
         "all",
-        subresources=(_Subresource("proxy", PROXY, "ServiceProxyOptions"), *_STATUS),
+        subresources=(_SubresourceDefinition("proxy", PROXY, "ServiceProxyOptions"), *_STATUS),
         fields="spec.clusterIP spec.type",
     ),
-    _Kind(
+    _KindDefinition(
         "ServiceAccount",
         "sa",
-        subresources=(_Subresource("token", CREATE, "TokenRequest", "authentication.k8s.io", "v1"),),
+        subresources=(_SubresourceDefinition("token", CREATE, "TokenRequest", "authentication.k8s.io", "v1"),),
     ),
 )
 
 _APPS = (
-    _Kind("ControllerRevision"),
-    _Kind("DaemonSet", "ds", "all", subresources=_STATUS, generation=True),
-    _Kind("Deployment", "deploy", "all", subresources=_SCALE, generation=True),
-    _Kind("ReplicaSet", "rs", "all", subresources=_SCALE, generation=True),
-    _Kind("StatefulSet", "sts", "all", subresources=_SCALE, generation=True),
+    _KindDefinition("ControllerRevision"),
+    _KindDefinition("DaemonSet", "ds", "all", subresources=_STATUS, generation=True),
+    _KindDefinition("Deployment", "deploy", "all", subresources=_SCALE, generation=True),
+    _KindDefinition("ReplicaSet", "rs", "all", subresources=_SCALE, generation=True),
+    _KindDefinition("StatefulSet", "sts", "all", subresources=_SCALE, generation=True),
 )
 
 _AUTHORIZATION = (
-    _Kind("LocalSubjectAccessReview", verbs=CREATE, stored=False),
-    _Kind("SelfSubjectAccessReview", namespaced=False, verbs=CREATE, stored=False),
-    _Kind("SelfSubjectRulesReview", namespaced=False, verbs=CREATE, stored=False),
-    _Kind("SubjectAccessReview", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("LocalSubjectAccessReview", verbs=CREATE, stored=False),
+    _KindDefinition("SelfSubjectAccessReview", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("SelfSubjectRulesReview", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("SubjectAccessReview", namespaced=False, verbs=CREATE, stored=False),
 )
 
 _NETWORKING = (
-    _Kind("Ingress", "ing", subresources=_STATUS, generation=True),
-    _Kind("IngressClass", namespaced=False, generation=True),
-    _Kind("IPAddress", "ip", namespaced=False),
-    _Kind("NetworkPolicy", "netpol", generation=True),
-    _Kind("ServiceCIDR", namespaced=False, subresources=_STATUS),
+    _KindDefinition("Ingress", "ing", subresources=_STATUS, generation=True),
+    _KindDefinition("IngressClass", namespaced=False, generation=True),
+    _KindDefinition("IPAddress", "ip", namespaced=False),
+    _KindDefinition("NetworkPolicy", "netpol", generation=True),
+    _KindDefinition("ServiceCIDR", namespaced=False, subresources=_STATUS),
 )
 
 _EXTENSION = "api-extensions"
 _ADMISSION = (
-    _Kind("MutatingAdmissionPolicy", "", _EXTENSION, namespaced=False, generation=True),
-    _Kind("MutatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, generation=True),
-    _Kind("MutatingWebhookConfiguration", "", _EXTENSION, namespaced=False, generation=True),
-    _Kind("ValidatingAdmissionPolicy", "", _EXTENSION, namespaced=False, subresources=_STATUS, generation=True),
-    _Kind("ValidatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, generation=True),
-    _Kind("ValidatingWebhookConfiguration", "", _EXTENSION, namespaced=False, generation=True),
+    _KindDefinition("MutatingAdmissionPolicy", "", _EXTENSION, namespaced=False, generation=True),
+    _KindDefinition("MutatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, generation=True),
+    _KindDefinition("MutatingWebhookConfiguration", "", _EXTENSION, namespaced=False, generation=True),
+    _KindDefinition(
+        "ValidatingAdmissionPolicy", "", _EXTENSION, namespaced=False, subresources=_STATUS, generation=True
+    ),
+    _KindDefinition("ValidatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, generation=True),
+    _KindDefinition("ValidatingWebhookConfiguration", "", _EXTENSION, namespaced=False, generation=True),
 )
 
 _STORAGE = (
-    _Kind("CSIDriver", namespaced=False, generation=True),
-    _Kind("CSINode", namespaced=False),
-    _Kind("CSIStorageCapacity"),
-    _Kind("StorageClass", "sc", namespaced=False),
-    _Kind("VolumeAttachment", namespaced=False, subresources=_STATUS),
-    _Kind("VolumeAttributesClass", "vac", namespaced=False),
+    _KindDefinition("CSIDriver", namespaced=False, generation=True),
+    _KindDefinition("CSINode", namespaced=False),
+    _KindDefinition("CSIStorageCapacity"),
+    _KindDefinition("StorageClass", "sc", namespaced=False),
+    _KindDefinition("VolumeAttachment", namespaced=False, subresources=_STATUS),
+    _KindDefinition("VolumeAttributesClass", "vac", namespaced=False),
 )
 
 _RESOURCE = (
-    _Kind("DeviceClass", namespaced=False, generation=True),
-    _Kind("ResourceClaim", subresources=_STATUS),
-    _Kind("ResourceClaimTemplate"),
-    _Kind("ResourceSlice", namespaced=False, fields="spec.nodeName spec.driver", generation=True),
+    _KindDefinition("DeviceClass", namespaced=False, generation=True),
+    _KindDefinition("ResourceClaim", subresources=_STATUS),
+    _KindDefinition("ResourceClaimTemplate"),
+    _KindDefinition("ResourceSlice", namespaced=False, fields="spec.nodeName spec.driver", generation=True),
 )
 
 _RBAC = (
-    _Kind("ClusterRole", namespaced=False),
-    _Kind("ClusterRoleBinding", namespaced=False),
-    _Kind("Role"),
-    _Kind("RoleBinding"),
+    _KindDefinition("ClusterRole", namespaced=False),
+    _KindDefinition("ClusterRoleBinding", namespaced=False),
+    _KindDefinition("Role"),
+    _KindDefinition("RoleBinding"),
 )
 
-_HPA = _Kind("HorizontalPodAutoscaler", "hpa", "all", subresources=_STATUS)
-_EVENTS_V1_EVENT = _Kind("Event", "ev", fields=_EVENTS_V1_FIELDS, storage_group="")
-_CSR_SUBRESOURCES = (_Subresource("approval"), _Subresource("status"))
+_HPA = _KindDefinition("HorizontalPodAutoscaler", "hpa", "all", subresources=_STATUS)
+_EVENTS_V1_EVENT = _KindDefinition("Event", "ev", fields=_EVENTS_V1_FIELDS, storage_group="")
+_CSR_SUBRESOURCES = (_SubresourceDefinition("approval"), _SubresourceDefinition("status"))
 _FLOW_CONTROL = (
-    _Kind("FlowSchema", namespaced=False, subresources=_STATUS, generation=True),
-    _Kind("PriorityLevelConfiguration", namespaced=False, subresources=_STATUS, generation=True),
+    _KindDefinition("FlowSchema", namespaced=False, subresources=_STATUS, generation=True),
+    _KindDefinition("PriorityLevelConfiguration", namespaced=False, subresources=_STATUS, generation=True),
 )
 _KUBE32 = (
-    _Kind("Checkpoint", "ckpt", subresources=(_Subresource("data", ("get", "update")), *_STATUS), generation=True),
-    _Kind("Device", "dev", subresources=(_Subresource("activate", CREATE), *_STATUS), generation=True),
-    _Kind("FirmwareRollout", "fwr", namespaced=False, subresources=_STATUS, generation=True),
+    _KindDefinition(
+        "Checkpoint",
+        "ckpt",
+        subresources=(_SubresourceDefinition("data", ("get", "update")), *_STATUS),
+        generation=True,
+    ),
+    _KindDefinition(
+        "Device", "dev", subresources=(_SubresourceDefinition("activate", CREATE), *_STATUS), generation=True
+    ),
+    _KindDefinition("FirmwareRollout", "fwr", namespaced=False, subresources=_STATUS, generation=True),
 )
 _KUBE32_ENDPOINTS = {"images": ("get",), "firmware": ("deletecollection", "get", "list", "update")}
 _SIM = (
-    _Kind("Blob", namespaced=False, verbs=("get", "list", "watch")),
-    _Kind(
+    _KindDefinition("Blob", namespaced=False, verbs=("get", "list", "watch")),
+    _KindDefinition(
         "Clock",
         namespaced=False,
-        subresources=(_Subresource("advance", CREATE, "ClockAdvance"),),
+        subresources=(_SubresourceDefinition("advance", CREATE, "ClockAdvance"),),
         verbs=("get", "list"),
         stored=False,
     ),
-    _Kind("Recording", namespaced=False, verbs=CREATE, stored=False),
-    _Kind("Explanation", namespaced=False, verbs=CREATE, stored=False),
-    _Kind("Fork", namespaced=False, verbs=("create", "delete", "get", "list"), stored=False),
-    _Kind("FaultScenario", namespaced=False, verbs=_NO_WATCH_VERBS, stored=False),
-    _Kind("Snapshot", namespaced=False, verbs=CREATE, stored=False),
-    _Kind("SchedulingPreview", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("Recording", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("Explanation", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("Fork", namespaced=False, verbs=("create", "delete", "get", "list"), stored=False),
+    _KindDefinition("FaultScenario", namespaced=False, verbs=_NO_WATCH_VERBS, stored=False),
+    _KindDefinition("Snapshot", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("SchedulingPreview", namespaced=False, verbs=CREATE, stored=False),
 )
 _AUTHENTICATION = (
-    _Kind("SelfSubjectReview", namespaced=False, verbs=CREATE, stored=False),
-    _Kind("TokenReview", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("SelfSubjectReview", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("TokenReview", namespaced=False, verbs=CREATE, stored=False),
 )
 _BATCH = (
-    _Kind("CronJob", "cj", "all", subresources=_STATUS, generation=True),
-    _Kind("Job", "", "all", subresources=_STATUS, fields="status.successful", generation=True),
+    _KindDefinition("CronJob", "cj", "all", subresources=_STATUS, generation=True),
+    _KindDefinition("Job", "", "all", subresources=_STATUS, fields="status.successful", generation=True),
 )
-_CSR = _Kind(
+_CSR = _KindDefinition(
     "CertificateSigningRequest", "csr", namespaced=False, subresources=_CSR_SUBRESOURCES, fields="spec.signerName"
 )
-_API_SERVICE = _Kind("APIService", "", _EXTENSION, namespaced=False, subresources=_STATUS)
-_CRD = _Kind(
+_API_SERVICE = _KindDefinition("APIService", "", _EXTENSION, namespaced=False, subresources=_STATUS)
+_CRD = _KindDefinition(
     "CustomResourceDefinition", "crd crds", _EXTENSION, namespaced=False, subresources=_STATUS, generation=True
 )
 
@@ -252,15 +263,19 @@ _GROUP_VERSIONS = (
     _GroupVersion("batch", "v1", _BATCH),
     _GroupVersion("certificates.k8s.io", "v1", (_CSR,)),
     _GroupVersion("networking.k8s.io", "v1", _NETWORKING),
-    _GroupVersion("policy", "v1", (_Kind("PodDisruptionBudget", "pdb", subresources=_STATUS, generation=True),)),
+    _GroupVersion(
+        "policy", "v1", (_KindDefinition("PodDisruptionBudget", "pdb", subresources=_STATUS, generation=True),)
+    ),
     _GroupVersion("rbac.authorization.k8s.io", "v1", _RBAC),
     _GroupVersion("storage.k8s.io", "v1", _STORAGE),
     _GroupVersion("admissionregistration.k8s.io", "v1", _ADMISSION),
     _GroupVersion("apiextensions.k8s.io", "v1", (_CRD,)),
-    _GroupVersion("scheduling.k8s.io", "v1", (_Kind("PriorityClass", "pc", namespaced=False, generation=True),)),
-    _GroupVersion("coordination.k8s.io", "v1", (_Kind("Lease"),)),
-    _GroupVersion("node.k8s.io", "v1", (_Kind("RuntimeClass", namespaced=False),)),
-    _GroupVersion("discovery.k8s.io", "v1", (_Kind("EndpointSlice", generation=True),)),
+    _GroupVersion(
+        "scheduling.k8s.io", "v1", (_KindDefinition("PriorityClass", "pc", namespaced=False, generation=True),)
+    ),
+    _GroupVersion("coordination.k8s.io", "v1", (_KindDefinition("Lease"),)),
+    _GroupVersion("node.k8s.io", "v1", (_KindDefinition("RuntimeClass", namespaced=False),)),
+    _GroupVersion("discovery.k8s.io", "v1", (_KindDefinition("EndpointSlice", generation=True),)),
     _GroupVersion("flowcontrol.apiserver.k8s.io", "v1", _FLOW_CONTROL),
     _GroupVersion("resource.k8s.io", "v1", _RESOURCE),
     _GroupVersion(kube32.GROUP, kube32.VERSION, _KUBE32),
@@ -307,7 +322,7 @@ def pluralize_kind(kind: str) -> str:
     return f"{lower[:-1]}ies" if lower.endswith("y") else f"{lower}s"
 
 
-def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
+def _build_resource_type(version: _GroupVersion, kind: _KindDefinition) -> ResourceType:
     plural = pluralize_kind(kind.kind)
     group = version.group if kind.storage_group is None else kind.storage_group
     prefix = _SCHEMA_PREFIXES.get(version.group, f"io.k8s.api.{version.group.partition('.')[0]}.{version.version}")
@@ -338,7 +353,7 @@ def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
 def _get_builtin_resource_types() -> tuple[ResourceType, ...]:
     types = [_build_resource_type(version, kind) for version in _GROUP_VERSIONS for kind in version.kinds]
     for plural, verbs in _KUBE32_ENDPOINTS.items():
-        kind = _Kind(plural.title(), namespaced=False, verbs=verbs, stored=False)
+        kind = _KindDefinition(plural.title(), namespaced=False, verbs=verbs, stored=False)
         endpoint = _build_resource_type(_GroupVersion(kube32.GROUP, kube32.VERSION, ()), kind)
         types.append(replace(endpoint, plural=plural, unlisted=True))
     return tuple(types)

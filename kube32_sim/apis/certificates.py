@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.errors import (
     FieldError,
     duplicate,
     forbidden_field,
-    go_value,
+    format_go_value,
     invalid_value,
     not_supported,
     required,
@@ -134,11 +134,11 @@ def validate_signing_request_update(new: JsonObject, old: JsonObject, subresourc
     status, old_status = new.get("status") or {}, old.get("status") or {}
     for kind in _FINAL_CONDITIONS:
         if len(_select_conditions_of_type(status, kind)) < len(_select_conditions_of_type(old_status, kind)):
-            errors.append(forbidden_field(path, f"updates may not remove a condition of type {go_value(kind)}"))
+            errors.append(forbidden_field(path, f"updates may not remove a condition of type {format_go_value(kind)}"))
     for kind in _DECISIONS if subresource != "approval" else ():
         current, previous = _select_conditions_of_type(status, kind), _select_conditions_of_type(old_status, kind)
         if len(current) > len(previous):
-            errors.append(forbidden_field(path, f"updates may not add a condition of type {go_value(kind)}"))
+            errors.append(forbidden_field(path, f"updates may not add a condition of type {format_go_value(kind)}"))
     if status.get("certificate") != old_status.get("certificate"):
         if subresource != "status":
             errors.append(forbidden_field("status.certificate", "updates may not set certificate content"))
@@ -171,7 +171,9 @@ def _validate_dns_labels(text: str, validate: Any, path: str) -> list[FieldError
     """Return the errors of the first invalid dot-separated label."""
     for label in text.split("."):
         if reasons := validate(label):
-            return [invalid_value(path, text, f"validating label {go_value(label)}: {reason}") for reason in reasons]
+            return [
+                invalid_value(path, text, f"validating label {format_go_value(label)}: {reason}") for reason in reasons
+            ]
     return []
 
 
@@ -183,7 +185,7 @@ class CertificateSigningRequestStrategy(SpecStrategy):
         spec = obj["spec"]
         for name in ("username", "groups", "uid", "extra"):
             spec.pop(name, None)
-        spec.update(context.user.info())
+        spec.update(context.user.to_user_info())
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         conditions = (obj.get("status") or {}).get("conditions") or []

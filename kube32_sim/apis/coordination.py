@@ -16,8 +16,8 @@ class LeaseStrategy(Strategy):
     disables coordinated leader election by default.
     """
 
-    create_on_update = True
-    unconditional_update = False
+    allow_create_on_update = True
+    allow_unconditional_update = False
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)

@@ -205,7 +205,7 @@ def _validate_lendable_percent(config: JsonObject, path: str) -> list[FieldError
     share = config.get("lendablePercent")
     if share is None or 0 <= share <= 100:
         return []
-    return [invalid_value(f"{path}.lendablePercent", share, names.range_error(0, 100))]
+    return [invalid_value(f"{path}.lendablePercent", share, names.format_range_error(0, 100))]
 
 
 def _validate_limited_config(limited: JsonObject, path: str) -> list[FieldError]:
@@ -259,7 +259,7 @@ class FlowSchemaStrategy(SpecStrategy):
 
     status_reset_metadata = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         if not spec.get("matchingPrecedence"):
             spec["matchingPrecedence"] = 1000
 
@@ -275,7 +275,7 @@ class PriorityLevelConfigurationStrategy(SpecStrategy):
 
     status_reset_metadata = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         exempt, limited = spec.get("exempt"), spec.get("limited")
         if exempt is not None:
             exempt.setdefault("nominalConcurrencyShares", 0)

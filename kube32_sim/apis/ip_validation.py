@@ -8,7 +8,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterable
 
-from kube32_sim.apimachinery.errors import FieldError, go_value, invalid_value
+from kube32_sim.apimachinery.errors import FieldError, format_go_value, invalid_value
 from kube32_sim.apimachinery.util.hosts import Address
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
@@ -137,9 +137,9 @@ def get_ip_warnings(text: str, path: str) -> list[str]:
     if parse_ip(text) is None or _is_ipv4_mapped(address):
         plain = getattr(address, "ipv4_mapped", None) or address
         reason = "will be considered invalid in a future Kubernetes release"
-        return [f'{path}: non-standard IP address {go_value(text)} {reason}: use "{plain}"']
+        return [f'{path}: non-standard IP address {format_go_value(text)} {reason}: use "{plain}"']
     if address.version == 6 and str(address) != text:
-        return [f'{path}: IPv6 address {go_value(text)} should be in RFC 5952 canonical format ("{address}")']
+        return [f'{path}: IPv6 address {format_go_value(text)} should be in RFC 5952 canonical format ("{address}")']
     return []
 
 
@@ -147,4 +147,4 @@ def get_cidr_warnings(text: str, path: str) -> list[str]:
     network = parse_cidr_sloppy(text)
     if network is None or validate_cidr(text, path) or network.version == 4 or str(network) == text:
         return []
-    return [f'{path}: IPv6 CIDR value {go_value(text)} should be in RFC 5952 canonical format ("{network}")']
+    return [f'{path}: IPv6 CIDR value {format_go_value(text)} should be in RFC 5952 canonical format ("{network}")']

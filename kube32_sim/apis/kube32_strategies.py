@@ -23,10 +23,10 @@ class Kube32PodStrategy(PodStrategy):
     explicit_requests = ("memory", "esp32.io/", "esp.io/")
     waits_for_grace_period = False
 
-    def name_alphabet(self, obj: JsonObject) -> str:
+    def get_name_alphabet(self, obj: JsonObject) -> str:
         owners = obj["metadata"].get("ownerReferences") or ()
         from_workload = any(owner.get("kind") in ("Deployment", "DaemonSet", "Job") for owner in owners)
-        return "0123456789abcdef" if from_workload else super().name_alphabet(obj)
+        return "0123456789abcdef" if from_workload else super().get_name_alphabet(obj)
 
 
 class Kube32DaemonSetStrategy(DaemonSetStrategy):

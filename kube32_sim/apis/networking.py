@@ -7,7 +7,7 @@ from collections.abc import Callable
 from kube32_sim.apimachinery.errors import (
     FieldError,
     forbidden_field,
-    go_value,
+    format_go_value,
     invalid_value,
     not_supported,
     required,
@@ -319,7 +319,8 @@ def collect_cidrs(policy: JsonObject) -> frozenset[str]:
 def validate_ip_address_name(name: str) -> list[str]:
     """Return the reasons why a name is not a canonical IP address."""
     return [
-        error.message.removeprefix(f"Invalid value: {go_value(name)}: ") for error in validate_canonical_ip(name, "")
+        error.message.removeprefix(f"Invalid value: {format_go_value(name)}: ")
+        for error in validate_canonical_ip(name, "")
     ]
 
 
@@ -375,7 +376,7 @@ def validate_service_cidr_update(new: JsonObject, old: JsonObject) -> list[Field
 class IngressStrategy(SpecStrategy):
     """Write strategy for Ingress objects."""
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         """Drop empty `rules` if there is a default backend. Otherwise keep them for the validation error."""
         if not spec.get("rules") and "defaultBackend" in spec:
             spec.pop("rules", None)
@@ -392,7 +393,7 @@ class IngressStrategy(SpecStrategy):
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_ingress_status(obj)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
             return warnings.get_load_balancer_warnings(obj)
         return get_ingress_warnings(obj) if old is None else []
@@ -401,7 +402,7 @@ class IngressStrategy(SpecStrategy):
 class IngressClassStrategy(SpecStrategy):
     """Write strategy for IngressClass objects."""
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         if "parameters" in spec:
             spec["parameters"].setdefault("scope", "Cluster")
 
@@ -417,7 +418,7 @@ class IngressClassStrategy(SpecStrategy):
 class NetworkPolicyStrategy(SpecStrategy):
     """Write strategy for NetworkPolicy objects."""
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         for field in ("ingress", "egress"):
             for rule in spec.get(field) or ():
                 for port in rule.get("ports") or ():
@@ -431,14 +432,14 @@ class NetworkPolicyStrategy(SpecStrategy):
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_network_policy(obj["spec"], collect_cidrs(old))
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return warnings.get_network_policy_warnings(obj)
 
 
 class IPAddressStrategy(SpecStrategy):
     """Write strategy for IPAddress objects."""
 
-    def name_alphabet(self, obj: JsonObject) -> str:
+    def get_name_alphabet(self, obj: JsonObject) -> str:
         return ""
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:

@@ -39,8 +39,8 @@ def _format_toleration(toleration: JsonObject) -> JsonObject:
 class RuntimeClassStrategy(Strategy):
     """Write strategy for RuntimeClass objects."""
 
-    create_on_update = True
-    unconditional_update = False
+    allow_create_on_update = True
+    allow_unconditional_update = False
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_runtime_class(obj)
@@ -50,7 +50,7 @@ class RuntimeClassStrategy(Strategy):
             obj.get("handler", ""), old.get("handler", ""), "handler"
         )
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return node_labels.get_scheduling_warnings(obj)
 
 

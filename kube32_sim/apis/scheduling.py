@@ -31,11 +31,11 @@ class PriorityClassStrategy(Strategy):
     Updates never increment the generation.
     """
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         obj.setdefault("value", 0)
         obj.setdefault("preemptionPolicy", "PreemptLowerPriority")
 
-    def spec_of(self, obj: JsonObject) -> JsonObject:
+    def get_generation_fields(self, obj: JsonObject) -> JsonObject:
         return {}
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:

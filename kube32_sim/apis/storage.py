@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 from kube32_sim.apis.base_strategies import ALL_METADATA, ConditionalUpdateStrategy
 from kube32_sim.apis.core import node_labels
-from kube32_sim.apis.core.pod.defaults import default_volume
+from kube32_sim.apis.core.pod.defaults import set_volume_defaults
 from kube32_sim.apis.core.quota_validation import validate_non_negative_quantity
 from kube32_sim.apis.core.volume.sources import validate_driver_name
 from kube32_sim.apis.core.volume.validation import validate_class_name, validate_inline_volume_spec
@@ -121,7 +121,7 @@ def validate_attachment_status(status: JsonObject) -> list[FieldError]:
             errors.append(too_long(f"{path}.message", _MAX_BYTES))
         code = error.get("errorCode")
         if code is not None and code < 0:
-            errors.append(invalid_value(f"{path}.errorCode", code, names.range_error(0, 2**31 - 1)))
+            errors.append(invalid_value(f"{path}.errorCode", code, names.format_range_error(0, 2**31 - 1)))
     return errors
 
 
@@ -213,9 +213,9 @@ def validate_csi_storage_capacity_update(new: JsonObject, old: JsonObject) -> li
 class StorageClassStrategy(Strategy):
     """Write strategy for StorageClass objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         obj.setdefault("reclaimPolicy", "Delete")
         obj.setdefault("volumeBindingMode", "Immediate")
 
@@ -234,14 +234,14 @@ class StorageClassStrategy(Strategy):
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_storage_class_update(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return node_labels.get_topology_warnings(obj.get("allowedTopologies") or ())
 
 
 class VolumeAttributesClassStrategy(Strategy):
     """Write strategy for VolumeAttributesClass objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         errors = _validate_provisioner(obj.get("driverName", ""), "driverName")
@@ -257,12 +257,12 @@ class VolumeAttributesClassStrategy(Strategy):
 class VolumeAttachmentStrategy(ConditionalUpdateStrategy):
     """Write strategy for VolumeAttachment objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
     status_reset_metadata = ALL_METADATA
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         if inline := (spec.get("source") or {}).get("inlineVolumeSpec"):
-            default_volume(inline)
+            set_volume_defaults(inline)
 
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = {"attached": False}
@@ -281,9 +281,9 @@ class VolumeAttachmentStrategy(ConditionalUpdateStrategy):
 class CsiDriverStrategy(ConditionalUpdateStrategy):
     """Write strategy for CSIDriver objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("attachRequired", True)
         spec.setdefault("podInfoOnMount", False)
         spec.setdefault("storageCapacity", False)
@@ -301,7 +301,7 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
         if obj["spec"] != old["spec"]:
             obj["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         requests, old_requests = obj["spec"].get("tokenRequests"), old and old["spec"].get("tokenRequests")
         if not requests or requests == old_requests or "serviceAccountTokenInSecrets" in obj["spec"]:
             return []
@@ -335,7 +335,7 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
 class CsiNodeStrategy(ConditionalUpdateStrategy):
     """Write strategy for CSINode objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         spec = obj["spec"]
@@ -366,7 +366,7 @@ class CsiNodeStrategy(ConditionalUpdateStrategy):
 class CsiStorageCapacityStrategy(Strategy):
     """Write strategy for CSIStorageCapacity objects."""
 
-    unconditional_update = False
+    allow_unconditional_update = False
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         name, capacity = obj.get("storageClassName", ""), obj.get("capacity")
@@ -377,7 +377,7 @@ class CsiStorageCapacityStrategy(Strategy):
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_csi_storage_capacity_update(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return node_labels.get_selector_warnings(obj.get("nodeTopology"), "nodeTopology")
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import Attributes, Authorizer, format_forbidden_message
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer, format_forbidden_message
 from kube32_sim.apimachinery.field_selectors import parse_field_selector
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.users import User
@@ -14,13 +14,15 @@ VERBS = frozenset(("create", "get", "list", "watch", "update", "patch", "delete"
 APPLY_PATCH_PREFIX = "application/apply-patch+"
 
 
-def build_attributes(info: RequestInfo, query: Query) -> Attributes:
+def build_attributes(info: RequestInfo, query: Query) -> AuthorizationAttributes:
     """Return the authorization attributes of a request."""
     if not info.plural:
-        return Attributes(info.verb, path=info.path)
+        return AuthorizationAttributes(info.verb, path=info.path)
     name = info.name or _get_selected_name(info, query)
     namespace = info.namespace or (info.name if info.plural == "namespaces" else "")
-    return Attributes(_get_verb(info), info.group, info.version, info.plural, info.subresource, namespace, name)
+    return AuthorizationAttributes(
+        _get_verb(info), info.group, info.version, info.plural, info.subresource, namespace, name
+    )
 
 
 def _get_verb(info: RequestInfo) -> str:
@@ -40,12 +42,12 @@ def _get_selected_name(info: RequestInfo, query: Query) -> str:
     if info.verb not in ("list", "watch"):
         return ""
     try:
-        return parse_field_selector((query.get("fieldSelector") or ("",))[0]).required_value("metadata.name") or ""
+        return parse_field_selector((query.get("fieldSelector") or ("",))[0]).get_required_value("metadata.name") or ""
     except errors.ApiError:
         return ""
 
 
-def authorize(authorizer: Authorizer, user: User, attributes: Attributes) -> None:
+def authorize(authorizer: Authorizer, user: User, attributes: AuthorizationAttributes) -> None:
     """Raise a 403 ApiError with upstream's message unless the user is allowed to perform the action."""
     decision = authorizer.decide(user, attributes)
     if not decision.allowed:
@@ -59,13 +61,13 @@ def authorize_create_on_update(registry: Registry, context: RequestContext) -> N
     """Require the `create` permission if a PUT or server-side apply would create the object."""
     info, resource_type = context.info, context.resource_type
     applies = info.verb == "patch" and context.request.headers.get("Content-Type", "").startswith(APPLY_PATCH_PREFIX)
-    creates = applies or (info.verb == "update" and resource_type.strategy.create_on_update)
+    creates = applies or (info.verb == "update" and resource_type.strategy.allow_create_on_update)
     if not creates or info.subresource or not resource_type.stored:
         return
     key = f"{info.namespace}/{info.name}" if resource_type.namespaced else info.name
     if registry.store.get(resource_type.group_resource, key) is not None:
         return
-    attributes = Attributes("create", info.group, info.version, info.plural, "", info.namespace, info.name)
+    attributes = AuthorizationAttributes("create", info.group, info.version, info.plural, "", info.namespace, info.name)
     decision = registry.authorizer.decide(context.user, attributes)
     if not decision.allowed:
         raise errors.forbidden(info.group, info.plural, info.name, decision.reason)

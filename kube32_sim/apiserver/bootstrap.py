@@ -196,7 +196,7 @@ class Bootstrapper:
     def find(self, resource: Resource, namespace: str, name: str) -> JsonObject | None:
         key = f"{namespace}/{name}" if namespace else name
         stored = self._store.get((resource.group, resource.plural), key)
-        return None if stored is None else stored.object()
+        return None if stored is None else stored.get_object()
 
     async def ensure(self, resource: Resource, namespace: str, obj: JsonObject) -> JsonObject | None:
         """Create `obj` unless it already exists, and return the stored object.
@@ -345,14 +345,14 @@ async def ensure_default_roles(registry: Registry) -> None:
     There are over a hundred, so they are written directly to the store for speed. A test verifies that creating them
     through the API gives the same result.
     """
-    store, pipeline, now = registry.store, registry.pipeline, registry.clock.timestamp()
+    store, pipeline, now = registry.store, registry.pipeline, registry.clock.now_rfc3339()
     use_cache = _MANAGED_FIELDS_CACHE.mark_started()
     for item in load_bootstrap_objects():
-        resource_type = registry.table.by_group_resource((RBAC_GROUP, item.plural))
+        resource_type = registry.table.get_by_group_resource((RBAC_GROUP, item.plural))
         request = WriteRequest(resource_type, item.namespace, item.obj["metadata"]["name"], manager=API_SERVER_MANAGER)
         if store.get(resource_type.group_resource, request.key) is not None:
             continue
-        metadata = {**item.obj["metadata"], "uid": registry.ids.uid(), "creationTimestamp": now}
+        metadata = {**item.obj["metadata"], "uid": registry.ids.generate_uid(), "creationTimestamp": now}
         obj = {**item.obj, "metadata": metadata}
         cached = _MANAGED_FIELDS_CACHE.entries.get((item.plural, request.key))
         if cached is None:
@@ -422,7 +422,7 @@ async def ensure_endpoints(store: Store, ids: IdGenerator, now: str, host: str, 
         (SLICES, build_endpoint_slice(address, port)),
     ):
         if store.get(group_resource, KUBERNETES_SERVICE_KEY) is None:
-            obj["metadata"] |= {"uid": ids.uid(), "creationTimestamp": now}
+            obj["metadata"] |= {"uid": ids.generate_uid(), "creationTimestamp": now}
             with suppress(KeyExistsError):
                 await store.create(group_resource, KUBERNETES_SERVICE_KEY, obj)
         else:

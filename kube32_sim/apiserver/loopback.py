@@ -50,7 +50,7 @@ class AdmissionAwareHeartbeatWriter:
 
     def beat(self, timestamp: str) -> bool:
         if self._dynamic.is_active:
-            subresource = "status" if self._resource_type.subresource("status") is not None else ""
+            subresource = "status" if self._resource_type.get_subresource("status") is not None else ""
             if self._dynamic.handles(self._resource_type, subresource, UPDATE):
                 return False
         written = self._writer.beat(timestamp)
@@ -106,7 +106,7 @@ class LocalClient(HeartbeatClient):
 
     def _resolve_type(self, resource: Resource, verb: str = "") -> ResourceType:
         """Look up a resource type. Raise 404 if it is unknown, or 405 if it is virtual and lacks `verb`."""
-        resource_type = self._registry.table.by_path(resource.group, resource.version, resource.plural)
+        resource_type = self._registry.table.get_by_path(resource.group, resource.version, resource.plural)
         if resource_type is None:
             raise errors.path_not_found()
         if verb and not resource_type.stored and verb not in resource_type.verbs:
@@ -128,7 +128,7 @@ class LocalClient(HeartbeatClient):
         return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **converted}
 
     def _convert_stored_object(self, resource_type: ResourceType, stored: StoredObject) -> JsonObject:
-        return self._to_version(resource_type, stored.object() if self._shared_results else stored.copy())
+        return self._to_version(resource_type, stored.get_object() if self._shared_results else stored.copy())
 
     def _convert_write_result(self, resource_type: ResourceType, result: WriteResult) -> JsonObject:
         if result.stored is not None:
@@ -205,7 +205,7 @@ class LocalClient(HeartbeatClient):
         await self._registry.ensure_fresh(resource_type)
         await self._wait_for_revision(since)
         queue: deque[tuple[str, StoredObject] | None] = deque()
-        signal = self._registry.clock.signal()
+        signal = self._registry.clock.new_signal()
 
         def deliver(frames: Sequence[tuple[str, StoredObject] | None]) -> None:
             queue.extend(frames)
@@ -226,7 +226,9 @@ class LocalClient(HeartbeatClient):
             if resource_type.converter is not None:
                 converter = WatchConverter(self._registry.store, resource_type, selection, since)
         except CompactedError as error:
-            error_event = WatchEvent("ERROR", errors.resource_version_too_old(error.requested, error.oldest).status())
+            error_event = WatchEvent(
+                "ERROR", errors.resource_version_too_old(error.requested, error.oldest).to_status()
+            )
         watcher.go_live()
 
         async def iter_events() -> AsyncIterator[WatchEvent]:
@@ -242,7 +244,7 @@ class LocalClient(HeartbeatClient):
                         try:
                             entry = await converter.convert(*entry)
                         except errors.ApiError as error:
-                            yield WatchEvent("ERROR", error.status())
+                            yield WatchEvent("ERROR", error.to_status())
                             return
                     if entry is not None:
                         yield WatchEvent(entry[0], self._convert_stored_object(resource_type, entry[1]), entry[1].raw)
@@ -259,7 +261,9 @@ class LocalClient(HeartbeatClient):
         store = self._registry.store
         if not since:
             return [("ADDED", stored) for stored in list_page(store, resource_type, selection).items]
-        transitions = (selection.transition(event) for event in store.events_since(resource_type.group_resource, since))
+        transitions = (
+            selection.translate_event(event) for event in store.list_events_since(resource_type.group_resource, since)
+        )
         return [step for step in transitions if step is not None]
 
     async def create(
@@ -279,7 +283,7 @@ class LocalClient(HeartbeatClient):
                 response: JsonObject = orjson.loads(orjson.dumps(await handler(request, decoded)))
                 return response
             tokens = BearerTokenAuthenticator(None, registry.clock.now, registry.lookup, registry.signing_key)
-            context = reviews.ReviewContext(self._user, registry.clock.timestamp(), registry.authorizer, tokens)
+            context = reviews.ReviewContext(self._user, registry.clock.now_rfc3339(), registry.authorizer, tokens)
             return reviews.review(resource_type, decoded, context)
         return self._convert_write_result(resource_type, await self._registry.create(request, decoded))
 
@@ -306,10 +310,12 @@ class LocalClient(HeartbeatClient):
         resource_type = self._resolve_type(resource)
         request = self._build_request(resource_type, namespace, name)
         stored = registry.store.get(resource_type.group_resource, request.key)
-        entries = stored.object()["metadata"].get("managedFields") if stored is not None else None
+        entries = stored.get_object()["metadata"].get("managedFields") if stored is not None else None
         if entries and entries[-1]["manager"] != self._field_manager:
             return None  # another manager wrote last, so managedFields must be reordered
-        writer = registry.store.heartbeat_writer(resource_type.group_resource, request.key, int(version), heartbeat)
+        writer = registry.store.create_heartbeat_writer(
+            resource_type.group_resource, request.key, int(version), heartbeat
+        )
         return (
             None if writer is None else AdmissionAwareHeartbeatWriter(writer, resource_type, registry.dynamic_admission)
         )
@@ -328,9 +334,9 @@ class LocalClient(HeartbeatClient):
         request = self._build_request(resource_type, namespace, name, subresource)
         if not resource_type.stored and not subresource:
             virtual_patcher = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], resource_type)
-            current = self._registry.get(request).object()
+            current = self._registry.get(request).get_object()
             return await self._update_virtual(request, virtual_patcher.apply(current, field_validation.STRICT)[0])
-        sub = resource_type.subresource(subresource)
+        sub = resource_type.get_subresource(subresource)
         scale = bodies.build_body_type(sub.group, sub.version, sub.kind) if sub and sub.kind == "Scale" else None
         patcher = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], scale or resource_type)
 
@@ -354,6 +360,6 @@ class LocalClient(HeartbeatClient):
         delete_options = parse_delete_options({}, dict(options) if options is not None else None)
         backend = self._registry if resource_type.stored else self._registry.virtual
         result = await backend.delete(self._build_request(resource_type, namespace, name), delete_options)
-        if result.removed and not resource_type.strategy.returns_deleted:
+        if result.removed and not resource_type.strategy.returns_deleted_object:
             return build_success_status(resource_type, name, result.get_object())
         return self._convert_write_result(resource_type, result)

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.util.hosts import (
     format_url_host,
     get_client_host,
     is_wildcard_address,
-    local_addresses,
+    list_local_addresses,
     parse_address,
 )
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
@@ -39,10 +39,10 @@ def _format_remote_access_hint(options: ServeOptions, scheme: str, port: int) ->
     if options.tls_cert is not None:
         return f"Remote:  any hostname in the certificate, port {port}"
     version = 6 if ":" in options.host else 4
-    local = [text for text in local_addresses() if (address := parse_address(text)) and address.version == version]
+    local = [text for text in list_local_addresses() if (address := parse_address(text)) and address.version == version]
     hosts = [*options.allowed_hosts, *local][:MAX_ADDRESSES]
     urls = " or ".join(f"{scheme}://{format_url_host(host)}:{port}" for host in hosts)
     line = f"Remote:  {urls or f'an address of this machine, port {port}'}"
-    if options.tls_self_signed or not options.authenticated:
+    if options.tls_self_signed or not options.requires_authentication:
         return f"{line}  (for other hostnames, add --allowed-host NAME)"
     return line

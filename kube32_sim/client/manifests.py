@@ -222,11 +222,11 @@ def _validate_metadata(metadata: Any) -> Iterator[str]:
 
 
 def _describe_type(value: Any) -> str:
-    from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
+    from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 
     if value is None:
         return "null"
-    kind = json_type_name(value)
+    kind = get_json_type_name(value)
     return f"an {kind}" if kind[0] in "ao" else f"a {kind}"
 
 

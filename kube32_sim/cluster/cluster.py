@@ -273,7 +273,7 @@ class Cluster:
             client, self.store, self.options.service_network, self.port, api.extra_namespaces, service=not api.strict
         )
         if api.system_config_maps:
-            await ensure_config_maps(client, self.store, (self.access.ca or b"").decode(), self.clock.timestamp())
+            await ensure_config_maps(client, self.store, (self.access.ca or b"").decode(), self.clock.now_rfc3339())
         if "persistentvolume-binder" in self.profile.controllers:
             await ensure_storage_class(client, self.store)
 
@@ -439,7 +439,7 @@ class Cluster:
         if self.profile.controllers:
             await self._aggregation.start()
             await sync_policy_statuses(self.registry)  # custom resource types are registered by now
-        now = self.clock.timestamp()
+        now = self.clock.now_rfc3339()
         await self.hooks.repair(now)
         if not self.profile.api.strict:
             await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)

@@ -104,7 +104,7 @@ async def create_scheduler(
     related = scheduler.cache.model.related_kinds
     for group_resource, kind in related.items():
         for stored in store.list(group_resource):
-            scheduler.cache.put_object(kind, stored.object())
+            scheduler.cache.put_object(kind, stored.get_object())
     store.subscribe(scheduler.cache.observe, [("", "nodes"), ("", "pods"), *related], [("", "nodes")])
     return scheduler
 

@@ -52,4 +52,4 @@ async def ensure_admin_token(store: Store) -> str:
 
 def get_last_revision(store: Store) -> int:
     """Return the store's current revision, or 0 if the store contains no objects."""
-    return store.revision if any(map(store.count, store.group_resources())) else 0
+    return store.revision if any(map(store.count, store.list_group_resources())) else 0

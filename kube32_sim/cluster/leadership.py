@@ -130,7 +130,9 @@ class LocalKubelets:
         while self._pending:
             names, self._pending = self._pending, {}
             nodes = (self._store.get(NODE_RESOURCE, name) for name in names)
-            await self._ensure_kubelet_group().start_imported(stored.object() for stored in nodes if stored is not None)
+            await self._ensure_kubelet_group().start_imported(
+                stored.get_object() for stored in nodes if stored is not None
+            )
 
 
 def _has_runs_as_annotation(stored: StoredObject) -> bool:
@@ -245,7 +247,7 @@ class LeaderCandidate:
         self._store, self._client, self._clock, self._recorder, self._ids = store, client, clock, recorder, ids
         self._on_start, self._background, self._factory = on_start, background, factory
         self._config = build_election_config(election)
-        identity = f"{socket.gethostname()}:{port}_{ids.uid()}"
+        identity = f"{socket.gethostname()}:{port}_{ids.generate_uid()}"
         self.elector = LeaderElector(
             client.with_identity(COMPONENT), clock, ids, self._config, identity, self._create_term, self._record_event
         )
@@ -264,13 +266,13 @@ class LeaderCandidate:
 
         No replica runs controllers or in-process kubelets in the meantime.
         """
-        identity = f"{self.elector.identity}_{self._ids.suffix()}{BORROWER_SUFFIX}"
+        identity = f"{self.elector.identity}_{self._ids.generate_suffix()}{BORROWER_SUFFIX}"
         client, clock, ids = self._client.with_identity(COMPONENT), self._clock, self._ids
         return await LeaderElector(client, clock, ids, self._config, identity, self._create_term).run_with_lease(work)
 
     def _on_event(self, event: Event) -> None:
         if event.stored.key == f"{self._config.namespace}/{self._config.name}":
-            self.elector.handle_lease_update(event.stored.object())
+            self.elector.handle_lease_update(event.stored.get_object())
 
     async def _create_term(self) -> LeaderTerm:
         recorder = create_recorder(self._client, self._clock)

@@ -122,7 +122,7 @@ class OnDemandControllers:
     ) -> None:
         self._store, self._clock, self._triggers = store, clock, triggers
         self._load, self._create_runner = load, create_runner
-        self._needed = clock.signal()
+        self._needed = clock.new_signal()
         self._task: asyncio.Task[None] | None = None
         self._runners: list[ControllerRunner] = []
 

@@ -41,7 +41,7 @@ async def open_store(
         from kube32_sim.storage.etcd.connection import TlsConfig
         from kube32_sim.storage.etcd.store import EtcdStore  # avoid importing gRPC for other backends
 
-        access = config.access
+        access = config.tls
         tls = TlsConfig(access.etcd_cafile, access.etcd_certfile, access.etcd_keyfile) if access.etcd_cafile else None
         return await EtcdStore.open(table, clock, config.endpoints, config.prefix, tls=tls, **history)
     if config.kind == "sqlite":
@@ -74,7 +74,7 @@ async def ensure_profile(store: Store, options: ServeOptions) -> str:
     """
 
     def choose_profile() -> bytes:
-        has_objects = any(map(store.count, store.group_resources()))
+        has_objects = any(map(store.count, store.list_group_resources()))
         return (resolve_stored_profile(options, {}) if has_objects else options.profile or DEFAULT_PROFILE).encode()
 
     return resolve_stored_profile(

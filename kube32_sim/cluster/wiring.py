@@ -228,7 +228,7 @@ class LazyForkResource:
     @asynccontextmanager
     async def open_temporary_fork(self, name: str, port: int) -> AsyncIterator[Fork[Any]]:
         """Create a fork and delete it on exit. An empty name is replaced by a generated one."""
-        resource_type = self._registry.table.by_path(FORKS.group, FORKS.version, FORKS.plural)
+        resource_type = self._registry.table.get_by_path(FORKS.group, FORKS.version, FORKS.plural)
         assert resource_type is not None
         metadata = {"name": name} if name else {"generateName": "fork-"}
         manifest = {"metadata": metadata, "spec": {"port": port}}

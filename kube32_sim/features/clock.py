@@ -37,8 +37,8 @@ class ClockResource:
         self._persist = persist
         self._metadata = {
             "name": NAME,
-            "uid": ids.uid(),
-            "creationTimestamp": clock.timestamp(),
+            "uid": ids.generate_uid(),
+            "creationTimestamp": clock.now_rfc3339(),
             "labels": {PROFILE_LABEL: profile, SCHEDULER_LABEL: scheduler},
         }
         self._in_flight: set[asyncio.Task[float]] = set()
@@ -93,7 +93,7 @@ class ClockResource:
         except asyncio.CancelledError:
             if self._stopped:
                 detail = f"the clock stopped at {format_rfc3339_micro(self._clock.now())}"
-                raise errors.unavailable(f"the server is stopping; {detail}") from None
+                raise errors.service_unavailable(f"the server is stopping; {detail}") from None
             raise
         finally:
             self._in_flight.discard(task)

@@ -62,7 +62,7 @@ class HardwareClaims:
 def parse_amount(text: str | float | None) -> int:
     """Parse a quantity. A missing or invalid one counts as 0."""
     try:
-        return quantity.value(str(text)) if text else 0
+        return quantity.parse_value(str(text)) if text else 0
     except quantity.QuantityError:
         return 0
 

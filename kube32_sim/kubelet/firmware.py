@@ -134,7 +134,7 @@ class FirmwareUpdater:
         status = str(step in _ACTIVE_STEPS)
         condition = {"type": kube32.FIRMWARE_CONDITION, "status": status, "reason": step, "message": message}
         if status != self._condition.get("status"):
-            condition["lastTransitionTime"] = self._clock.timestamp()
+            condition["lastTransitionTime"] = self._clock.now_rfc3339()
         await self._node.patch({"metadata": {"annotations": annotations}, "status": {"conditions": [condition]}})
         self._step_ends_at = self._rollback_at = None
         if step in _EVENTS:

@@ -61,8 +61,8 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ())
         reported = parse_runs_as_annotation(orjson.dumps(allocatable).decode(), node)
         for name, used in compute_board_usage(running, reported).items():
             if name in allocatable and used:
-                total = quantity.value(allocatable[name]) + used
-                allocatable[name] = str(min(total, quantity.value(capacity[name])) if name in capacity else total)
+                total = quantity.parse_value(allocatable[name]) + used
+                allocatable[name] = str(min(total, quantity.parse_value(capacity[name])) if name in capacity else total)
     return orjson.dumps(allocatable).decode()
 
 
@@ -81,7 +81,7 @@ def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
     if allocatable is None:
         return None
     status = node.get("status") or {}
-    total = {name: quantity.value(amount) for name, amount in (status.get("capacity") or {}).items()}
+    total = {name: quantity.parse_value(amount) for name, amount in (status.get("capacity") or {}).items()}
     is_board = reports_free_resources(node)
     if is_board and not allocatable:  # A board's `status.allocatable` may already exclude running pods.
         allocatable = total
@@ -100,7 +100,7 @@ def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
 
 def _parse_amounts(text: str) -> Amounts | None:
     try:
-        return {name: quantity.value(amount) for name, amount in orjson.loads(text).items()}
+        return {name: quantity.parse_value(amount) for name, amount in orjson.loads(text).items()}
     except (ValueError, AttributeError, TypeError):
         return None
 

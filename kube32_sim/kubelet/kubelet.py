@@ -111,7 +111,7 @@ class Kubelet:
         self._clock = clock
         self._ids = ids
         self._throttle = throttle or WriteThrottle()
-        self._wake, self._renewal = clock.signal(), clock.signal()
+        self._wake, self._renewal = clock.new_signal(), clock.new_signal()
         self._node = NodeStatusManager(
             client, clock, self._recorder, name, node_type, self._wake.set, self._heartbeat.lease_seconds
         )
@@ -151,7 +151,7 @@ class Kubelet:
         The result is infinity if a fault prevents renewals, and None if the node is unregistered, deleted or booting.
         """
         fault = self._node.fault
-        if fault.silent:
+        if fault.silences_node:
             return inf
         if not self.registered.is_set() or self._node.node is None or self._node.is_booting:
             return None
@@ -175,7 +175,7 @@ class Kubelet:
         self._spawn(self._watch_pods(), "pods")
         while True:
             await self._wait_for_work()
-            await self._throttle.take()
+            await self._throttle.acquire()
             if self._node.fault != self._fault:
                 await self._apply_fault(self._node.fault)
             await self._process_due_resets()
@@ -183,7 +183,7 @@ class Kubelet:
                 await try_call(self._firmware.sync, f"updating the firmware of {self.name}")
             for number, entry in enumerate(self._pods.list_due_pods() if self._is_running else (), 1):
                 if number > 1:
-                    await self._throttle.take()
+                    await self._throttle.acquire()
                 if self._node.fault != self._fault:
                     break  # The fault changed while the kubelet was waiting.
                 await self._sync_pod(entry)
@@ -222,7 +222,7 @@ class Kubelet:
 
         Only five lengths are used, because simultaneous timers are cheaper on a virtual clock.
         """
-        return interval * (5 + self._ids.integer(5)) / 10
+        return interval * (5 + self._ids.generate_integer(5)) / 10
 
     async def _renew_loop(self) -> None:
         if not self._resuming or self._renew_at <= self._clock.now():

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, already_exists
-from kube32_sim.apimachinery.meta import get_annotations, without_managed_fields
+from kube32_sim.apimachinery.meta import get_annotations, strip_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.pod.requests import Amounts
@@ -92,7 +92,7 @@ class NodeStatusManager:
             if error.reason != "AlreadyExists":
                 raise
             node = await self._client.get(NODES, "", self.name)
-            if get_node_fault(node).silent:  # The fault prevents the kubelet from writing.
+            if get_node_fault(node).silences_node:  # The fault prevents the kubelet from writing.
                 self._set_lease(None)
                 self._set_node(node)
                 return
@@ -173,7 +173,7 @@ class NodeStatusManager:
     @property
     def is_write_blocked(self) -> bool:
         """Whether a boot or a fault prevents the kubelet from writing to the API server."""
-        return self.is_booting or self.fault.silent
+        return self.is_booting or self.fault.silences_node
 
     async def simulate_latency(self) -> None:
         """Sleep for the configured delay if the node has the `slow` fault."""
@@ -217,7 +217,7 @@ class NodeStatusManager:
 
     def _set_lease(self, lease: JsonObject | None) -> None:
         """Cache the Lease and prepare its heartbeat writer."""
-        self._lease, self._lease_heartbeat = lease and without_managed_fields(lease), None
+        self._lease, self._lease_heartbeat = lease and strip_managed_fields(lease), None
         if lease is not None and self._heartbeats:
             heartbeat = Heartbeat("renewTime", lease["spec"]["renewTime"])
             version = lease["metadata"]["resourceVersion"]
@@ -323,7 +323,7 @@ class NodeStatusManager:
 
     def _set_node(self, node: JsonObject | None) -> None:
         """Cache the Node and its fault, and prepare its heartbeat writer."""
-        self.node = node and without_managed_fields(node)
+        self.node = node and strip_managed_fields(node)
         self.fault = get_node_fault(node) if node is not None else NO_FAULT
         self._node_heartbeat = None
         if node is None or self.reported is None or not self._heartbeats:

@@ -257,7 +257,7 @@ class _BoardParser:
 
     def _parse_size(self, key: str) -> int:
         try:
-            size = quantity.value(str(self._table.get(key, 0)))
+            size = quantity.parse_value(str(self._table.get(key, 0)))
         except quantity.QuantityError:
             size = -1
         if not 0 <= size <= 1 << 40 or size % KIB:

@@ -29,7 +29,7 @@ def list_local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str
         stored = store.get(NODES, f"esp32-{index}")
         if stored is None or not name.startswith(NODE_PREFIX) or store.get(NODES, name) is not None:
             continue
-        node = stored.object()
+        node = stored.get_object()
         if get_simulated_node_type(node) and RUNS_AS not in (node["metadata"].get("annotations") or {}):
             chosen = options.board or (index and options.worker_board) or get_node_type_name(node) not in BOARDS
             nodes[index] = stored.name, kind if chosen else get_node_type_name(node)
@@ -43,7 +43,7 @@ def iter_running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType
     type cannot be determined.
     """
     for stored in store.list(NODES):
-        node = stored.object()
+        node = stored.get_object()
         imported = RUNS_AS in (node["metadata"].get("annotations") or {})
         if imported or get_node_fault(node).kind or _has_valid_lease(store, stored.name, now):
             node_type = _resolve_node_type(store, node)
@@ -53,14 +53,14 @@ def iter_running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType
 
 def _resolve_node_type(store: Store, node: JsonObject) -> NodeType | None:
     annotations = node["metadata"].get("annotations") or {}
-    pods = (stored.object() for stored in store.by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
+    pods = (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
     own_type = detect_node_type(node) if get_simulated_node_type(node) else None
     return own_type or parse_runs_as_annotation(annotations.get(RUNS_AS) or format_runs_as_annotation(node, pods), node)
 
 
 def _has_valid_lease(store: Store, name: str, now: float) -> bool:
     stored = store.get(LEASES, f"{LEASE_NAMESPACE}/{name}")
-    spec = stored.object().get("spec") or {} if stored is not None else {}
+    spec = stored.get_object().get("spec") or {} if stored is not None else {}
     try:
         return bool(now < parse_time(spec["renewTime"]) + spec["leaseDurationSeconds"])
     except (KeyError, TypeError, ValueError):

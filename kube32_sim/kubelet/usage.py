@@ -20,11 +20,11 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
     """
     if resource == _PODS:
         node = store.get(_NODES, obj["spec"].get("nodeName", ""))
-        return _simulate_pod_usage(obj) if node is not None and _is_reporting(node.object()) else {}
+        return _simulate_pod_usage(obj) if node is not None and _is_reporting(node.get_object()) else {}
     if not _is_reporting(obj):
         return {}
-    pods = store.by_field(_PODS, "spec.nodeName", get_name(obj))
-    containers = [usage for pod in pods for usage in _simulate_pod_usage(pod.object()).values()]
+    pods = store.list_by_field(_PODS, "spec.nodeName", get_name(obj))
+    containers = [usage for pod in pods for usage in _simulate_pod_usage(pod.get_object()).values()]
     return {
         get_name(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _parse_overrides(obj)
     }
@@ -46,7 +46,7 @@ def _simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
             amounts = resources.get("limits", {}) | resources.get("requests", {})
             usage = {name: _parse_amount(name, amounts.get(name, "0")) for name in _ANNOTATIONS}
             if psram := amounts.get("esp32.io/psram") or amounts.get("esp.io/psram"):
-                usage["esp32.io/psram"] = quantity.value(psram)
+                usage["esp32.io/psram"] = quantity.parse_value(psram)
             containers[container["name"]] = usage | overrides
             overrides = dict.fromkeys(overrides, 0)  # An annotation sets the pod's total.
     return containers
@@ -62,4 +62,4 @@ def _parse_overrides(obj: JsonObject) -> dict[str, int]:
 
 
 def _parse_amount(resource: str, text: str) -> int:
-    return quantity.parse(text).nanos if resource == "cpu" else quantity.value(text)
+    return quantity.parse(text).nanos if resource == "cpu" else quantity.parse_value(text)

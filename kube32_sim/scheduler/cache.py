@@ -231,7 +231,7 @@ class SchedulerCache:
     def load(self, nodes: Iterable[StoredObject], pods: Iterable[StoredObject]) -> None:
         """Add stored Nodes and Pods to the cache. Pods are decoded into copies to keep the store's memory use low."""
         for stored in nodes:
-            self.put_node(stored.object(), stored.revision)
+            self.put_node(stored.get_object(), stored.revision)
         order = self.model.load_order
         for stored in pods if order is None else sorted(pods, key=lambda pod: order(pod.copy())):
             self.put_pod(stored.copy(), stored.revision)
@@ -243,20 +243,20 @@ class SchedulerCache:
             if event.type == "DELETED":
                 self.drop_pod(stored.key)
             else:
-                self.put_pod(stored.object(), stored.revision)
+                self.put_pod(stored.get_object(), stored.revision)
         elif stored.group_resource == NODES:
             info = self._nodes.get(stored.key)
             if event.type == "DELETED":
                 self.drop_node(stored.key)
             elif not event.heartbeat or info is None or stored.revision < info.revision:  # Older: a rolled-back write.
-                self.put_node(stored.object(), stored.revision)
+                self.put_node(stored.get_object(), stored.revision)
             else:
                 info.revision = stored.revision
                 if stored.key in self._outdated:
                     self._rebuild_node_entry(info)
         elif kind := self.model.related_kinds.get(stored.group_resource):
             namespace, _, name = stored.key.rpartition("/")
-            self._set_object(kind, namespace, name, None if event.type == "DELETED" else stored.object())
+            self._set_object(kind, namespace, name, None if event.type == "DELETED" else stored.get_object())
 
     def get_objects(self, kind: str, namespace: str = "") -> Mapping[str, JsonObject]:
         """Return the objects of a related kind in one namespace, by name."""

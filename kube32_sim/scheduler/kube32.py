@@ -30,7 +30,7 @@ _NAMES = [(name.replace(_PREFIX, _ALIAS_PREFIX), name) for name in KUBE32.fitted
 def parse_amount(text: object) -> int:
     """Parse a resource quantity into whole units. An invalid quantity counts as 0."""
     try:
-        return quantity.value(str(text))
+        return quantity.parse_value(str(text))
     except quantity.QuantityError:
         return 0
 

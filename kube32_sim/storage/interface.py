@@ -55,7 +55,7 @@ class TransactionConflictError(Exception):
     """A guarded write conflicted with another process. Nothing was written, and the caller should start over."""
 
 
-class Remove:
+class RemoveMarker:
     """Marker that an updater returns to delete the object instead of updating it."""
 
 
@@ -86,7 +86,7 @@ class ObjectRevision(Protocol):
     owners: tuple[str, ...]  # UIDs from ownerReferences
     deleting: bool
 
-    def object(self) -> JsonObject:
+    def get_object(self) -> JsonObject:
         """Return the shared decoded object, which must not be mutated."""
 
     def copy(self) -> JsonObject:
@@ -94,7 +94,7 @@ class ObjectRevision(Protocol):
 
 
 @dataclass(slots=True)
-class Change:
+class StoreWriteResult:
     """The result of a write. `changed` is false for a no-op update."""
 
     stored: StoredObject
@@ -102,8 +102,8 @@ class Change:
     changed: bool
 
 
-Updater = Callable[["StoredObject"], JsonObject | Remove | None]
-"""Returns the new object, `Remove()` to delete it, or None for no change. Raises to reject the write."""
+Updater = Callable[["StoredObject"], JsonObject | RemoveMarker | None]
+"""Returns the new object, `RemoveMarker()` to delete it, or None for no change. Raises to reject the write."""
 
 
 class Store(Protocol):
@@ -121,29 +121,29 @@ class Store(Protocol):
     def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
         """Return all objects of a type in arbitrary order, which is faster than `list`."""
 
-    def by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
+    def list_by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
         """Return the objects whose indexed `field` equals `value`, in key order."""
 
-    def by_owner(self, uid: str) -> Sequence[StoredObject]:
+    def list_by_owner(self, uid: str) -> Sequence[StoredObject]:
         """Return the objects of any type that have an owner reference to `uid`."""
 
-    def by_uid(self, uid: str) -> StoredObject | None: ...
+    def get_by_uid(self, uid: str) -> StoredObject | None: ...
 
-    def indexed_fields(self, group_resource: GroupResource) -> Sequence[str]:
-        """Return the fields that `by_field` supports for a type."""
+    def get_indexed_fields(self, group_resource: GroupResource) -> Sequence[str]:
+        """Return the fields that `list_by_field` supports for a type."""
 
-    def group_resources(self) -> Sequence[GroupResource]:
+    def list_group_resources(self) -> Sequence[GroupResource]:
         """Return the types for which the store may hold objects or history."""
 
     def count(self, group_resource: GroupResource) -> int: ...
 
-    def count_in(self, group_resource: GroupResource, namespace: str) -> int:
+    def count_in_namespace(self, group_resource: GroupResource, namespace: str) -> int:
         """Count the objects of a type in `namespace`, or in all namespaces if `namespace` is ""."""
 
     def count_after(self, group_resource: GroupResource, namespace: str, after: str, revision: int) -> int:
-        """Count the objects that `page` returns for the same arguments."""
+        """Count the objects that `iter_at_revision` returns for the same arguments."""
 
-    def page(
+    def iter_at_revision(
         self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
     ) -> Iterator[StoredObject]:
         """Iterate in key order over the objects as of `revision`, starting after the key `after`.
@@ -152,10 +152,10 @@ class Store(Protocol):
             CompactedError: The revision is too old.
         """
 
-    def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
+    def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         """Return a type's events after `revision`, oldest first. Raise `CompactedError` if `revision` is too old."""
 
-    def oldest_revision(self, group_resource: GroupResource) -> int:
+    def get_oldest_revision(self, group_resource: GroupResource) -> int:
         """Return the earliest revision that a watch of this type may start from."""
 
     def compact(self, revision: int) -> None:
@@ -212,13 +212,15 @@ class Store(Protocol):
     def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         """Make concurrent `guard` blocks on these subjects conflict with the enclosed, unguarded writes."""
 
-    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
+    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> StoreWriteResult:
         """Store a new object. Raise `KeyExistsError` if the key is in use."""
 
-    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
+    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> StoreWriteResult:
         """Store a new object that is already encoded. Raise `KeyExistsError` if the key is in use."""
 
-    async def update(self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False) -> Change:
+    async def update(
+        self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False
+    ) -> StoreWriteResult:
         """Update an object atomically.
 
         Args:
@@ -229,12 +231,14 @@ class Store(Protocol):
             KeyNotFoundError: No object is stored under `key`.
         """
 
-    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]) -> Change:
+    async def delete(
+        self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]
+    ) -> StoreWriteResult:
         """Delete an object unless `check` raises. Raise `KeyNotFoundError` if it does not exist."""
 
     async def replace(
         self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None], obj: JsonObject
-    ) -> Change:
+    ) -> StoreWriteResult:
         """Atomically replace an object with `obj`, which must have a different UID, unless `check` raises.
 
         Listeners receive DELETED and then ADDED. On etcd, the two events have the same revision. Raise
@@ -249,7 +253,7 @@ class Store(Protocol):
         Each object is replaced by the result of calling `convert` on a copy. This creates no revision or event.
         """
 
-    def heartbeat_writer(
+    def create_heartbeat_writer(
         self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat
     ) -> HeartbeatWriter | None:
         """Return a heartbeat writer for an object that has the given revision and heartbeat.

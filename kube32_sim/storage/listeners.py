@@ -14,7 +14,7 @@ Listener = Callable[[Event], None]
 _ListenersByResource = dict[GroupResource | None, tuple[Listener, ...]]
 
 
-class Listeners:
+class ListenerRegistry:
     """The subscribers to a store's regular events and heartbeats."""
 
     def __init__(self) -> None:

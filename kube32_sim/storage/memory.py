@@ -22,15 +22,15 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.storage.compression import COMPRESSION_THRESHOLDS, CompressedObject, Compressor
 from kube32_sim.storage.interface import (
-    Change,
     CompactedError,
     KeyExistsError,
     KeyNotFoundError,
-    Remove,
+    RemoveMarker,
     Store,
+    StoreWriteResult,
     Updater,
 )
-from kube32_sim.storage.listeners import Listener, Listeners
+from kube32_sim.storage.listeners import Listener, ListenerRegistry
 from kube32_sim.storage.objects import DecodeCache, EncodedObject, Event, EventType, Heartbeat, StoredObject
 
 TRIM_EVERY = 16  # revisions between history trims on the heartbeat path
@@ -47,7 +47,7 @@ class Bucket:
     def __init__(self, group_resource: GroupResource, resource_type: ResourceType) -> None:
         self.group_resource = group_resource
         self.resource_type = resource_type
-        self.values = build_field_reader(resource_type)
+        self.read_field_values = build_field_reader(resource_type)
         self.objects: SortedDict = SortedDict()
         self._indexes: FieldIndexes | None = {}
         self.events: deque[Event] = deque()
@@ -60,7 +60,7 @@ class Bucket:
             self._indexes = {}
             for field in self.resource_type.indexed:
                 for key, stored in dict.items(self.objects):
-                    self._indexes.setdefault((field, stored.value(field)), {})[key] = stored
+                    self._indexes.setdefault((field, stored.get_field_value(field)), {})[key] = stored
         return self._indexes
 
     def invalidate_indexes(self) -> None:
@@ -69,12 +69,12 @@ class Bucket:
 
     def update_type(self, resource_type: ResourceType) -> None:
         """Replace the resource type and clear the indexes. The caller must invalidate them or `put` every object."""
-        self.resource_type, self.values, self._indexes = resource_type, build_field_reader(resource_type), {}
+        self.resource_type, self.read_field_values, self._indexes = resource_type, build_field_reader(resource_type), {}
 
     def put(self, stored: StoredObject, previous: StoredObject | None) -> None:
         for field in self.resource_type.indexed:
-            value = stored.value(field)
-            if previous is not None and previous.value(field) != value:
+            value = stored.get_field_value(field)
+            if previous is not None and previous.get_field_value(field) != value:
                 self._unindex(previous, field)
             self.indexes.setdefault((field, value), {})[stored.key] = stored
         self.objects[stored.key] = stored
@@ -83,7 +83,7 @@ class Bucket:
         """Replace an existing object with a new revision, whose indexed fields must be unchanged."""
         dict.__setitem__(self.objects, stored.key, stored)  # bypass SortedDict: the key order is unchanged
         for field in self.resource_type.indexed:
-            self.indexes[field, stored.value(field)][stored.key] = stored
+            self.indexes[field, stored.get_field_value(field)][stored.key] = stored
 
     def drop(self, stored: StoredObject) -> None:
         for field in self.resource_type.indexed:
@@ -91,16 +91,16 @@ class Bucket:
         del self.objects[stored.key]
 
     def _unindex(self, stored: StoredObject, field: str) -> None:
-        entries = self.indexes[field, stored.value(field)]
+        entries = self.indexes[field, stored.get_field_value(field)]
         del entries[stored.key]
         if not entries:
-            del self.indexes[field, stored.value(field)]
+            del self.indexes[field, stored.get_field_value(field)]
 
     def count_after(self, namespace: str, after: str) -> int:
         end = self.objects.bisect_left(f"{namespace}0") if namespace else len(self.objects)
         return int(end - self.objects.bisect_right(after))
 
-    def keys(self, namespace: str, after: str | None = None) -> Iterator[str]:
+    def iter_keys(self, namespace: str, after: str | None = None) -> Iterator[str]:
         keys: Iterable[str]
         if not namespace:
             keys = self.objects if after is None else self.objects.irange(after, None, (False, True))
@@ -110,7 +110,7 @@ class Bucket:
         return iter(keys)
 
 
-class Buckets(dict[GroupResource, Bucket]):
+class BucketMap(dict[GroupResource, Bucket]):
     """Buckets by group-resource, created on first access."""
 
     def __init__(self, table: ResourceTable) -> None:
@@ -119,7 +119,7 @@ class Buckets(dict[GroupResource, Bucket]):
         self.oldest = 0  # compaction revision of types that have no bucket
 
     def __missing__(self, group_resource: GroupResource) -> Bucket:
-        bucket = self[group_resource] = Bucket(group_resource, self._table.by_group_resource(group_resource))
+        bucket = self[group_resource] = Bucket(group_resource, self._table.get_by_group_resource(group_resource))
         bucket.oldest = self.oldest
         return bucket
 
@@ -162,12 +162,12 @@ class MemoryStore:
         self.revision = self.last_revision = 1  # last_revision also counts rolled-back writes
         self._clock = clock
         self._limits = (history_events, history_bytes, history_seconds)
-        self._buckets = Buckets(table)
+        self._buckets = BucketMap(table)
         self._log: deque[Event] = deque()
         self._log_bytes = 0
         self._uids: dict[str, StoredObject] = {}
         self._owned: dict[str, dict[tuple[GroupResource, str], StoredObject]] = {}
-        self._listeners = Listeners()
+        self._listeners = ListenerRegistry()
         self._decode_cache = DecodeCache()
         self._compressor = Compressor()
         self._private: dict[str, bytes] = {}
@@ -214,66 +214,66 @@ class MemoryStore:
     def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         return _NULL_ASYNC_CONTEXT
 
-    def bucket(self, group_resource: GroupResource) -> Bucket:
+    def get_bucket(self, group_resource: GroupResource) -> Bucket:
         return self._buckets[group_resource]
 
-    def group_resources(self) -> Sequence[GroupResource]:
+    def list_group_resources(self) -> Sequence[GroupResource]:
         return tuple(self._buckets)
 
     def get(self, group_resource: GroupResource, key: str) -> StoredObject | None:
-        return self.bucket(group_resource).objects.get(key)  # type: ignore[no-any-return]
+        return self.get_bucket(group_resource).objects.get(key)  # type: ignore[no-any-return]
 
-    def indexed_fields(self, group_resource: GroupResource) -> Sequence[str]:
-        return self.bucket(group_resource).resource_type.indexed
+    def get_indexed_fields(self, group_resource: GroupResource) -> Sequence[str]:
+        return self.get_bucket(group_resource).resource_type.indexed
 
     def count(self, group_resource: GroupResource) -> int:
-        return len(self.bucket(group_resource).objects)
+        return len(self.get_bucket(group_resource).objects)
 
     def count_after(self, group_resource: GroupResource, namespace: str, after: str, revision: int) -> int:
-        bucket = self.bucket(group_resource)
+        bucket = self.get_bucket(group_resource)
         past = self._get_states_at(bucket, revision, namespace, after)
         difference = sum((old is not None) - (key in bucket.objects) for key, old in past.items())
         return bucket.count_after(namespace, after) + difference
 
-    def count_in(self, group_resource: GroupResource, namespace: str) -> int:
-        bucket = self.bucket(group_resource)
+    def count_in_namespace(self, group_resource: GroupResource, namespace: str) -> int:
+        bucket = self.get_bucket(group_resource)
         return bucket.count_after(namespace, f"{namespace}/") if namespace else len(bucket.objects)
 
     def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
-        return dict.values(self.bucket(group_resource).objects)
+        return dict.values(self.get_bucket(group_resource).objects)
 
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[StoredObject]:
-        bucket = self.bucket(group_resource)
+        bucket = self.get_bucket(group_resource)
         if not bucket.objects:
             return []
-        return list(map(bucket.objects.__getitem__, bucket.keys(namespace)))
+        return list(map(bucket.objects.__getitem__, bucket.iter_keys(namespace)))
 
-    def by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
-        entries = self.bucket(group_resource).indexes.get((field, value), {})
+    def list_by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
+        entries = self.get_bucket(group_resource).indexes.get((field, value), {})
         return [entries[key] for key in sorted(entries)]
 
-    def by_owner(self, uid: str) -> Sequence[StoredObject]:
+    def list_by_owner(self, uid: str) -> Sequence[StoredObject]:
         return list(self._owned.get(uid, {}).values())
 
-    def by_uid(self, uid: str) -> StoredObject | None:
+    def get_by_uid(self, uid: str) -> StoredObject | None:
         return self._uids.get(uid)
 
-    def oldest_revision(self, group_resource: GroupResource) -> int:
-        return self.bucket(group_resource).oldest
+    def get_oldest_revision(self, group_resource: GroupResource) -> int:
+        return self.get_bucket(group_resource).oldest
 
-    def page(
+    def iter_at_revision(
         self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
     ) -> Iterator[StoredObject]:
-        bucket = self.bucket(group_resource)
+        bucket = self.get_bucket(group_resource)
         past = self._get_states_at(bucket, revision, namespace, after)
         if not past:
-            return map(bucket.objects.__getitem__, bucket.keys(namespace, after))
-        unchanged = (key for key in bucket.keys(namespace, after) if key not in past)
+            return map(bucket.objects.__getitem__, bucket.iter_keys(namespace, after))
+        unchanged = (key for key in bucket.iter_keys(namespace, after) if key not in past)
         keys = merge(unchanged, sorted(key for key, old in past.items() if old is not None))
         return (past.get(key) or bucket.objects[key] for key in keys)
 
-    def snapshot(self, group_resource: GroupResource, namespace: str, revision: int) -> Sequence[StoredObject]:
-        return list(self.page(group_resource, namespace, revision))
+    def list_at_revision(self, group_resource: GroupResource, namespace: str, revision: int) -> Sequence[StoredObject]:
+        return list(self.iter_at_revision(group_resource, namespace, revision))
 
     def _get_states_at(
         self, bucket: Bucket, revision: int, namespace: str, after: str | None
@@ -294,8 +294,8 @@ class MemoryStore:
                 past[event.stored.key] = event.previous
         return past
 
-    def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
-        bucket = self.bucket(group_resource)
+    def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
+        bucket = self.get_bucket(group_resource)
         if revision < bucket.oldest:
             raise CompactedError(revision, bucket.oldest)
         events = []
@@ -306,14 +306,14 @@ class MemoryStore:
         events.reverse()
         return events
 
-    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
-        bucket = self.bucket(group_resource)
+    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> StoreWriteResult:
+        bucket = self.get_bucket(group_resource)
         if key in bucket.objects:
             raise KeyExistsError(key)
         return self._insert(bucket, self._create_revision(bucket, key, obj))
 
-    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
-        bucket = self.bucket(group_resource)
+    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> StoreWriteResult:
+        bucket = self.get_bucket(group_resource)
         if key in bucket.objects:
             raise KeyExistsError(key)
         stored = StoredObject.from_encoded(
@@ -322,33 +322,35 @@ class MemoryStore:
         self.revision = self.last_revision = stored.revision
         return self._insert(bucket, stored)
 
-    def _insert(self, bucket: Bucket, stored: StoredObject) -> Change:
+    def _insert(self, bucket: Bucket, stored: StoredObject) -> StoreWriteResult:
         bucket.put(stored, None)
         self._index(stored, None)
         self._append(bucket, "ADDED", stored, None)
-        return Change(stored, None, True)
+        return StoreWriteResult(stored, None, True)
 
-    async def update(self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False) -> Change:
-        bucket = self.bucket(group_resource)
+    async def update(
+        self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False
+    ) -> StoreWriteResult:
+        bucket = self.get_bucket(group_resource)
         current: StoredObject | None = bucket.objects.get(key)
         if current is None:
             raise KeyNotFoundError(key)
         result = updater(current)
-        if isinstance(result, Remove):
+        if isinstance(result, RemoveMarker):
             return self._remove(bucket, current)
         if result is None:
-            return Change(current, current, False)
+            return StoreWriteResult(current, current, False)
         result["metadata"]["resourceVersion"] = str(current.revision)
-        if not force and json_equal(result, current.object()):
-            return Change(current, current, False)
+        if not force and is_json_equal(result, current.get_object()):
+            return StoreWriteResult(current, current, False)
         stored = self._create_revision(bucket, key, result)
         bucket.put(stored, current)
         self._index(stored, current)
         self._append(bucket, "MODIFIED", stored, current)
-        return Change(stored, current, True)
+        return StoreWriteResult(stored, current, True)
 
-    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[Any], None]) -> Change:
-        bucket = self.bucket(group_resource)
+    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[Any], None]) -> StoreWriteResult:
+        bucket = self.get_bucket(group_resource)
         current: StoredObject | None = bucket.objects.get(key)
         if current is None:
             raise KeyNotFoundError(key)
@@ -357,10 +359,10 @@ class MemoryStore:
 
     async def replace(
         self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None], obj: JsonObject
-    ) -> Change:
+    ) -> StoreWriteResult:
         with self.atomic():
             deleted = await self.delete(group_resource, key, check)
-            return Change((await self.create(group_resource, key, obj)).stored, deleted.previous, True)
+            return StoreWriteResult((await self.create(group_resource, key, obj)).stored, deleted.previous, True)
 
     def update_type(
         self, group_resource: GroupResource, resource_type: ResourceType, convert: Callable[[JsonObject], JsonObject]
@@ -372,16 +374,22 @@ class MemoryStore:
         for old in list(dict.values(bucket.objects)):
             obj = convert(old.copy())
             stored = StoredObject(
-                group_resource, old.key, obj, old.revision, resource_type.fields, bucket.values(obj), self._decode_cache
+                group_resource,
+                old.key,
+                obj,
+                old.revision,
+                resource_type.fields,
+                bucket.read_field_values(obj),
+                self._decode_cache,
             )
             bucket.put(stored, None)
             self._index(stored, old)
         self._buckets.discard_if_unused(bucket)
 
-    def heartbeat_writer(
+    def create_heartbeat_writer(
         self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat
     ) -> MemoryHeartbeatWriter | None:
-        bucket = self.bucket(group_resource)
+        bucket = self.get_bucket(group_resource)
         current: StoredObject | None = bucket.objects.get(key)
         if current is None or current.revision != revision or not current.has_heartbeat(heartbeat):
             return None
@@ -406,20 +414,20 @@ class MemoryStore:
 
     def _create_revision(self, bucket: Bucket, key: str, obj: JsonObject) -> StoredObject:
         revision, paths = self.last_revision + 1, bucket.resource_type.fields
-        args = bucket.group_resource, key, obj, revision, paths, bucket.values(obj), self._decode_cache
+        args = bucket.group_resource, key, obj, revision, paths, bucket.read_field_values(obj), self._decode_cache
         compress = len(bucket.objects) >= COMPRESSION_THRESHOLDS.get(bucket.group_resource, inf)
         stored = CompressedObject(self._compressor, *args) if compress else StoredObject(*args)
         self.revision = self.last_revision = revision
         return stored
 
-    def _remove(self, bucket: Bucket, current: StoredObject) -> Change:
+    def _remove(self, bucket: Bucket, current: StoredObject) -> StoreWriteResult:
         self.last_revision += 1
         self.revision = self.last_revision
-        final = current.at_revision(self.revision)
+        final = current.with_revision(self.revision)
         bucket.drop(current)
         self._unindex(current)
         self._append(bucket, "DELETED", final, current)
-        return Change(final, current, True)
+        return StoreWriteResult(final, current, True)
 
     def _index(self, stored: StoredObject, previous: StoredObject | None) -> None:
         if previous is not None and previous.owners != stored.owners:
@@ -479,16 +487,16 @@ class MemoryStore:
             self._drop_oldest()
         self._buckets.compact(min(revision, self.revision))
 
-    def check(self) -> None:
+    def check_consistency(self) -> None:
         """Assert that the indexes and the log are consistent with the objects. Used by tests."""
         for group_resource, bucket in self._buckets.items():
             for key, stored in bucket.objects.items():
                 assert (stored.group_resource, stored.key) == (group_resource, key)
                 assert self._uids[stored.uid] is stored
-                assert stored.object()["metadata"]["resourceVersion"] == str(stored.revision)
-                assert stored.object() == orjson.loads(stored.raw), "a stored object was mutated"
+                assert stored.get_object()["metadata"]["resourceVersion"] == str(stored.revision)
+                assert stored.get_object() == orjson.loads(stored.raw), "a stored object was mutated"
                 for field in bucket.resource_type.indexed:
-                    assert bucket.indexes[field, stored.value(field)][key] is stored
+                    assert bucket.indexes[field, stored.get_field_value(field)][key] is stored
                 for uid in stored.owners:
                     assert self._owned[uid][group_resource, key] is stored
             indexed = sum(len(entries) for entries in bucket.indexes.values())
@@ -503,7 +511,7 @@ class MemoryStore:
         assert self._log_bytes == sum(event.retained_bytes for event in self._log)
 
 
-def json_equal(left: JsonObject, right: JsonObject) -> bool:
+def is_json_equal(left: JsonObject, right: JsonObject) -> bool:
     """Return whether two objects are equal as JSON, which unlike Python distinguishes `true` from 1."""
     return left == right and orjson.dumps(left, option=_SORT_KEYS) == orjson.dumps(right, option=_SORT_KEYS)
 

@@ -237,7 +237,7 @@ class StoredObject:
         stored._cache = cache
         return stored
 
-    def attributes(self) -> ObjectAttributes:
+    def get_attributes(self) -> ObjectAttributes:
         fields = dict(zip(self.paths, self.values, strict=True))
         return ObjectAttributes(self.uid, self.labels, fields, self.owners, self.deleting, self._meta_end)
 
@@ -248,10 +248,10 @@ class StoredObject:
         fields["metadata.namespace"] = self.namespace
         return fields
 
-    def value(self, path: str) -> str:
+    def get_field_value(self, path: str) -> str:
         return self.values[self.paths.index(path)]
 
-    def object(self) -> JsonObject:
+    def get_object(self) -> JsonObject:
         obj = self.decoded
         if obj is None:
             obj = orjson.loads(self.raw)
@@ -262,10 +262,10 @@ class StoredObject:
         obj: JsonObject = orjson.loads(self.raw)
         return obj
 
-    def metadata_raw(self) -> bytes:
+    def get_raw_metadata(self) -> bytes:
         return self.raw[_META_START : self._meta_end]
 
-    def at_revision(self, revision: int) -> StoredObject:
+    def with_revision(self, revision: int) -> StoredObject:
         """Return the same content under a later revision, for use in a DELETED event."""
         head, old_head = _VERSIONED_PREFIX % revision, len(_VERSIONED_PREFIX % self.revision)
         other = object.__new__(StoredObject)
@@ -274,7 +274,7 @@ class StoredObject:
         self._copy_attributes(other, revision)
         return other
 
-    def content(self) -> bytes:
+    def get_unversioned_json(self) -> bytes:
         """Return the encoded object without its resourceVersion."""
         return b"".join((_UNVERSIONED_PREFIX, self.raw[len(_VERSIONED_PREFIX % self.revision) :]))
 
@@ -406,14 +406,14 @@ class Event:
         self.revision = stored.revision
         self.time = time
 
-    def tombstone(self) -> StoredObject:
+    def build_tombstone(self) -> StoredObject:
         """Return the object for the DELETED event that a watcher receives when its selectors no longer match.
 
         This is the previous state under this event's revision, or `stored` if there is no previous state.
         """
         if self.type == "DELETED" or self.previous is None:
             return self.stored
-        return self.previous.at_revision(self.revision)
+        return self.previous.with_revision(self.revision)
 
     @property
     def retained_bytes(self) -> int:

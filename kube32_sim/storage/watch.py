@@ -32,7 +32,7 @@ served join its next batch, so the group neither blocks writes nor needs a send 
 """
 
 
-class Matcher(Protocol):
+class SelectorMatcher(Protocol):
     """A parsed selector. See `apimachinery.selectors`."""
 
     text: str
@@ -41,7 +41,7 @@ class Matcher(Protocol):
     def matches(self, values: Mapping[str, str]) -> bool: ...
 
 
-class Encoder(Protocol):
+class EventEncoder(Protocol):
     """Encodes events for watchers. Encoders with equal `key` must produce the same output."""
 
     key: Any
@@ -68,34 +68,34 @@ class PassthroughEncoder:
 class Selection:
     """The criteria by which a watch selects objects.
 
-    If `exact` is set, it is an (indexed field, value) pair that every selected object must match.
+    If `indexed_match` is set, it is an (indexed field, value) pair that every selected object must match.
     """
 
     namespace: str = ""
     name: str = ""
-    labels: Matcher | None = None
-    fields: Matcher | None = None
-    exact: tuple[str, str] | None = None
-    converted_fields: Matcher | None = None  # for the caller to apply after a conversion webhook
+    labels: SelectorMatcher | None = None
+    fields: SelectorMatcher | None = None
+    indexed_match: tuple[str, str] | None = None
+    converted_fields: SelectorMatcher | None = None  # for the caller to apply after a conversion webhook
 
     @property
     def key(self) -> tuple[Any, ...]:
         labels = self.labels.text if self.labels is not None else ""
         fields = self.fields.text if self.fields is not None else ""
-        return (self.namespace, self.name, labels, fields, self.exact)
+        return (self.namespace, self.name, labels, fields, self.indexed_match)
 
     def matches(self, stored: StoredObject) -> bool:
         if self.namespace and stored.namespace != self.namespace:
             return False
         if self.name and stored.name != self.name:
             return False
-        if self.exact is not None and stored.value(self.exact[0]) != self.exact[1]:
+        if self.indexed_match is not None and stored.get_field_value(self.indexed_match[0]) != self.indexed_match[1]:
             return False
         if self.labels is not None and not self.labels.matches(stored.labels):
             return False
         return self.fields is None or self.fields.matches(stored.fields)
 
-    def transition(self, event: Event) -> tuple[str, StoredObject] | None:
+    def translate_event(self, event: Event) -> tuple[str, StoredObject] | None:
         """Return the event type and object to send to watchers, or None if the event is not selected.
 
         An object that enters the selection is reported as ADDED, and an object that leaves it as DELETED.
@@ -105,13 +105,15 @@ class Selection:
             return ("DELETED", event.stored) if before else None
         if self.matches(event.stored):
             return ("MODIFIED" if before else "ADDED", event.stored)
-        return ("DELETED", event.tombstone()) if before else None
+        return ("DELETED", event.build_tombstone()) if before else None
 
 
 class WatchGroup:
     """Watchers that share a selection, an encoding and a heartbeat setting."""
 
-    def __init__(self, group_resource: GroupResource, selection: Selection, encoder: Encoder, heartbeats: bool) -> None:
+    def __init__(
+        self, group_resource: GroupResource, selection: Selection, encoder: EventEncoder, heartbeats: bool
+    ) -> None:
         self.group_resource = group_resource
         self.selection = selection
         self.encoder = encoder
@@ -124,7 +126,7 @@ class WatchGroup:
 
     def encode_event(self, event: Event, frame_cache: dict[Any, Any]) -> Any | None:
         """Encode an event, or return None if it is not selected. `frame_cache` is shared between groups."""
-        transition = self.selection.transition(event)
+        transition = self.selection.translate_event(event)
         if transition is None:
             return None
         key = (transition[0], self.encoder.key)
@@ -234,7 +236,7 @@ class WatchBroadcaster:
     def has_watchers(self, group_resource: GroupResource) -> bool:
         return bool(self._groups.get(group_resource))
 
-    def count(self) -> int:
+    def count_watchers(self) -> int:
         return sum(
             len(g.watchers) for scopes in self._groups.values() for groups in scopes.values() for g in groups.values()
         )
@@ -243,7 +245,7 @@ class WatchBroadcaster:
         self,
         group_resource: GroupResource,
         selection: Selection,
-        encoder: Encoder,
+        encoder: EventEncoder,
         deliver: Callable[[Any], None],
         overflow: Callable[[], None],
         limit: int = 10_000,
@@ -292,8 +294,8 @@ class WatchBroadcaster:
     def _get_scope(selection: Selection) -> Scope:
         if selection.name:
             return ("name", selection.name)
-        if selection.exact is not None:
-            return ("field", *selection.exact)
+        if selection.indexed_match is not None:
+            return ("field", *selection.indexed_match)
         return ("namespace", selection.namespace) if selection.namespace else ("all",)
 
     def _iter_candidate_groups(self, event: Event) -> Iterator[WatchGroup]:
@@ -304,11 +306,11 @@ class WatchBroadcaster:
         names: list[Scope] = [("all",), ("name", stored.name)]
         if stored.namespace:
             names.append(("namespace", stored.namespace))
-        for field in self._store.indexed_fields(stored.group_resource):
-            value = stored.value(field)
+        for field in self._store.get_indexed_fields(stored.group_resource):
+            value = stored.get_field_value(field)
             names.append(("field", field, value))
-            if previous is not None and previous.value(field) != value:
-                names.append(("field", field, previous.value(field)))
+            if previous is not None and previous.get_field_value(field) != value:
+                names.append(("field", field, previous.get_field_value(field)))
         for name in names:
             groups = scopes.get(name)
             if groups:

@@ -66,7 +66,7 @@ def key_of(resource_type: ResourceType) -> Key:
 def served_table() -> str:
     columns = ["API version", "Resource", "Verbs", "Subresources"]
     return markdown_table(
-        columns, map(_resource_row, (*build_builtin_table().resource_types(), NODE_METRICS, POD_METRICS))
+        columns, map(_resource_row, (*build_builtin_table().list_resource_types(), NODE_METRICS, POD_METRICS))
     )
 
 

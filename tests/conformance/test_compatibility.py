@@ -18,12 +18,14 @@ from tests.support.waiting import until
 def test_every_resource_is_described_exactly_once() -> None:
     counted = Counter(key for tables in (RECONCILED, VIRTUAL, DATA, STORED_ONLY, UNRECONCILED_KINDS) for key in tables)
     assert [key for key, times in counted.items() if times > 1] == []
-    assert counted.keys() == {key_of(resource_type) for resource_type in build_builtin_table().resource_types()}
+    assert counted.keys() == {key_of(resource_type) for resource_type in build_builtin_table().list_resource_types()}
 
 
 def test_virtual_table_lists_all_unstored_resources() -> None:
     assert VIRTUAL.keys() == {
-        key_of(resource_type) for resource_type in build_builtin_table().resource_types() if not resource_type.stored
+        key_of(resource_type)
+        for resource_type in build_builtin_table().list_resource_types()
+        if not resource_type.stored
     }
 
 

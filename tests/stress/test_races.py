@@ -119,9 +119,9 @@ async def test_cluster_converges_after_random_concurrent_writes(seed: int, caplo
         clients = RandomClients(cluster, seed)
         for _ in range(12):
             await asyncio.gather(*(clients.run(6) for _ in range(5)), cluster.clock.advance(1.5))
-            cluster.store.check()
+            cluster.store.check_consistency()
         await unblock_and_converge(cluster)
-        cluster.store.check()
+        cluster.store.check_consistency()
         pods = (await cluster.client.list(PODS)).items
         check_owners(cluster, pods)
         check_capacity(cluster, pods)
@@ -133,21 +133,21 @@ async def test_cluster_converges_after_random_concurrent_writes(seed: int, caplo
 def check_owners(cluster: Cluster, pods: list[JsonObject]) -> None:
     for item in pods:
         for owner in item["metadata"].get("ownerReferences", ()):
-            assert cluster.store.by_uid(owner["uid"]) is not None, f"{item['metadata']['name']} outlived its owner"
+            assert cluster.store.get_by_uid(owner["uid"]) is not None, f"{item['metadata']['name']} outlived its owner"
         assert "deletionTimestamp" not in item["metadata"], item["metadata"]
 
 
 def check_capacity(cluster: Cluster, pods: list[JsonObject]) -> None:
     """Assert that no node's memory is overcommitted. Manually bound pods have no requests."""
     for node in cluster.store.list(("", "nodes")):
-        capacity = node.object()["status"]["capacity"]["memory"]
+        capacity = node.get_object()["status"]["capacity"]["memory"]
         requests = [
             container.get("resources", {}).get("requests", {}).get("memory", "0")
             for item in pods
             if item["spec"].get("nodeName") == node.name
             for container in item["spec"]["containers"]
         ]
-        assert sum(map(quantity.value, requests)) <= quantity.value(capacity)
+        assert sum(map(quantity.parse_value, requests)) <= quantity.parse_value(capacity)
 
 
 async def check_workloads(cluster: Cluster, pods: list[JsonObject]) -> None:
@@ -191,14 +191,14 @@ async def test_namespace_deletion_removes_concurrently_created_objects(seed: int
         await client.list(ENDPOINTS)
         await client.list(Resource("discovery.k8s.io", "v1", "endpointslices"))
         remaining = [
-            f"{s[1]}/{o.name}" for s in cluster.store.group_resources() for o in cluster.store.list(s, "going")
+            f"{s[1]}/{o.name}" for s in cluster.store.list_group_resources() for o in cluster.store.list(s, "going")
         ]
         assert remaining == []
         with pytest.raises(ApiError, match="not found"):
             await client.get(NAMESPACES, "", "going")
         assert set(rejections) <= {"Forbidden", "NotFound"}
         assert rejections
-        cluster.store.check()
+        cluster.store.check_consistency()
 
 
 async def test_concurrent_owner_deletion_collects_dependents() -> None:
@@ -228,7 +228,7 @@ async def test_concurrent_owner_deletion_collects_dependents() -> None:
         for obj in remaining:
             owned_by = [ref["uid"] for ref in obj["metadata"].get("ownerReferences", ())]
             assert owned_by in ([], [alive]), obj["metadata"]
-        cluster.store.check()
+        cluster.store.check_consistency()
 
 
 async def test_same_seed_produces_identical_history() -> None:

@@ -68,7 +68,7 @@ def decode_query(data: bytes) -> object:
         try:
             results.append(read(params))
         except ApiError as error:
-            orjson.dumps(error.status())
+            orjson.dumps(error.to_status())
     return results
 
 
@@ -167,6 +167,6 @@ def check_decoder(name: str, data: bytes) -> None:
         raised = error
     if isinstance(raised, ApiError):
         assert 400 <= raised.code < 500, raised
-        orjson.dumps(raised.status())
+        orjson.dumps(raised.to_status())
     else:
         orjson.dumps(str(raised))

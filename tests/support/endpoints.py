@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.discovery.endpoint_slices import build_slices
-from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, pod_endpoints, selects_pods
+from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, resolve_active_pod_endpoints, selects_pods
 
 
 def compute_endpoints(service: JsonObject, pods: Iterable[JsonObject]) -> JsonObject | None:
@@ -20,4 +20,4 @@ def compute_slices(
 
 
 def collect_pod_endpoints(service: JsonObject, pods: Iterable[JsonObject]) -> list[PodEndpoint]:
-    return [entry for pod in pods for entry in pod_endpoints(service, pod)]
+    return [entry for pod in pods for entry in resolve_active_pod_endpoints(service, pod)]

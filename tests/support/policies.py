@@ -77,7 +77,7 @@ def request(
 ) -> AdmissionRequest:
     """Build an admission request for `group/version/plural[/subresource]`, inferring the operation."""
     group, version, plural, *sub = path.split("/")
-    resource_type = table.by_path(group, version, plural)
+    resource_type = table.get_by_path(group, version, plural)
     assert resource_type is not None
     operation = extra.pop("operation", "DELETE" if obj is None else "CREATE" if old is None else "UPDATE")
     name = extra.pop("name", (obj or old or {}).get("metadata", {}).get("name", ""))

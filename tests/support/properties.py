@@ -57,7 +57,7 @@ def objects(draw: st.DrawFn, key: str, lists: bool = True) -> JsonObject:
 
 
 def _struct(draw: st.DrawFn, key: str, lists: bool, depth: int) -> JsonObject:
-    definition = schema.definition(key).get("properties", {})
+    definition = schema.get_definition(key).get("properties", {})
     chosen = draw(st.lists(st.sampled_from(sorted(definition)), max_size=3, unique=True)) if definition else []
     result = {name: _value(draw, definition[name], key, name, lists, depth + 1) for name in chosen}
     return {name: value for name, value in result.items() if value is not None}
@@ -69,9 +69,11 @@ def _value(draw: st.DrawFn, definition: JsonObject, key: str, name: str, lists: 
     inner = schema.get_ref_key(definition)
     if inner is not None:
         return (
-            _struct(draw, inner, lists, depth) if "properties" in schema.definition(inner) else draw(_SCALARS["string"])
+            _struct(draw, inner, lists, depth)
+            if "properties" in schema.get_definition(inner)
+            else draw(_SCALARS["string"])
         )
-    kind = schema.json_type(definition)
+    kind = schema.get_json_type(definition)
     if kind == "array":
         return _list(draw, definition, key, name, depth) if lists else None
     if kind == "object":

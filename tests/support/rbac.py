@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from kube32_sim.apimachinery.authorization import Attributes, Decision
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Decision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 
@@ -46,7 +46,7 @@ class ReferenceAuthorizer:
         self._roles = roles
         self._bindings = bindings
 
-    def decide(self, user: User, attributes: Attributes) -> Decision:
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         failures: list[str] = []
         for namespace in ("", attributes.namespace) if attributes.namespace else ("",):
             for (binding_namespace, name), obj in sorted(self._bindings.items()):
@@ -75,7 +75,7 @@ class ReferenceAuthorizer:
         return bool(account_namespace) and user.name == f"system:serviceaccount:{account_namespace}:{entry['name']}"
 
     @staticmethod
-    def _allows(policy_rule: JsonObject, attributes: Attributes) -> bool:
+    def _allows(policy_rule: JsonObject, attributes: AuthorizationAttributes) -> bool:
         if attributes.verb not in policy_rule["verbs"] and "*" not in policy_rule["verbs"]:
             return False
         if attributes.path:

@@ -62,6 +62,6 @@ def contents(cluster: Cluster) -> dict[tuple[str, str, str], bytes]:
     store = cluster.store
     return {
         (*group_resource, stored.key): stored.raw
-        for group_resource in store.group_resources()
+        for group_resource in store.list_group_resources()
         for stored in store.list_unordered(group_resource)
     }

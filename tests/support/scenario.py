@@ -115,7 +115,7 @@ async def run(driver: str, seed: int | None) -> list[str]:
     async with Cluster(nodes=4, board="esp32-s3", clock="virtual", seed=seed) as cluster:
         cluster.store.subscribe(record)
         await DRIVERS[driver](cluster)
-        for group_resource in sorted(cluster.store.group_resources()):
+        for group_resource in sorted(cluster.store.list_group_resources()):
             lines += [
                 f"{group_resource} {stored.key} {stored.raw.decode()}" for stored in cluster.store.list(group_resource)
             ]

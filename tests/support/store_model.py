@@ -10,7 +10,13 @@ import pytest
 
 from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.storage.interface import Change, HeartbeatWriter, KeyExistsError, KeyNotFoundError, Remove
+from kube32_sim.storage.interface import (
+    HeartbeatWriter,
+    KeyExistsError,
+    KeyNotFoundError,
+    RemoveMarker,
+    StoreWriteResult,
+)
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Heartbeat, encode_object
 
@@ -51,13 +57,13 @@ class Model:
         ]
 
 
-async def create(rng: random.Random, store: MemoryStore, group_resource, key: str, obj: dict) -> Change:
+async def create(rng: random.Random, store: MemoryStore, group_resource, key: str, obj: dict) -> StoreWriteResult:
     """Create an object, randomly using either `create` or `create_encoded`."""
     if rng.random() < 0.5:
         return await store.create(group_resource, key, obj)
     labels, values = (
         obj["metadata"].get("labels") or {},
-        build_field_reader(TABLE.by_group_resource(group_resource))(obj),
+        build_field_reader(TABLE.get_by_group_resource(group_resource))(obj),
     )
     change = await store.create_encoded(group_resource, key, encode_object(obj, labels, values, orjson.dumps))
     assert change.stored.values == values
@@ -102,7 +108,7 @@ async def step(rng: random.Random, store: MemoryStore, model: Model) -> None:
         assert store.revision == before
         return
     elif action < 0.9:
-        await store.update(group_resource, key, lambda stored: Remove())
+        await store.update(group_resource, key, lambda stored: RemoveMarker())
         del model.now[group_resource, key]
     else:
         await store.delete(group_resource, key, lambda stored: None)
@@ -120,7 +126,7 @@ def write_heartbeat(rng: random.Random, store: MemoryStore, model: Model, group_
     current_revision = obj["metadata"]["resourceVersion"]
     writer = model.heartbeat_writers.get((group_resource, key))
     if writer is None or rng.random() < 0.1:
-        writer = store.heartbeat_writer(
+        writer = store.create_heartbeat_writer(
             group_resource, key, int(current_revision), Heartbeat("startTime", part["startTime"])
         )
         assert writer is not None

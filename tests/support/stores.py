@@ -13,9 +13,11 @@ MakeStore = Callable[..., MemoryStore]
 
 def dump_store(store: MemoryStore) -> dict[str, Any]:
     """Check the store's invariants and return its objects, indexes and event history."""
-    store.check()
+    store.check_consistency()
     used = {
-        resource for resource in store.group_resources() if store.count(resource) or store.oldest_revision(resource)
+        resource
+        for resource in store.list_group_resources()
+        if store.count(resource) or store.get_oldest_revision(resource)
     }
     resources = sorted(used | {("", "pods"), ("", "configmaps")})
     return {
@@ -24,10 +26,10 @@ def dump_store(store: MemoryStore) -> dict[str, Any]:
         "indexes": {resource: _indexes(store, resource) for resource in resources},
         "owned": {uid: sorted(owned) for uid, owned in store._owned.items()},
         "events": {
-            resource: list(map(_event, store.events_since(resource, store.oldest_revision(resource))))
+            resource: list(map(_event, store.list_events_since(resource, store.get_oldest_revision(resource))))
             for resource in resources
         },
-        "oldest": {resource: store.oldest_revision(resource) for resource in resources},
+        "oldest": {resource: store.get_oldest_revision(resource) for resource in resources},
         "order": [event.revision for event in store._log],
         "bytes": store._log_bytes,
     }
@@ -38,7 +40,7 @@ def _object(stored: StoredObject | None) -> Any:
         return None
     return (
         *(stored.group_resource, stored.key, stored.namespace, stored.name, stored.uid, stored.revision, stored.raw),
-        *(stored.labels, stored.fields, stored.owners, stored.deleting, stored.metadata_raw()),
+        *(stored.labels, stored.fields, stored.owners, stored.deleting, stored.get_raw_metadata()),
         isinstance(stored, HeartbeatRevision),
     )
 
@@ -48,4 +50,4 @@ def _event(event: Event) -> Any:
 
 
 def _indexes(store: MemoryStore, resource: tuple[str, str]) -> Any:
-    return {key: sorted(entries) for key, entries in store.bucket(resource).indexes.items()}
+    return {key: sorted(entries) for key, entries in store.get_bucket(resource).indexes.items()}

@@ -30,7 +30,7 @@ class EmptyLookup:
 
 def resource_type_of(body: JsonObject) -> ResourceType:
     group, _, version = body["apiVersion"].rpartition("/")
-    resource_type = TABLE.by_kind(group, version, body["kind"])
+    resource_type = TABLE.get_by_kind(group, version, body["kind"])
     assert resource_type is not None, body
     return resource_type
 
@@ -47,7 +47,7 @@ def decoded(body: JsonObject) -> JsonObject:
     assert not unknown
     obj.pop("apiVersion")
     obj.pop("kind")
-    resource_type_of(body).strategy.default(obj)
+    resource_type_of(body).strategy.set_defaults(obj)
     return obj
 
 
@@ -66,7 +66,7 @@ def run_create(body: JsonObject) -> tuple[JsonObject, list[FieldError], list[str
     errors = validate_metadata(metadata, resource_type)
     errors += resource_type.strategy.validate(obj, context)
     resource_type.strategy.canonicalize(obj)
-    warnings += [] if errors else resource_type.strategy.warnings(obj, None, context)
+    warnings += [] if errors else resource_type.strategy.get_warnings(obj, None, context)
     return obj, errors, warnings
 
 

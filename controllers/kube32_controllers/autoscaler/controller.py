@@ -154,12 +154,12 @@ class AutoscalerController(Controller):
 
     def _get_scale(self, target: JsonObject, namespace: str, lister: Lister) -> tuple[Resource, JsonObject]:
         group, _, version = target.get("apiVersion", "v1").rpartition("/")
-        resource_type = self._table.by_kind(group, version, target["kind"]) or self._table.by_kind(
+        resource_type = self._table.get_by_kind(group, version, target["kind"]) or self._table.get_by_kind(
             group, "v1", target["kind"]
         )
         if resource_type is None:
             detail = f'no matches for kind "{target["kind"]}" in group "{group}"'
-        elif resource_type.subresource("scale") is None:
+        elif resource_type.get_subresource("scale") is None:
             detail = "the server could not find the requested resource"
         elif (obj := lister.get(to_resource(resource_type), namespace, target["name"])) is None:
             detail = f'{qualify_resource(group, resource_type.plural)} "{target["name"]}" not found'

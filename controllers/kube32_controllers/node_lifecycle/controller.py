@@ -342,7 +342,7 @@ class NodeLifecycleController(Controller):
         name: str = stored.name
         old = self._renewals.get(name)
         if old is None:
-            self._observe_lease(name, stored.object())
+            self._observe_lease(name, stored.get_object())
         else:
             self._renewals[name] = LeaseRenewal(event.heartbeat, old.duration, event.time, self._has_reconciled)
         health = self._nodes.get(name)

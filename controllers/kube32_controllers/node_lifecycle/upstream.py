@@ -143,7 +143,7 @@ def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float)
     Pods that became ready after `lost_at` are skipped, because their kubelet is evidently still running.
     """
     for pod in pods:
-        old = pod_state.ready_condition(pod)
+        old = pod_state.find_true_ready_condition(pod)
         if old is not None and (parse_optional_time(old.get("lastTransitionTime")) or 0) <= lost_at:
             yield _build_pod_condition_update(
                 pod, {**old, "status": "False", "lastTransitionTime": format_rfc3339(now)}

@@ -9,7 +9,7 @@ import orjson
 from kube32_controllers.util.ownership import build_controller_reference, get_controller_of, is_controlled_by
 from kube32_controllers.util.pod_control import compute_template_hash
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Lister, Patch
@@ -81,7 +81,7 @@ class RevisionHistory:
 
     def _list_revisions(self) -> list[JsonObject]:
         """Return the controlled revisions or, if there are none, the orphans that match the selector."""
-        uid, matches = self._reference["uid"], label_selector(self._owner["spec"]["selector"]).matches
+        uid, matches = self._reference["uid"], compile_label_selector(self._owner["spec"]["selector"]).matches
         return [
             item for item in self._lister.list_owned(CONTROLLER_REVISIONS, uid) if is_controlled_by(item, self._owner)
         ] or [

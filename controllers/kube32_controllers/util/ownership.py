@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from kube32_controllers.util.pod_control import BURST, build_owned_pods_query, get_creation_time
 from kube32_sim.apimachinery.meta import get_labels
-from kube32_sim.apimachinery.selectors import LabelSelector, label_selector, selector_from_set
+from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector, compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.client import PODS, REPLICATION_CONTROLLERS, Resource
@@ -128,7 +128,11 @@ class AdoptingController(Controller):
 
     def _get_selector(self, owner: JsonObject) -> LabelSelector:
         selector = owner["spec"].get("selector")
-        return selector_from_set(selector) if self.resource == REPLICATION_CONTROLLERS else label_selector(selector)
+        return (
+            compile_map_selector(selector)
+            if self.resource == REPLICATION_CONTROLLERS
+            else compile_label_selector(selector)
+        )
 
 
 def _is_adoptable(obj: JsonObject) -> bool:

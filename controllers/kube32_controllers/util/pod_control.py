@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.ids import ALPHABET
 from kube32_sim.apimachinery.util.integers import parse_clamped
-from kube32_sim.apis.core.pod.state import is_terminating, ready_condition
+from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_terminating
 from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Lister, ReconcileResult
 
@@ -167,7 +167,7 @@ def compute_available_time(pod: JsonObject, min_ready_seconds: int) -> float | N
     For a ready pod, return 0 if `min_ready_seconds` is 0. Otherwise, the time is counted from the Ready condition's
     lastTransitionTime, and is None if that field is missing.
     """
-    condition = ready_condition(pod)
+    condition = find_true_ready_condition(pod)
     if condition is None:
         return None
     if not min_ready_seconds:

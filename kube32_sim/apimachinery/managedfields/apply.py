@@ -24,9 +24,9 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     MEMBER,
     FieldSet,
     build_field_element,
+    build_set_from_path,
     difference,
     format_path,
-    from_path,
     intersection,
     iter_paths,
     union,
@@ -139,7 +139,7 @@ def _remove_from_list(shape: Shape, value: Sequence[Any], fields: FieldSet) -> l
     return result
 
 
-_NAME = from_path((build_field_element("metadata"), build_field_element("name")))
+_NAME = build_set_from_path((build_field_element("metadata"), build_field_element("name")))
 """Treated as owned while pruning, so that releasing the last metadata field does not remove `metadata`."""
 
 
@@ -186,7 +186,7 @@ def apply_config(
 
 def _prune(write: ManagedWrite, merged: JsonObject, owners: ManagedFields, last: VersionedSet) -> JsonObject:
     """Remove the fields that the manager has stopped applying and that no other manager owns."""
-    shape = write.versions.shape(last.version)
+    shape = write.versions.get_shape(last.version)
     if shape is None:
         return merged
     merged = write.versions.convert(merged, write.version, last.version)
@@ -206,7 +206,7 @@ def _add_back_owned(
     for entry in owners.values():
         by_version[entry.version] = union(by_version.get(entry.version, {}), entry.fields)
     for other in sorted(by_version, key=lambda candidate: candidate != version):
-        shape = versions.shape(other)
+        shape = versions.get_shape(other)
         if shape is not None:
             converted, remaining = (versions.convert(obj, version, other) for obj in (merged, pruned))
             pruned = versions.convert(_add_back_fields(shape, converted, remaining, by_version[other]), other, version)
@@ -221,7 +221,7 @@ def _add_back_fields(shape: Shape, merged: JsonObject, pruned: JsonObject, field
 
 def build_conflict_error(conflicts: Conflicts) -> ApiError:
     """Return a 409 with one cause per conflicting field, up to `MAX_FIELD_ERRORS`."""
-    managers = sorted(conflicts, key=Manager.identifier)
+    managers = sorted(conflicts, key=Manager.build_identifier)
     fields = ((manager, path) for manager in managers for path in iter_paths(conflicts[manager]))
     entries = [(manager.describe(), format_path(path)) for manager, path in islice(fields, MAX_FIELD_ERRORS)]
     causes = [

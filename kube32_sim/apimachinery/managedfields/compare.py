@@ -36,14 +36,14 @@ def build_path_element(shape: Shape, item: Any) -> str | None:
     names = shape.keys
     key: Any = item.get(names[0]) if len(names) == 1 else tuple(map(item.get, names))
     if key.__class__ is str or (key.__class__ is tuple and _SCALAR_TYPES.issuperset(map(type, key))):
-        cached = shape.elements.get(key)
+        cached = shape.element_cache.get(key)
         if cached is not None:
             return cached
         element = _compute_path_element(shape, item)
         if element is not None:
-            if len(shape.elements) >= ELEMENT_CACHE_SIZE:
-                shape.elements.clear()
-            shape.elements[key] = element
+            if len(shape.element_cache) >= ELEMENT_CACHE_SIZE:
+                shape.element_cache.clear()
+            shape.element_cache[key] = element
         return element
     return _compute_path_element(shape, item)
 
@@ -85,7 +85,7 @@ def get_effective_kind(shape: Shape, value: Any) -> int:
 
 def get_child_shape(shape: Shape, name: str) -> Shape:
     """Return the shape of a map entry, or `FREE_SHAPE` if the schema does not declare it."""
-    return (shape.child(name) if shape.kind == MAP else None) or FREE_SHAPE
+    return (shape.get_child(name) if shape.kind == MAP else None) or FREE_SHAPE
 
 
 def collect_fields(shape: Shape, value: Any) -> FieldSet:

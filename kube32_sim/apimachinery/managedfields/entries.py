@@ -29,7 +29,7 @@ class Manager(NamedTuple):
     version: str = ""
     subresource: str = ""
 
-    def identifier(self) -> str:
+    def build_identifier(self) -> str:
         """Return upstream's JSON identifier for the manager, which is also its sort key."""
         parts = zip(("manager", "operation", "apiVersion", "subresource"), self, strict=True)
         return json.dumps({name: value for name, value in parts if value}, ensure_ascii=False, separators=(",", ":"))
@@ -94,11 +94,11 @@ def encode_managed_fields(owners: ManagedFields) -> list[JsonObject]:
         return [_encode_entry(manager, owned) for manager, owned in owners.items()]
     return [
         _encode_entry(manager, owners[manager])
-        for manager in sorted(owners, key=lambda owner: _sort_key(owner, owners[owner]))
+        for manager in sorted(owners, key=lambda owner: _build_sort_key(owner, owners[owner]))
     ]
 
 
-def _sort_key(manager: Manager, owned: VersionedSet) -> tuple[str, str, str, str, str]:
+def _build_sort_key(manager: Manager, owned: VersionedSet) -> tuple[str, str, str, str, str]:
     return (manager.operation, owned.time, manager.name, owned.version, manager.subresource)
 
 
@@ -125,7 +125,7 @@ def cap_update_managers(owners: ManagedFields) -> ManagedFields:
     if len(owners) <= MAX_UPDATE_MANAGERS:
         return owners
     updaters = [manager for manager in owners if manager.operation == UPDATE]
-    updaters.sort(key=lambda manager: (owners[manager].time, manager.identifier()))
+    updaters.sort(key=lambda manager: (owners[manager].time, manager.build_identifier()))
     capped = dict(owners)
     first: dict[str, Manager] = {}
     count = len(updaters)

@@ -166,7 +166,7 @@ def has_path(fields: FieldSet, path: Path) -> bool:
     return not node or MEMBER in node
 
 
-def from_path(path: Path) -> FieldSet:
+def build_set_from_path(path: Path) -> FieldSet:
     result: FieldSet = EMPTY_SET
     for element in reversed(path):
         result = {element: result}

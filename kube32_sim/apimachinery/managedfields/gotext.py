@@ -63,6 +63,6 @@ def format_go_syntax(value: Any) -> str:
     return "interface {}(nil)" if value is None else format_value(value)
 
 
-def type_name(value: Any) -> str:
+def get_type_name(value: Any) -> str:
     """Return the Go type (`%T`) of a non-null JSON value."""
     return _TYPES.get(type(value), _MAP)

@@ -41,28 +41,28 @@ class Shape:
     """The merge and ownership structure of a value.
 
     Attributes:
-        expects: Required type of a LEAF: `string`, `number`, `boolean`, `scalar`, `list`, `map`, or "" for any.
-        elements: Cache of the path elements of list items, by key value.
+        expected_type: Required type of a LEAF: `string`, `number`, `boolean`, `scalar`, `list`, `map`, or "" for any.
+        element_cache: Cache of the path elements of list items, by key value.
     """
 
-    __slots__ = ("_fields", "_properties", "defaults", "elements", "expects", "item", "keys", "kind")
+    __slots__ = ("_fields", "_properties", "defaults", "element_cache", "expected_type", "item", "keys", "kind")
 
     def __init__(
         self,
         kind: int,
         *,
-        expects: str = "",
+        expected_type: str = "",
         properties: Mapping[str, JsonObject] | None = None,
         item: Shape | None = None,
         keys: tuple[str, ...] = (),
         defaults: Mapping[str, Any] | None = None,
     ) -> None:
         self.kind = kind
-        self.expects = expects
+        self.expected_type = expected_type
         self.item = item
         self.keys = keys
         self.defaults = defaults or {}
-        self.elements: dict[Any, str] = {}
+        self.element_cache: dict[Any, str] = {}
         self._properties = properties or {}
         self._fields: dict[str, tuple[str, Shape]] | None = None
 
@@ -77,7 +77,7 @@ class Shape:
             self._fields = fields
         return fields
 
-    def child(self, name: str) -> Shape | None:
+    def get_child(self, name: str) -> Shape | None:
         """Return the shape of the named entry of a MAP, or None if the schema does not allow it."""
         entry = self.fields.get(name)
         return self.item if entry is None else entry[1]
@@ -85,7 +85,7 @@ class Shape:
 
 FREE_SHAPE = Shape(FREE)
 ANY_LEAF = Shape(LEAF)
-_LEAVES = {name: Shape(LEAF, expects=name) for name in ("string", "number", "boolean", "scalar")}
+_LEAVES = {name: Shape(LEAF, expected_type=name) for name in ("string", "number", "boolean", "scalar")}
 _LEAF_TYPES = {"string": "string", "integer": "number", "number": "number", "boolean": "boolean"}
 
 
@@ -99,7 +99,7 @@ def compile_shape(field_schema: JsonObject) -> Shape:
         return _build_inline_shape(field_schema, map_type)
     if map_type is None:
         return get_definition_shape(key)
-    return _build_inline_shape(schema.definition(key), map_type)
+    return _build_inline_shape(schema.get_definition(key), map_type)
 
 
 @cache
@@ -107,8 +107,8 @@ def get_definition_shape(key: str) -> Shape:
     """Return the shape of a definition such as `io.k8s.api.core.v1.Pod`. Raise KeyError if it is unknown."""
     if key in _SCALARS:
         return _LEAVES["scalar"]
-    definition = schema.definition(key)
-    if key == leniency.VOLUME:
+    definition = schema.get_definition(key)
+    if key == leniency.VOLUME_SCHEMA_KEY:
         definition = leniency.with_sd_volume_source(definition)
     if not definition.get("properties") and "additionalProperties" not in definition:
         return ANY_LEAF
@@ -118,7 +118,7 @@ def get_definition_shape(key: str) -> Shape:
 def _build_inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape:
     if field_schema.get("x-kubernetes-int-or-string"):
         return ANY_LEAF  # As upstream, leave it to schema validation to reject other types.
-    kind = schema.json_type(field_schema)
+    kind = schema.get_json_type(field_schema)
     if kind in _LEAF_TYPES:
         return _LEAVES[_LEAF_TYPES[kind]]
     if kind == "array":
@@ -128,7 +128,7 @@ def _build_inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape
     shape = _build_map_shape(field_schema)
     if map_type == "atomic":
         item = FREE_SHAPE if shape is FREE_SHAPE else shape.item
-        return Shape(LEAF, expects="map", properties=field_schema.get("properties"), item=item)
+        return Shape(LEAF, expected_type="map", properties=field_schema.get("properties"), item=item)
     return shape
 
 
@@ -137,18 +137,18 @@ def _build_map_shape(field_schema: JsonObject) -> Shape:
     item = compile_shape(additional) if isinstance(additional, dict) and additional else None
     if item is None and (additional is not None or field_schema.get("x-kubernetes-preserve-unknown-fields")):
         item = FREE_SHAPE
-    if not properties and (item is None or (item is FREE_SHAPE and schema.json_type(field_schema) is None)):
+    if not properties and (item is None or (item is FREE_SHAPE and schema.get_json_type(field_schema) is None)):
         return FREE_SHAPE
     return Shape(MAP, properties=properties, item=item)
 
 
 def _build_list_shape(field_schema: JsonObject) -> Shape:
-    kind, item = schema.list_type(field_schema), field_schema.get("items") or {}
+    kind, item = schema.get_list_type(field_schema), field_schema.get("items") or {}
     if kind == "set":
         return Shape(SET, item=compile_shape(item))
     if kind != "map":
-        return Shape(LEAF, expects="list", item=compile_shape(item))
-    keys, properties = schema.list_map_keys(field_schema), schema.resolve_ref(item).get("properties", {})
+        return Shape(LEAF, expected_type="list", item=compile_shape(item))
+    keys, properties = schema.get_list_map_keys(field_schema), schema.resolve_ref(item).get("properties", {})
     defaults = {}
     for name in keys:
         if "default" in properties.get(name, {}):

@@ -108,7 +108,9 @@ def get_field_filter(resource_type: ResourceType, subresource: str) -> FieldFilt
         return _CUSTOM_STATUS_FILTER
     endpoint = (resource_type.group_resource, subresource)
     return _build_filter(
-        subresource, endpoint if endpoint in _RESET_FIELDS else None, resource_type.subresource("status") is not None
+        subresource,
+        endpoint if endpoint in _RESET_FIELDS else None,
+        resource_type.get_subresource("status") is not None,
     )
 
 
@@ -137,20 +139,20 @@ def reconcile_with_schema(shape: Shape, fields: FieldSet) -> FieldSet:
 
 def _get_element_shape(shape: Shape, element: str) -> Shape | None:
     if element[:2] == "f:":
-        return shape.child(element[2:]) if shape.kind == MAP else None
+        return shape.get_child(element[2:]) if shape.kind == MAP else None
     return shape.item if shape.kind in (KEYED, SET) else None
 
 
 def _reconcile_node(shape: Shape, node: FieldSet) -> FieldSet:
     if shape.kind == LEAF:
-        return EMPTY_SET if shape.expects in ("list", "map") else node
+        return EMPTY_SET if shape.expected_type in ("list", "map") else node
     return reconcile_with_schema(shape, node)
 
 
 class VersionConverter(Protocol):
     """Converter between the served versions of a resource. Objects have no apiVersion or kind."""
 
-    def shape(self, version: str) -> Shape | None:
+    def get_shape(self, version: str) -> Shape | None:
         """Return the shape for an API version, or None if the version is not served."""
 
     def convert(self, obj: JsonObject, source: str, target: str) -> JsonObject: ...
@@ -170,7 +172,7 @@ class ManagedWrite:
 
     def compare(self, old: JsonObject, new: JsonObject, version: str) -> tuple[FieldSet, FieldSet] | None:
         """Return the (changed, removed) fields in an API version, or None if the version is not served."""
-        shape = self.shape if version == self.version else self.versions.shape(version)
+        shape = self.shape if version == self.version else self.versions.get_shape(version)
         if shape is None:
             return None
         if version != self.version:

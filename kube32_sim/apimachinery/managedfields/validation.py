@@ -25,11 +25,11 @@ def validate_value(shape: Shape, value: Any, path: str = "") -> list[str]:
     """
     if value is None:
         return []
-    if shape.kind == MAP or shape.expects == "map":
+    if shape.kind == MAP or shape.expected_type == "map":
         return _validate_map(shape, value, path)
-    if shape.kind in (KEYED, SET) or shape.expects == "list":
+    if shape.kind in (KEYED, SET) or shape.expected_type == "list":
         return _validate_list(shape, value, path)
-    return _validate_scalar(shape.expects, value, path) if shape.expects else []
+    return _validate_scalar(shape.expected_type, value, path) if shape.expected_type else []
 
 
 def _prefix_with_path(path: str, reason: str) -> str:
@@ -41,7 +41,7 @@ def _validate_map(shape: Shape, value: Any, path: str) -> list[str]:
         return [_prefix_with_path(path, f"expected map, got &{{{gotext.format_value(value)}}}")]
     errors: list[str] = []
     for name, item in value.items():
-        child, child_path = shape.child(name), f"{path}.{name}"
+        child, child_path = shape.get_child(name), f"{path}.{name}"
         if child is None:
             return [*errors, _prefix_with_path(child_path, "field not declared in schema")]
         errors += validate_value(child, item, child_path)
@@ -52,7 +52,7 @@ def _validate_scalar(expects: str, value: Any, path: str) -> list[str]:
     if isinstance(value, _SCALARS[expects]) and not (expects == "number" and isinstance(value, bool)):
         return []
     if expects == "number":
-        return [_prefix_with_path(path, f"expected numeric (int or float), got {gotext.type_name(value)}")]
+        return [_prefix_with_path(path, f"expected numeric (int or float), got {gotext.get_type_name(value)}")]
     if expects == "string":
         actual = f"&value.valueUnstructured{{Value:{gotext.format_go_syntax(value)}}}"
         return [_prefix_with_path(path, f"expected string, got {actual}")]

@@ -11,8 +11,8 @@ from typing import Any
 
 import orjson
 
-from kube32_sim.apimachinery.errors import ApiError, bad_request, too_large
-from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
+from kube32_sim.apimachinery.errors import ApiError, bad_request, request_entity_too_large
+from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 
 MAX_OPERATIONS = 10000
 _MEMBERS = frozenset(("op", "path", "from", "value"))
@@ -58,7 +58,7 @@ class _CopyOnWriteDocument:
         self._owned[id(copied)] = copied
         return copied
 
-    def parent(self, path: str, *, write: bool) -> tuple[Any, str]:
+    def find_parent(self, path: str, *, write: bool) -> tuple[Any, str]:
         """Return the parent container and last segment of `path`. With `write`, the container is safe to modify."""
         segments = path.split("/")
         if len(segments) < 2:
@@ -131,12 +131,12 @@ def _get_pointer(operation: Mapping[str, Any], name: str) -> str:
 
 
 def _add(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    container, name = draft.parent(_get_pointer(operation, "path"), write=True)
+    container, name = draft.find_parent(_get_pointer(operation, "path"), write=True)
     _insert_member(container, name, operation.get("value"))
 
 
 def _pop(draft: _CopyOnWriteDocument, path: str) -> Any:
-    container, name = draft.parent(path, write=True)
+    container, name = draft.find_parent(path, write=True)
     if isinstance(container, dict):
         if name not in container:
             raise _OperationError(f"Unable to remove nonexistent key: {name}: missing value")
@@ -155,18 +155,18 @@ def _replace(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
             raise _OperationError("replace operation on the root requires an object or array")
         draft.root = value
         return
-    container, name = draft.parent(path, write=True)
+    container, name = draft.find_parent(path, write=True)
     container[name if isinstance(container, dict) else _parse_index(name, len(container))] = value
 
 
 def _move(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     value = _pop(draft, _get_pointer(operation, "from"))
-    container, name = draft.parent(_get_pointer(operation, "path"), write=True)
+    container, name = draft.find_parent(_get_pointer(operation, "path"), write=True)
     _insert_member(container, name, value)
 
 
 def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    source, key = draft.parent(_get_pointer(operation, "from"), write=False)
+    source, key = draft.find_parent(_get_pointer(operation, "from"), write=False)
     # Make a deep copy, because a later operation may modify either value.
     try:
         encoded = orjson.dumps(get_member(source, key))
@@ -179,7 +179,7 @@ def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
             f"{draft.copied}, exceeding the limit {MAX_COPY_BYTES}"
         )
     value = orjson.loads(encoded)
-    container, name = draft.parent(_get_pointer(operation, "path"), write=True)
+    container, name = draft.find_parent(_get_pointer(operation, "path"), write=True)
     _insert_member(container, name, value)
 
 
@@ -188,20 +188,20 @@ def _test(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     if path == "":
         actual = draft.root
     else:
-        container, name = draft.parent(path, write=False)
+        container, name = draft.find_parent(path, write=False)
         actual = get_member(container, name)
-    if not _json_equal(actual, operation.get("value")):
+    if not _is_json_equal(actual, operation.get("value")):
         raise _OperationError("test failed")
 
 
-def _json_equal(left: Any, right: Any) -> bool:
+def _is_json_equal(left: Any, right: Any) -> bool:
     """Compare JSON values strictly, so that `true`, `1` and `1.0` are all different."""
     if isinstance(left, bool) or isinstance(right, bool):
         return left is right
     if isinstance(left, dict) and isinstance(right, dict):
-        return left.keys() == right.keys() and all(_json_equal(left[name], right[name]) for name in left)
+        return left.keys() == right.keys() and all(_is_json_equal(left[name], right[name]) for name in left)
     if isinstance(left, list) and isinstance(right, list):
-        return len(left) == len(right) and all(map(_json_equal, left, right))
+        return len(left) == len(right) and all(map(_is_json_equal, left, right))
     return type(left) is type(right) and bool(left == right)
 
 
@@ -263,7 +263,7 @@ def check_operations(operations: Any) -> None:
         )
     if len(operations) > MAX_OPERATIONS:
         detail = f"The allowed maximum operations in a JSON patch is {MAX_OPERATIONS}, got {len(operations)}"
-        raise too_large(f"Request entity too large: {detail}")
+        raise request_entity_too_large(f"Request entity too large: {detail}")
     for operation in operations:
         if operation is not None and not isinstance(operation, dict):
             detail = f"{_format_type_error(operation)} into Go value of type handlers.jsonPatchOp"
@@ -291,4 +291,4 @@ def find_unknown_members(operations: Any) -> list[str]:
 
 
 def _format_type_error(value: Any) -> str:
-    return f"json: cannot unmarshal {json_type_name(value)}"
+    return f"json: cannot unmarshal {get_json_type_name(value)}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.errors import bad_request
-from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
+from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 
 
 def apply_merge_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
@@ -13,7 +13,7 @@ def apply_merge_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
     if patch is None:
         raise bad_request("Invalid JSON Patch")
     if not isinstance(patch, dict):
-        reason = f"json: cannot unmarshal {json_type_name(patch)} into Go value of type map[string]interface {{}}"
+        reason = f"json: cannot unmarshal {get_json_type_name(patch)} into Go value of type map[string]interface {{}}"
         raise bad_request(f"error decoding patch: {reason}")
     try:
         return _merge(obj, patch)

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.patch.json import PatchNotApplicableError
-from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
+from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 
 
@@ -76,9 +76,9 @@ RETAIN_KEYS = "$retainKeys"
 DELETE_PREFIX = "$deleteFromPrimitiveList"
 ORDER_PREFIX = "$setElementOrder"
 
-BAD_DELETE_LIST = "invalid patch format of primitive list"
-BAD_RETAIN_KEYS = "invalid patch format of retainKeys"
-BAD_ORDER_LIST = "invalid patch format of setElementOrder list"
+BAD_DELETE_LIST_MSG = "invalid patch format of primitive list"
+BAD_RETAIN_KEYS_MSG = "invalid patch format of retainKeys"
+BAD_ORDER_LIST_MSG = "invalid patch format of setElementOrder list"
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,7 +127,7 @@ def apply_strategic_merge_patch(obj: JsonObject, patch: Any, schema_key: str) ->
         return obj
     if not isinstance(patch, dict):
         raise bad_request(
-            f"json: cannot unmarshal {json_type_name(patch)} into Go value of type map[string]interface {{}}"
+            f"json: cannot unmarshal {get_json_type_name(patch)} into Go value of type map[string]interface {{}}"
         )
     try:
         return _merge_map(obj, patch, schema_key)
@@ -148,7 +148,7 @@ def _merge_map(original: JsonObject, patch: JsonObject, key: str) -> JsonObject:
     metas = lookup_patch_meta(key)
     for name, value in remaining.items():
         if value is None:
-            result.pop(_parse_directive_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST) or name, None)
+            result.pop(_parse_directive_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST_MSG) or name, None)
         elif name.startswith(DELETE_PREFIX):
             _apply_delete_from_list(result, name, value)
         else:
@@ -182,22 +182,22 @@ def _parse_directive_list_name(name: str, prefix: str, message: str) -> str:
 def _apply_retain_keys(result: JsonObject, patch: JsonObject) -> None:
     retained = patch.pop(RETAIN_KEYS)
     if not isinstance(retained, list):
-        raise bad_request(BAD_RETAIN_KEYS)
+        raise bad_request(BAD_RETAIN_KEYS_MSG)
     names = {name for name in retained if isinstance(name, str)}
     for name, value in patch.items():
         if value is not None and not name.startswith((DELETE_PREFIX, ORDER_PREFIX)) and name not in names:
-            raise bad_request(BAD_RETAIN_KEYS)
+            raise bad_request(BAD_RETAIN_KEYS_MSG)
     for name in [name for name in result if name not in names]:
         del result[name]
 
 
 def _apply_delete_from_list(result: JsonObject, name: str, value: Any) -> None:
-    list_name = _parse_directive_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST)
+    list_name = _parse_directive_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST_MSG)
     current = result.get(list_name)
     if current is None or type(current) is not type(value):
         return
     if not isinstance(current, list) or any(isinstance(item, dict | list) for item in [*current, *value]):
-        raise bad_request(BAD_DELETE_LIST)
+        raise bad_request(BAD_DELETE_LIST_MSG)
     deleted = {to_hashable_key(item) for item in value}
     result[list_name] = normalize_order(
         [item for item in current if to_hashable_key(item) not in deleted], value, current, ""
@@ -344,10 +344,10 @@ def _apply_element_order(result: JsonObject, patch: JsonObject, metas: Mapping[s
     """Apply the `$setElementOrder` directives, and remove them and their lists from `patch`."""
     for name in [name for name in patch if name.startswith(ORDER_PREFIX)]:
         order = patch.pop(name)
-        list_name = _parse_directive_list_name(name, ORDER_PREFIX, BAD_ORDER_LIST)
+        list_name = _parse_directive_list_name(name, ORDER_PREFIX, BAD_ORDER_LIST_MSG)
         current, patch_items = result.get(list_name), patch.get(list_name)
         if not all(isinstance(value, list | None) for value in (current, patch_items)) or not isinstance(order, list):
-            raise bad_request(BAD_ORDER_LIST)
+            raise bad_request(BAD_ORDER_LIST_MSG)
         meta = metas.get(list_name, _UNKNOWN)
         if patch_items:
             _check_order(patch_items, order, meta.merge_key)

@@ -280,18 +280,17 @@ def check_transform(accepted: NegotiatedFormat, resource_type: ResourceType, *, 
     """
     if accepted.form == "partial" and is_list:
         detail = (
-            f"PartialObjectMetadata, but the requested object is a list (*{_internal_type_name(resource_type)}List)"
+            f"PartialObjectMetadata, but the requested object is a list (*{_get_internal_type_name(resource_type)}List)"
         )
     elif accepted.form == "partial-list" and not is_list:
-        detail = (
-            f"PartialObjectMetadataList, but the requested object is not a list (*{_internal_type_name(resource_type)})"
-        )
+        type_name = _get_internal_type_name(resource_type)
+        detail = f"PartialObjectMetadataList, but the requested object is not a list (*{type_name})"
     else:
         return
     raise not_acceptable(f"you requested {detail}")
 
 
-def _internal_type_name(resource_type: ResourceType) -> str:
+def _get_internal_type_name(resource_type: ResourceType) -> str:
     """Return the name of the internal Go type, such as `core.Pod`."""
     if resource_type.unstructured:
         return "unstructured.Unstructured"

@@ -1,7 +1,7 @@
 """Context variables that pass the reason for a write to the journal in `features/why`.
 
-Controllers attach a `Cause` to each action, which then runs inside `caused_by`. A scheduler that binds a pod during its
-create request calls `record_placement`.
+Controllers attach a `Cause` to each action, which then runs inside `attribute_writes_to`. A scheduler that binds a
+pod during its create request calls `record_placement`.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ _CURRENT_PLACEMENT: ContextVar[dict[str, Placement]] = ContextVar("current_place
 
 
 @contextmanager
-def caused_by(cause: Cause | None) -> Iterator[None]:
+def attribute_writes_to(cause: Cause | None) -> Iterator[None]:
     """Attribute the current task's writes within the block to `cause`."""
     token = CURRENT_CAUSE.set(cause)
     try:

@@ -167,7 +167,7 @@ class ActiveTaskCounter:
             _wake_waiters(self._settle_waiters)
 
     @property
-    def busy(self) -> bool:
+    def is_busy(self) -> bool:
         return self._busy > 0
 
     async def wait_until_settled(self) -> None:
@@ -256,7 +256,7 @@ class Clock(ABC):
     def now(self) -> float:
         """Return the current Unix time in seconds."""
 
-    def timestamp(self) -> str:
+    def now_rfc3339(self) -> str:
         return _format_seconds(int(self.now()))
 
     def monotonic(self) -> float:
@@ -296,7 +296,7 @@ class Clock(ABC):
         is none. A real clock sleeps briefly, or returns False if `until` has passed.
         """
 
-    def signal(self) -> Signal:
+    def new_signal(self) -> Signal:
         return Signal(self.task_counter)
 
     def spawn(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
@@ -309,7 +309,7 @@ class Clock(ABC):
         return task
 
     @contextmanager
-    def external_wait(self) -> Iterator[None]:
+    def track_external_wait(self) -> Iterator[None]:
         """Mark the current task as waiting for an external program, which may call back into the API."""
         activity = _CURRENT_ACTIVITY.get()
         if activity is None:  # not started with `spawn`
@@ -363,7 +363,7 @@ class RealClock(Clock):
         return True
 
 
-def _noop() -> None: ...
+def _do_nothing() -> None: ...
 
 
 class VirtualClock(Clock):
@@ -390,11 +390,11 @@ class VirtualClock(Clock):
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
         if when > MAX_TIME:
-            return _noop  # the clock never reaches this time
+            return _do_nothing  # the clock never reaches this time
         return self._due.add(max(round_to_micros(when), self._now), when, callback)
 
     async def sleep(self, seconds: float) -> None:
-        signal = self.signal()
+        signal = self.new_signal()
         cancel = self.call_at(self._now + max(0.0, seconds), signal.set)
         try:
             await signal.wait()
@@ -422,7 +422,7 @@ class VirtualClock(Clock):
                 raise ValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
             await self.task_counter.wait_until_settled()
             while self._fire_next_timer(until):
-                if self.task_counter.busy or self._woken % WAKEUPS_PER_YIELD == 0:
+                if self.task_counter.is_busy or self._woken % WAKEUPS_PER_YIELD == 0:
                     await self._drain()
             self._now = max(self._now, until)
             return self._now
@@ -449,7 +449,7 @@ class VirtualClock(Clock):
 
     async def _drain(self) -> None:
         """Wait for the work that a timer triggered, or yield to the event loop if there is none."""
-        if self.task_counter.busy:
+        if self.task_counter.is_busy:
             await self.task_counter.wait_until_settled()
         else:
             await yield_to_loop()

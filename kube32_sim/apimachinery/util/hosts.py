@@ -79,13 +79,13 @@ def is_wildcard_address(host: str) -> bool:
     return address is not None and address.is_unspecified
 
 
-def local_hostname() -> str:
+def get_local_hostname() -> str:
     """Return this machine's hostname, or "" if it is invalid, `localhost` or an IP address."""
     name = normalize_host(socket.gethostname())
     return "" if name == "localhost" or parse_address(name) is not None else name
 
 
-def local_addresses() -> list[str]:
+def list_local_addresses() -> list[str]:
     """Return this machine's addresses, default route first, excluding loopback and link-local ones."""
     candidates = dict.fromkeys(
         normalize_host(address) for address in (*_list_outbound_addresses(), *_list_interface_addresses())
@@ -118,7 +118,7 @@ def _list_interface_addresses() -> Iterator[str]:
 
 def list_certificate_hosts(host: str, allowed_hosts: Sequence[str]) -> list[str]:
     """Return the names and addresses for the self-signed certificate of a server that listens on `host`."""
-    machine = [local_hostname(), *local_addresses()] if is_wildcard_address(host) else []
+    machine = [get_local_hostname(), *list_local_addresses()] if is_wildcard_address(host) else []
     return [host, *allowed_hosts, *filter(None, machine)]
 
 

@@ -42,14 +42,14 @@ class IdGenerator:
         child._random = random.Random(child._origin)
         return child
 
-    def uid(self) -> str:
+    def generate_uid(self) -> str:
         """Return a version 4 UUID. Formatting it here is several times faster than `uuid.UUID`."""
         digits = self._random.getrandbits(128).to_bytes(16).hex()
         variant = "89ab"[int(digits[16], 16) % 4]
         return f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-{variant}{digits[17:20]}-{digits[20:]}"
 
-    def suffix(self, length: int = 5, alphabet: str = ALPHABET) -> str:
+    def generate_suffix(self, length: int = 5, alphabet: str = ALPHABET) -> str:
         return "".join(self._random.choice(alphabet) for _ in range(length))
 
-    def integer(self, below: int) -> int:
+    def generate_integer(self, below: int) -> int:
         return self._random.randrange(below)

@@ -1,7 +1,7 @@
 """Run expensive synchronous steps in a worker thread, so that the event loop can keep serving other requests.
 
-An offloaded step may use only its own data, immutable data and functions decorated with `on_event_loop`. The cluster
-can change while it runs, so the caller must check that the result is still valid before storing it.
+An offloaded step may use only its own data, immutable data and functions decorated with `run_on_event_loop`. The
+cluster can change while it runs, so the caller must check that the result is still valid before storing it.
 
 Tasks that a virtual clock tracks, such as controllers, never offload, because their order must be reproducible.
 """
@@ -95,7 +95,7 @@ def report_work(units: int) -> None:
         raise _StepInterruptedError
 
 
-def on_event_loop(function: Callable[P, T]) -> Callable[P, T]:
+def run_on_event_loop(function: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function that uses mutable cluster state, so that calls from offloaded steps run on the event loop."""
 
     async def call(*args: P.args, **kwargs: P.kwargs) -> T:

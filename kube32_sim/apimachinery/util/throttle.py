@@ -22,7 +22,7 @@ class WriteThrottle:
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._ticking = False
 
-    async def take(self) -> None:
+    async def acquire(self) -> None:
         """Wait, in FIFO order, for an event loop iteration in which another write can start."""
         if self._remaining and not self._waiting:
             self._remaining -= 1

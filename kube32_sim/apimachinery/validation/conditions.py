@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.validation import names
 _STATUSES = ("False", "True", "Unknown")
 _REASON = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?"
 _is_reason = re.compile(_REASON).fullmatch
-_REASON_MSG = names.regex_error(
+_REASON_MSG = names.format_regex_error(
     "a condition reason must start with alphabetic character, optionally followed by a string of alphanumeric "
     "characters or '_,:', and must end with an alphanumeric character or '_'",
     _REASON,

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     FieldError,
     forbidden_field,
-    go_value,
+    format_go_value,
     invalid_value,
     required,
     too_long,
@@ -259,7 +259,7 @@ def collect_finalizer_warnings(new: JsonObject, old: JsonObject) -> list[str]:
     """
     added = set(new.get("finalizers") or ()).difference(old.get("finalizers") or (), _STANDARD_FINALIZERS)
     return [
-        f"metadata.finalizers: {go_value(name)}: prefer a domain-qualified finalizer name "
+        f"metadata.finalizers: {format_go_value(name)}: prefer a domain-qualified finalizer name "
         f"{'including a path (/) ' if '.' in name else ''}to avoid accidental conflicts with other finalizer writers"
         for name in sorted(added)
         if "/" not in name
@@ -344,6 +344,6 @@ def _validate_no_new_finalizers(new: JsonObject, old: JsonObject, path: str) -> 
     extra = sorted(set(new.get("finalizers") or ()) - set(old.get("finalizers") or ()))
     if not extra:
         return []
-    formatted = "[]string{" + ", ".join(go_value(item) for item in extra) + "}"
+    formatted = "[]string{" + ", ".join(format_go_value(item) for item in extra) + "}"
     reason = f"no new finalizers can be added if the object is being deleted, found new finalizers {formatted}"
     return [forbidden_field(f"{path}.finalizers", reason)]

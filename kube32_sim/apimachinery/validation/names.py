@@ -43,21 +43,21 @@ EMPTY_MSG = "must be non-empty"
 MAX_USER_ID = 2147483647
 
 
-def regex_error(message: str, pattern: str, *examples: str) -> str:
+def format_regex_error(message: str, pattern: str, *examples: str) -> str:
     """Append examples and the pattern to a message, reproducing upstream's irregular spacing."""
     formatted = " or ".join(f"'{example}', " for example in examples)
     return f"{message} (e.g. {formatted}regex used for validation is '{pattern}')"
 
 
-def max_len_error(length: int) -> str:
+def format_max_length_error(length: int) -> str:
     return f"must be no more than {length} characters"
 
 
-def max_bytes_error(length: int) -> str:
+def format_max_bytes_error(length: int) -> str:
     return f"must be no more than {length} bytes"
 
 
-def range_error(low: int, high: int) -> str:
+def format_range_error(low: int, high: int) -> str:
     return f"must be between {low} and {high}, inclusive"
 
 
@@ -71,20 +71,20 @@ def _mask_trailing_dash(value: str, prefix: bool) -> str:
     return f"{value[:-2]}a" if prefix and len(value) > 1 and value.endswith("-") else value
 
 
-_LABEL_MSG = regex_error(
+_LABEL_MSG = format_regex_error(
     "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end "
     "with an alphanumeric character",
     _LABEL,
     "my-name",
     "123-abc",
 )
-_SUBDOMAIN_MSG = regex_error(
+_SUBDOMAIN_MSG = format_regex_error(
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start "
     "and end with an alphanumeric character",
     _SUBDOMAIN,
     "example.com",
 )
-_DNS1035_MSG = regex_error(
+_DNS1035_MSG = format_regex_error(
     "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, "
     "and end with an alphanumeric character",
     _DNS1035,
@@ -94,12 +94,12 @@ _DNS1035_MSG = regex_error(
 _KEY_RULE_MSG = (
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character"
 )
-_KEY_NAME_MSG = regex_error(f"name part {_KEY_RULE_MSG}", _KEY_NAME, "MyName", "my.name", "123-abc")
+_KEY_NAME_MSG = format_regex_error(f"name part {_KEY_RULE_MSG}", _KEY_NAME, "MyName", "my.name", "123-abc")
 _KEY_MSG = (
-    regex_error(f"a valid label key {_KEY_RULE_MSG}", _KEY_NAME, "MyName", "my.name", "123-abc")
+    format_regex_error(f"a valid label key {_KEY_RULE_MSG}", _KEY_NAME, "MyName", "my.name", "123-abc")
     + " with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"
 )
-_LABEL_VALUE_MSG = regex_error(
+_LABEL_VALUE_MSG = format_regex_error(
     "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start "
     "and end with an alphanumeric character",
     _LABEL_VALUE,
@@ -107,23 +107,23 @@ _LABEL_VALUE_MSG = regex_error(
     "my_value",
     "12345",
 )
-_CONFIG_KEY_MSG = regex_error(
+_CONFIG_KEY_MSG = format_regex_error(
     "a valid config key must consist of alphanumeric characters, '-', '_' or '.'",
     _CONFIG_KEY,
     "key.name",
     "KEY_NAME",
     "key-name",
 )
-_HTTP_HEADER_MSG = regex_error(
+_HTTP_HEADER_MSG = format_regex_error(
     "a valid HTTP header must consist of alphanumeric characters or '-'", _HTTP_HEADER, "X-Header-Name"
 )
-_WILDCARD_MSG = regex_error(
+_WILDCARD_MSG = format_regex_error(
     "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of "
     "lower case alphanumeric characters, '-' or '.' and end with an alphanumeric character",
     _WILDCARD,
     "*.example.com",
 )
-_PERCENT_MSG = regex_error(
+_PERCENT_MSG = format_regex_error(
     "a valid percent string must be a numeric string followed by an ending '%'", _PERCENT, "1%", "93%"
 )
 _ENV_NAME_MSG = "a valid environment variable name must consist only of printable ASCII characters other than '='"
@@ -131,7 +131,7 @@ _ENV_NAME_MSG = "a valid environment variable name must consist only of printabl
 
 def validate_dns1123_label(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
-    errors = [max_len_error(63)] if count_utf8_bytes(value) > 63 else NO_ERRORS
+    errors = [format_max_length_error(63)] if count_utf8_bytes(value) > 63 else NO_ERRORS
     if not _is_label(value):
         errors = [*errors, "must not contain dots" if _is_subdomain(value) else _LABEL_MSG]
     return errors
@@ -139,13 +139,13 @@ def validate_dns1123_label(value: str, *, prefix: bool = False) -> list[str]:
 
 def validate_dns1123_subdomain(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
-    errors = [max_len_error(253)] if count_utf8_bytes(value) > 253 else NO_ERRORS
+    errors = [format_max_length_error(253)] if count_utf8_bytes(value) > 253 else NO_ERRORS
     return errors if _is_subdomain(value) else [*errors, _SUBDOMAIN_MSG]
 
 
 def validate_dns1035_label(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
-    errors = [max_len_error(63)] if count_utf8_bytes(value) > 63 else NO_ERRORS
+    errors = [format_max_length_error(63)] if count_utf8_bytes(value) > 63 else NO_ERRORS
     return errors if _is_dns1035(value) else [*errors, _DNS1035_MSG]
 
 
@@ -157,7 +157,7 @@ def validate_path_segment(value: str, *, prefix: bool = False) -> list[str]:
 
 
 def validate_wildcard_subdomain(value: str) -> list[str]:
-    errors = [max_len_error(253)] if count_utf8_bytes(value) > 253 else NO_ERRORS
+    errors = [format_max_length_error(253)] if count_utf8_bytes(value) > 253 else NO_ERRORS
     return errors if _is_wildcard(value) else [*errors, _WILDCARD_MSG]
 
 
@@ -179,14 +179,14 @@ def validate_qualified_name(value: str) -> list[str]:
     if not name:
         errors.append(f"name part {EMPTY_MSG}")
     elif count_utf8_bytes(name) > 63:
-        errors.append(f"name part {max_bytes_error(63)}")
+        errors.append(f"name part {format_max_bytes_error(63)}")
     if not _is_key_name(name):
         errors.append(_KEY_NAME_MSG)
     return errors
 
 
 def validate_label_value(value: str) -> list[str]:
-    errors = [max_bytes_error(63)] if count_utf8_bytes(value) > 63 else NO_ERRORS
+    errors = [format_max_bytes_error(63)] if count_utf8_bytes(value) > 63 else NO_ERRORS
     return errors if _is_label_value(value) else [*errors, _LABEL_VALUE_MSG]
 
 
@@ -194,7 +194,7 @@ def validate_port_name(value: str) -> list[str]:
     """Validate an IANA service name: at most 15 characters of `[-a-z0-9]`, including a letter."""
     errors = []
     if count_utf8_bytes(value) > 15:
-        errors.append(max_len_error(15))
+        errors.append(format_max_length_error(15))
     if not _is_port_name(value):
         errors.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
     if not _has_letter(value):
@@ -207,12 +207,12 @@ def validate_port_name(value: str) -> list[str]:
 
 
 def validate_port_number(value: int) -> list[str]:
-    return NO_ERRORS if 1 <= value <= 65535 else [range_error(1, 65535)]
+    return NO_ERRORS if 1 <= value <= 65535 else [format_range_error(1, 65535)]
 
 
 @memoize_short_strings
 def validate_config_map_key(value: str) -> list[str]:
-    errors = [max_len_error(253)] if count_utf8_bytes(value) > 253 else NO_ERRORS
+    errors = [format_max_length_error(253)] if count_utf8_bytes(value) > 253 else NO_ERRORS
     if not _is_config_key(value):
         errors = [*errors, _CONFIG_KEY_MSG]
     return [*errors, *validate_no_chdir_prefix(value)]
@@ -243,4 +243,4 @@ def validate_percent(value: str) -> list[str]:
 
 
 def validate_user_or_group_id(value: int) -> list[str]:
-    return NO_ERRORS if 0 <= value <= MAX_USER_ID else [range_error(0, MAX_USER_ID)]
+    return NO_ERRORS if 0 <= value <= MAX_USER_ID else [format_range_error(0, MAX_USER_ID)]

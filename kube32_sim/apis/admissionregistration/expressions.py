@@ -16,7 +16,7 @@ from kube32_sim.apis.admissionregistration.literals import (
     restore_type_names,
     rewrite_literals,
 )
-from kube32_sim.apis.cel.budget import Budget
+from kube32_sim.apis.cel.budget import EvaluationBudget
 from kube32_sim.apis.cel.messages import CompileError, EvaluationError
 from kube32_sim.apis.cel.types import (
     AUTHORIZER,
@@ -33,9 +33,9 @@ from kube32_sim.apis.cel.types import (
     TIMESTAMP,
     UINT,
     CelType,
+    build_list_type,
+    build_map_type,
     build_object_type,
-    list_of,
-    map_of,
 )
 
 if TYPE_CHECKING:  # the CEL library is expensive to import, and most clusters have no policies
@@ -46,7 +46,8 @@ _RESOURCE = build_object_type(
     "kubernetes.GroupVersionResource", {"group": STRING, "version": STRING, "resource": STRING}
 )
 _USER = build_object_type(
-    "kubernetes.UserInfo", {"username": STRING, "uid": STRING, "groups": LIST_STRING, "extra": map_of(LIST_STRING)}
+    "kubernetes.UserInfo",
+    {"username": STRING, "uid": STRING, "groups": LIST_STRING, "extra": build_map_type(LIST_STRING)},
 )
 REQUEST = build_object_type(
     "kubernetes.AdmissionRequest",
@@ -75,8 +76,8 @@ _NAMESPACE_METADATA = build_object_type(
         "name": STRING,
         "generateName": STRING,
         "namespace": STRING,
-        "labels": map_of(STRING),
-        "annotations": map_of(STRING),
+        "labels": build_map_type(STRING),
+        "annotations": build_map_type(STRING),
         "UID": STRING,
         "creationTimestamp": TIMESTAMP,
         "deletionGracePeriodSeconds": INT,
@@ -91,7 +92,9 @@ NAMESPACE = build_object_type(
     {
         "metadata": _NAMESPACE_METADATA,
         "spec": build_object_type("kubernetes.NamespaceSpec", {"finalizers": LIST_STRING}),
-        "status": build_object_type("kubernetes.NamespaceStatus", {"conditions": list_of(_CONDITION), "phase": STRING}),
+        "status": build_object_type(
+            "kubernetes.NamespaceStatus", {"conditions": build_list_type(_CONDITION), "phase": STRING}
+        ),
     },
 )
 
@@ -100,7 +103,7 @@ _PARAMS = {"params": DYN}
 _AUTHORIZER = {"authorizer": AUTHORIZER, "authorizer.requestResource": RESOURCE_CHECK}
 VARIABLES = "variables"
 APPLY, JSON_PATCH = "ApplyConfiguration", "JSONPatch"
-RETURN_TYPES = {APPLY: CelType(OBJECT), JSON_PATCH: list_of(JSON_PATCH_TYPE)}  # by patchType
+RETURN_TYPES = {APPLY: CelType(OBJECT), JSON_PATCH: build_list_type(JSON_PATCH_TYPE)}  # by patchType
 PATCH_FIELDS = {APPLY: "applyConfiguration", JSON_PATCH: "jsonPatch"}  # patchType -> field with the expression
 
 _PRESERVED_TYPES = (BOOL, BYTES, DOUBLE, DURATION, INT, NULL, STRING, TIMESTAMP, UINT)
@@ -131,7 +134,7 @@ class Expression(NamedTuple):
     def uses_authorizer(self) -> bool:
         return "authorizer" in self.source
 
-    def evaluate(self, variables: Mapping[str, Any], budget: Budget) -> Any:
+    def evaluate(self, variables: Mapping[str, Any], budget: EvaluationBudget) -> Any:
         """Evaluate the expression, raising `ExpressionError` on failure."""
         if self.program is None:
             raise ExpressionError(f"compilation error: {self.compile_error}")
@@ -225,7 +228,7 @@ def _format_wrong_type_message(returns: Sequence[CelType], kind: CelType) -> str
 
 
 def _format_type(kind: CelType) -> str:
-    return "null_type" if kind == NULL else kind.display_name()
+    return "null_type" if kind == NULL else kind.format_name()
 
 
 def _get_variable_type(kind: CelType) -> CelType:

@@ -72,7 +72,7 @@ class _LiteralScanner:
         self.previous = ""
         self.expects_field = False
 
-    def read(self, source: str) -> None:
+    def scan(self, source: str) -> None:
         pending = ""
         for match in _TOKEN.finditer(source):
             kind, text = match.lastgroup, match.group()
@@ -130,7 +130,7 @@ class _LiteralScanner:
 def rewrite_literals(source: str) -> RewrittenSource:
     """Rewrite an expression's literals for type checking and evaluation. Invalid CEL remains invalid."""
     scanner = _LiteralScanner()
-    scanner.read(source)
+    scanner.scan(source)
     types = {name: build_object_type(name, fields) for name, fields in scanner.fields.items() if name != JSON_PATCH}
     if JSON_PATCH in scanner.fields:
         types[JSON_PATCH] = JSON_PATCH_TYPE

@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.authorization import MASTERS_GROUP, Attributes
+from kube32_sim.apimachinery.authorization import MASTERS_GROUP, AuthorizationAttributes
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
 from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.types import JsonObject
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 
 
-_ALL_RESOURCES = Attributes("", "*", "*", "*")
+_ALL_RESOURCES = AuthorizationAttributes("", "*", "*", "*")
 
 
 def authorize_policy(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[FieldError]:
@@ -62,12 +62,12 @@ def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: Write
     return [forbidden_field("spec.paramRef", reason)]
 
 
-def _resolve_param_kind(kind: JsonObject, cluster: ObjectReader) -> Attributes:
+def _resolve_param_kind(kind: JsonObject, cluster: ObjectReader) -> AuthorizationAttributes:
     """Return the authorization attributes for a paramKind. The resource is `*` if the kind is unknown."""
     group, version = split_api_version(kind["apiVersion"])
-    resource_type = _get_builtin_resources().by_kind(group, version, kind["kind"])
+    resource_type = _get_builtin_resources().get_by_kind(group, version, kind["kind"])
     plural = resource_type.plural if resource_type is not None else _find_custom_plural(group, kind["kind"], cluster)
-    return Attributes("", group, version, plural)
+    return AuthorizationAttributes("", group, version, plural)
 
 
 @cache

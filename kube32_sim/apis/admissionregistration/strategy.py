@@ -12,9 +12,9 @@ from kube32_sim.apis.admissionregistration import permissions
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 
 
-def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
+def set_webhook_defaults(webhook: JsonObject, *, mutating: bool) -> None:
     webhook.setdefault("failurePolicy", "Fail")
-    default_match_resources(webhook)
+    set_match_resources_defaults(webhook)
     webhook.setdefault("timeoutSeconds", 10)
     if mutating:
         webhook.setdefault("reinvocationPolicy", "Never")
@@ -25,7 +25,7 @@ def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
         rule.setdefault("scope", "*")
 
 
-def default_match_resources(match: JsonObject | None) -> None:
+def set_match_resources_defaults(match: JsonObject | None) -> None:
     """Default the `matchPolicy`, selectors and resource rule scopes of a webhook or a MatchResources."""
     if match is None:
         return
@@ -44,14 +44,14 @@ class WebhookConfigurationStrategy(Strategy):
     """Strategy for ValidatingWebhookConfiguration and MutatingWebhookConfiguration."""
 
     uses_cel = True
-    unconditional_update = False
+    allow_unconditional_update = False
 
     def __init__(self, *, mutating: bool) -> None:
         self.mutating = mutating
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         for webhook in obj.get("webhooks") or ():
-            default_webhook(webhook, mutating=self.mutating)
+            set_webhook_defaults(webhook, mutating=self.mutating)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration.webhook_validation import validate_webhooks
@@ -63,15 +63,15 @@ class AdmissionPolicyStrategy(SpecStrategy):
     """Strategy for ValidatingAdmissionPolicy and MutatingAdmissionPolicy."""
 
     uses_cel = True
-    unconditional_update = False
+    allow_unconditional_update = False
     status_reset_metadata = ALL_METADATA
 
     def __init__(self, *, mutating: bool) -> None:
         self.mutating = mutating
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("failurePolicy", "Fail")
-        default_match_resources(spec.get("matchConstraints"))
+        set_match_resources_defaults(spec.get("matchConstraints"))
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return self._validate(obj, None, context)
@@ -94,13 +94,13 @@ class AdmissionPolicyStrategy(SpecStrategy):
 class AdmissionPolicyBindingStrategy(SpecStrategy):
     """Strategy for the bindings of validating and mutating admission policies."""
 
-    unconditional_update = False
+    allow_unconditional_update = False
 
     def __init__(self, *, mutating: bool) -> None:
         self.mutating = mutating
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
-        default_match_resources(spec.get("matchResources"))
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
+        set_match_resources_defaults(spec.get("matchResources"))
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration.policy_validation import validate_policy_binding

@@ -23,12 +23,12 @@ _COMPARISON = re.compile(r"(@?[^\s=!<>]*(?:\[[^\]]*\])?)\s*(==|!=|<=|>=|<|>)\s*(
 _LITERAL = re.compile(r"""'([^']*)'|"([^"]*)"|(true|false)|(-?\d+(?:\.\d+)?)""")
 
 
-class PathError(ValueError):
+class JSONPathError(ValueError):
     """A JSONPath expression is malformed."""
 
 
 class JSONPath:
-    """A compiled JSONPath. Braces and the leading `$` are optional. Invalid syntax raises `PathError`."""
+    """A compiled JSONPath. Braces and the leading `$` are optional. Invalid syntax raises `JSONPathError`."""
 
     __slots__ = ("_steps", "text")
 
@@ -63,7 +63,7 @@ def _parse_steps(text: str) -> Iterator[Step]:
                 position = match.end()
                 break
         else:
-            raise PathError(f"unrecognized character in action: {text[position]!r} of {text!r}")
+            raise JSONPathError(f"unrecognized character in action: {text[position]!r} of {text!r}")
 
 
 def _parse_field(match: re.Match[str]) -> Step:
@@ -103,7 +103,7 @@ def _parse_slice(match: re.Match[str]) -> Step:
         return _build_index_step(parse_clamped(first or "0"))  # `[]` is the first item, as in client-go
     part = slice(*(parse_clamped(text) if text else None for text in (first, second, third)))
     if part.step == 0:
-        raise PathError("step must be > 0")
+        raise JSONPathError("step must be > 0")
 
     def step(value: Any) -> Iterator[Any]:
         if isinstance(value, list):
@@ -156,7 +156,7 @@ def _parse_operand(text: str) -> Callable[[Any], Sequence[Any]]:
         return JSONPath(text[1:]).find
     match = _LITERAL.fullmatch(text)
     if match is None:
-        raise PathError(f"unrecognized operand {text!r} in a JSONPath filter")
+        raise JSONPathError(f"unrecognized operand {text!r} in a JSONPath filter")
     single, double, boolean, number = match.groups()
     if boolean is not None:
         literal: Any = boolean == "true"

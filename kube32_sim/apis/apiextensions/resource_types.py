@@ -18,9 +18,9 @@ from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import collect_finalizer_warnings
-from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
+from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apis.apiextensions.naming import get_effective_names
-from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion, list_selectable_paths
+from kube32_sim.apis.apiextensions.version import CrdState, CustomVersion, list_selectable_paths
 from kube32_sim.apis.printers.helpers import NAME
 
 _RFC3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)")
@@ -39,7 +39,7 @@ def build_columns(version: JsonObject) -> Columns:
     for column in version.get("additionalPrinterColumns") or [_AGE]:
         try:
             readers.append(_build_cell_reader(column))
-        except PathError:  # validation accepts some unparsable paths; upstream keeps the preceding columns
+        except JSONPathError:  # validation accepts some unparsable paths; upstream keeps the preceding columns
             break
         definitions.append(_build_column_definition(column))
 
@@ -128,7 +128,7 @@ TERMINATING_MSG = "create not allowed while custom resource definition is termin
 class CustomResourceStrategy(Strategy):
     """Strategy for one version of a custom resource."""
 
-    unconditional_update = False
+    allow_unconditional_update = False
 
     def __init__(self, version: CustomVersion) -> None:
         self._version = version
@@ -137,10 +137,10 @@ class CustomResourceStrategy(Strategy):
     def uses_cel(self) -> bool:  # type: ignore[override]
         return self._version.rules is not None
 
-    def default_status(self, obj: JsonObject) -> None:
-        self.default(obj)
+    def set_status_defaults(self, obj: JsonObject) -> None:
+        self.set_defaults(obj)
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         self._version.apply_defaults(obj)
 
     def reset_status(self, obj: JsonObject) -> None:
@@ -151,13 +151,15 @@ class CustomResourceStrategy(Strategy):
         if custom_type.deleted:
             raise errors.path_not_found()
         if custom_type.terminating:
-            raise errors.crd_terminating(context.resource_type.group, context.resource_type.plural, TERMINATING_MSG)
+            raise errors.build_crd_terminating_error(
+                context.resource_type.group, context.resource_type.plural, TERMINATING_MSG
+            )
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         self.check_served(context)
         super().prepare_create(obj, context)
 
-    def spec_of(self, obj: JsonObject) -> JsonObject:
+    def get_generation_fields(self, obj: JsonObject) -> JsonObject:
         """Return the object as seen in this version, without its metadata.
 
         The status is omitted too if this version has a status subresource.
@@ -191,7 +193,7 @@ class CustomResourceStrategy(Strategy):
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self._version.validate(obj, old, only_status=True, warn=context.warn)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return collect_finalizer_warnings(obj["metadata"], old["metadata"] if old else {})
 
 
@@ -199,10 +201,10 @@ VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update
 _SUBRESOURCE_VERBS = ("get", "patch", "update")
 
 
-def build_resource_types(crd: JsonObject, custom_type: CustomType) -> list[ResourceType]:
+def build_resource_types(crd: JsonObject, custom_type: CrdState) -> list[ResourceType]:
     """Build a resource type for a CRD's storage version, followed by one for each other served version.
 
-    This also sets `versions` and `first_stored` on `custom_type`.
+    This also sets `versions` and `first_stored_version` on `custom_type`.
     """
     spec = crd["spec"]
     entries = sorted(spec["versions"], key=lambda version: not version.get("storage"))
@@ -210,7 +212,7 @@ def build_resource_types(crd: JsonObject, custom_type: CustomType) -> list[Resou
     versions = [stored, *(CustomVersion(custom_type, spec, entry, stored) for entry in entries[1:])]
     custom_type.versions = {version.api_version: version for version in versions}
     stored_versions = (crd.get("status") or {}).get("storedVersions") or [entries[0]["name"]]
-    custom_type.first_stored = f"{spec['group']}/{stored_versions[0]}"
+    custom_type.first_stored_version = f"{spec['group']}/{stored_versions[0]}"
     fields = list_selectable_paths(versions)
     return [
         _build_resource_type(crd, entry, version, fields if version is stored else version.fields)

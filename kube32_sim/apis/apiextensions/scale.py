@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value
-from kube32_sim.apimachinery.managedfields.gotext import format_value, type_name
+from kube32_sim.apimachinery.managedfields.gotext import format_value, get_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 
@@ -65,7 +65,7 @@ def _build_type_error(kind: str, value: Any, path: Sequence[str]) -> FieldTypeEr
 
 
 def _get_go_type_name(value: Any) -> str:
-    return "<nil>" if value is None else type_name(value)
+    return "<nil>" if value is None else get_type_name(value)
 
 
 def validate_scale(paths: ScalePaths, obj: JsonObject, *, only_status: bool = False) -> list[FieldError]:

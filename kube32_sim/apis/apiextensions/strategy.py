@@ -17,17 +17,17 @@ from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
     """Strategy for CRDs. As upstream, a write to the status subresource can also change metadata."""
 
-    returns_deleted = True
+    returns_deleted_object = True
     uses_cel = True
     deleted_in_two_steps = True
 
-    def default(self, obj: JsonObject) -> None:
-        super().default(obj)
+    def set_defaults(self, obj: JsonObject) -> None:
+        super().set_defaults(obj)
         status = obj.setdefault("status", {})
         if not status.get("storedVersions") and (storage := _get_storage_version(obj)):
             status["storedVersions"] = [storage]
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         names = spec.setdefault("names", {})
         kind = names.get("kind", "")
         if kind and not names.get("singular"):
@@ -79,10 +79,10 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
             now = obj["metadata"]["deletionTimestamp"]
             obj["status"] = build_terminating_status(obj, "True", "InstanceDeletionPending", message, now)
 
-    def deletion_finalizers(self, obj: JsonObject) -> tuple[str, ...]:
+    def get_deletion_finalizers(self, obj: JsonObject) -> tuple[str, ...]:
         return (FINALIZER,)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         from kube32_sim.apis.apiextensions.validation.schemas import get_unknown_format_warnings
 
         return get_unknown_format_warnings(obj["spec"], old["spec"] if old else None)

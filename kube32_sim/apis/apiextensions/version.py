@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import orjson
 
-from kube32_sim.apimachinery.errors import FieldError, invalid_value, too_large
+from kube32_sim.apimachinery.errors import FieldError, invalid_value, request_entity_too_large
 from kube32_sim.apimachinery.managedfields.shapes import Shape
 from kube32_sim.apimachinery.resources import compute_version_rank
 from kube32_sim.apimachinery.types import JsonObject
@@ -32,18 +32,18 @@ _RULES_SKIPPED_MSG = (
 )
 
 
-class CustomType:
+class CrdState:
     """State shared by all versions of one CRD.
 
     Attributes:
         versions: The versions by apiVersion, starting with the storage version.
-        first_stored: The apiVersion of objects that were stored before the CRD had a conversion webhook.
+        first_stored_version: The apiVersion of objects that were stored before the CRD had a conversion webhook.
     """
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.versions: Mapping[str, CustomVersion] = {}
-        self.first_stored = ""
+        self.first_stored_version = ""
         self.terminating = False
         self.deleted = False
 
@@ -55,20 +55,20 @@ class CustomVersion:
     """
 
     def __init__(
-        self, custom_type: CustomType, spec: JsonObject, version: JsonObject, stored: CustomVersion | None
+        self, custom_type: CrdState, spec: JsonObject, version: JsonObject, stored: CustomVersion | None
     ) -> None:
         self.type = custom_type
         self._raw: JsonObject = (version.get("schema") or {}).get("openAPIV3Schema") or {}
         self._preserve_unknown = bool(spec.get("preserveUnknownFields"))
-        self.by_webhook = (spec.get("conversion") or {}).get("strategy") == "Webhook"
-        if self.by_webhook:
+        self.uses_webhook = (spec.get("conversion") or {}).get("strategy") == "Webhook"
+        if self.uses_webhook:
             stored = None  # Requests stay in their own version, and the registry converts at the store.
         self._stored = stored
         self._kind: str = spec["names"]["kind"]
         self.api_version = f"{spec['group']}/{version['name']}"
-        self.as_stored = stored is None or stored._raw == self._raw
+        self.matches_storage_schema = stored is None or stored._raw == self._raw
         self.schema: StructuralSchema = StructuralSchema(self._raw)
-        if stored is not None and self.as_stored:
+        if stored is not None and self.matches_storage_schema:
             self.schema = stored.schema
         subresources = version.get("subresources") or {}
         self.has_status = "status" in subresources
@@ -94,10 +94,10 @@ class CustomVersion:
 
         return SchemaRules(self._raw)
 
-    def shape(self) -> Shape:
-        return self.schema.shape()
+    def get_shape(self) -> Shape:
+        return self.schema.get_shape()
 
-    def sibling(self, api_version: str) -> CustomVersion | None:
+    def get_sibling(self, api_version: str) -> CustomVersion | None:
         return self.type.versions.get(api_version)
 
     def prune(self, obj: JsonObject, *, keep_nulls: bool = False) -> tuple[JsonObject, list[str]]:
@@ -110,7 +110,7 @@ class CustomVersion:
 
     def from_storage(self, stored: JsonObject) -> JsonObject:
         """Convert a stored object to this version, pruning the fields that its schema lacks."""
-        return stored if self.as_stored else self.coerce(stored)
+        return stored if self.matches_storage_schema else self.coerce(stored)
 
     def to_storage(self, obj: JsonObject) -> JsonObject:
         """Convert a defaulted object to the storage version. As upstream, fields unknown to that version are lost.
@@ -118,28 +118,30 @@ class CustomVersion:
         The storage version's defaults are applied here, whereas upstream applies them on every read. If the CRD has a
         conversion webhook, `obj` is returned unchanged, and the registry converts it.
         """
-        if self.as_stored or self._stored is None:
+        if self.matches_storage_schema or self._stored is None:
             # Server-side apply keeps nulls, and validation accepts them in fields without a type.
-            return self.coerce(obj) if not self.by_webhook and b":null" in orjson.dumps(obj) else obj
+            return self.coerce(obj) if not self.uses_webhook and b":null" in orjson.dumps(obj) else obj
         return self._stored.migrate(obj)
 
     def apply_defaults(self, obj: JsonObject) -> None:
         """Apply defaults in place, raising a 413 if they would make the object too large."""
         try:
-            self.schema.default(obj)
+            self.schema.set_defaults(obj)
         except DefaultingLimitError:
-            raise too_large("the object would be too large after applying the defaults in its CRD schema") from None
+            raise request_entity_too_large(
+                "the object would be too large after applying the defaults in its CRD schema"
+            ) from None
 
     def migrate(self, obj: JsonObject) -> JsonObject:
         """Prune and default an object that was stored under an earlier schema."""
-        if self.by_webhook:
-            api_version = obj.get("apiVersion") or self.type.first_stored
-            version = self.sibling(api_version)
+        if self.uses_webhook:
+            api_version = obj.get("apiVersion") or self.type.first_stored_version
+            version = self.get_sibling(api_version)
             return {**(obj if version is None else version.prune_and_default(obj)), "apiVersion": api_version}
         return self.prune_and_default(obj)
 
     def with_version_marker(self, obj: JsonObject) -> JsonObject:
-        return {**obj, "apiVersion": self.api_version} if self.by_webhook else obj
+        return {**obj, "apiVersion": self.api_version} if self.uses_webhook else obj
 
     def prune_and_default(self, obj: JsonObject) -> JsonObject:
         """Prune and default an object in this version, and drop its apiVersion."""
@@ -147,7 +149,7 @@ class CustomVersion:
             obj = {name: value for name, value in obj.items() if name != "apiVersion"}
         migrated = self.coerce(obj)
         with suppress(DefaultingLimitError):  # keep the object even if it is only partly defaulted
-            self.schema.default(migrated)
+            self.schema.set_defaults(migrated)
         return migrated
 
     def validate(
@@ -163,7 +165,7 @@ class CustomVersion:
         Set `only_status` for a write to the status subresource. If an unchanged value violates a CEL rule that
         does not use `oldSelf`, the message is passed to `warn` instead of being returned (ratcheting).
         """
-        new = obj if self.as_stored else self.coerce(obj, keep_nulls=True)
+        new = obj if self.matches_storage_schema else self.coerce(obj, keep_nulls=True)
         previous = None if old is None else self.from_storage(old)
         errors = self.schema.validate(new, previous, only_status=only_status)
         if self.scale is not None:

@@ -11,9 +11,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.apps import validation
 from kube32_sim.apis.base_strategies import SpecStrategy
-from kube32_sim.apis.core.pod.defaults import default_pod_template
+from kube32_sim.apis.core.pod.defaults import set_pod_template_defaults
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
-from kube32_sim.apis.core.pod.validation.warnings import get_name_warning, get_pod_template_warnings
+from kube32_sim.apis.core.pod.validation.warnings import get_hostname_warnings, get_pod_template_warnings
 from kube32_sim.apis.core.volume.validation import get_claim_warnings
 from kube32_sim.apis.validation import format_selector, validate_immutable
 
@@ -33,7 +33,7 @@ def is_same_generation(obj: JsonObject, old: JsonObject | None) -> bool:
 
 def get_name_warnings(obj: JsonObject, old: JsonObject | None) -> list[str]:
     """Warn on create if a workload's name is not a DNS label, because pod hostnames derive from it."""
-    return get_name_warning(obj["metadata"].get("name", ""), "Pod names and hostnames") if old is None else []
+    return get_hostname_warnings(obj["metadata"].get("name", ""), "Pod names and hostnames") if old is None else []
 
 
 def _validate_selector_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -49,16 +49,16 @@ class WorkloadStrategy(SpecStrategy):
     warn_non_dns_name = False
     status_counters = validation.StatusCounters(())
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         spec = obj.setdefault("spec", {})
-        default_pod_template(spec.setdefault("template", {}))
-        self.default_spec(obj, spec)
+        set_pod_template_defaults(spec.setdefault("template", {}))
+        self.set_spec_defaults(obj, spec)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         errors = self.validate(obj, context)
         return errors + _validate_selector_update(obj, old) if self.immutable_selector else errors
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if is_same_generation(obj, old):
             return []
         warnings = get_name_warnings(obj, old) if self.warn_non_dns_name else []
@@ -76,9 +76,9 @@ class DeploymentStrategy(WorkloadStrategy):
     status_reset_metadata = ("labels",)
     annotations_bump_generation = True
     warn_non_dns_name = True
-    status_counters = validation.DEPLOYMENT
+    status_counters = validation.DEPLOYMENT_COUNTERS
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)
         spec.setdefault("revisionHistoryLimit", 10)
         spec.setdefault("progressDeadlineSeconds", 600)
@@ -95,11 +95,11 @@ class DeploymentStrategy(WorkloadStrategy):
 class ReplicaSetStrategy(WorkloadStrategy):
     """Defaults and validation for ReplicaSet."""
 
-    counters = ("replicas",)
+    initial_status_counters = ("replicas",)
     warn_non_dns_name = True
-    status_counters = validation.REPLICA_SET
+    status_counters = validation.REPLICA_SET_COUNTERS
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
@@ -109,23 +109,23 @@ class ReplicaSetStrategy(WorkloadStrategy):
 class ReplicationControllerStrategy(WorkloadStrategy):
     """Strategy for ReplicationController, which has a mutable map selector and orphans its pods by default."""
 
-    counters = ("replicas",)
+    initial_status_counters = ("replicas",)
     immutable_selector = False
     warn_non_dns_name = True
-    status_counters = validation.REPLICATION_CONTROLLER
+    status_counters = validation.REPLICATION_CONTROLLER_COUNTERS
     orphans_by_default = True
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         """Apply defaults, leaving a missing template for validation to report."""
         spec = obj.setdefault("spec", {})
         template = spec.get("template")
         if template is not None:
-            default_pod_template(template)
-            self._default_from_labels(obj, spec, validation.get_template_labels(template))
+            set_pod_template_defaults(template)
+            self._set_defaults_from_labels(obj, spec, validation.get_template_labels(template))
         spec.setdefault("replicas", 1)
 
     @staticmethod
-    def _default_from_labels(obj: JsonObject, spec: JsonObject, labels: Mapping[str, str]) -> None:
+    def _set_defaults_from_labels(obj: JsonObject, spec: JsonObject, labels: Mapping[str, str]) -> None:
         if not labels:
             return
         if not spec.get("selector"):
@@ -136,18 +136,18 @@ class ReplicationControllerStrategy(WorkloadStrategy):
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_replication_controller(obj["spec"])
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         """Return the workload warnings. As upstream, those for an update describe the old template."""
-        return super().warnings(obj, None, context) if old is None else super().warnings(old, obj, context)
+        return super().get_warnings(obj, None, context) if old is None else super().get_warnings(old, obj, context)
 
 
 class DaemonSetStrategy(WorkloadStrategy):
     """Strategy for DaemonSet, which also maintains the deprecated template generation annotation."""
 
-    counters = ("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady")
-    status_counters = validation.DAEMON_SET
+    initial_status_counters = ("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady")
+    status_counters = validation.DAEMON_SET_COUNTERS
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("revisionHistoryLimit", 10)
         strategy = spec.setdefault("updateStrategy", {})
         if strategy.setdefault("type", "RollingUpdate") == "RollingUpdate":
@@ -176,7 +176,7 @@ class DaemonSetStrategy(WorkloadStrategy):
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return _validate_selector_update(obj, old) + self.validate(obj, context)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return get_template_warnings(obj["spec"]["template"], old and old["spec"].get("template"), "spec.template")
 
 
@@ -193,10 +193,10 @@ def _set_template_generation(obj: JsonObject, generation: int) -> None:
 class StatefulSetStrategy(WorkloadStrategy):
     """Defaults, validation and warnings for StatefulSet."""
 
-    counters = ("replicas", "availableReplicas")
-    status_counters = validation.STATEFUL_SET
+    initial_status_counters = ("replicas", "availableReplicas")
+    status_counters = validation.STATEFUL_SET_COUNTERS
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)
         spec.setdefault("revisionHistoryLimit", 10)
         spec.setdefault("podManagementPolicy", "OrderedReady")
@@ -210,7 +210,7 @@ class StatefulSetStrategy(WorkloadStrategy):
         if strategy["type"] == "RollingUpdate" and "rollingUpdate" in strategy:
             strategy["rollingUpdate"].setdefault("partition", 0)
         for claim in spec.get("volumeClaimTemplates") or ():
-            _default_claim_template(claim)
+            _set_claim_template_defaults(claim)
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
@@ -230,10 +230,10 @@ class StatefulSetStrategy(WorkloadStrategy):
         errors = validation.validate_stateful_set(obj["spec"], is_create=False)
         return errors + validation.validate_stateful_set_update(obj["spec"], old["spec"])
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
             return []
-        warnings = super().warnings(obj, old, context)
+        warnings = super().get_warnings(obj, old, context)
         for index, claim in enumerate(obj["spec"].get("volumeClaimTemplates") or ()):
             path = f"spec.volumeClaimTemplates[{index}]"
             warnings += get_claim_warnings(claim.get("spec") or {}, path if old is None else f"{path}.Spec")
@@ -254,7 +254,7 @@ def _drop_max_unavailable(obj: JsonObject) -> None:
         rolling.pop("maxUnavailable", None)
 
 
-def _default_claim_template(claim: JsonObject) -> None:
+def _set_claim_template_defaults(claim: JsonObject) -> None:
     claim.update(apiVersion="v1", kind="PersistentVolumeClaim")
     claim.setdefault("metadata", {})
     claim.setdefault("spec", {}).setdefault("volumeMode", "Filesystem")
@@ -264,22 +264,22 @@ def _default_claim_template(claim: JsonObject) -> None:
 class PodTemplateStrategy(Strategy):
     """Defaults, validation and warnings for PodTemplate."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
-    def default(self, obj: JsonObject) -> None:
-        default_pod_template(obj.setdefault("template", {}))
+    def set_defaults(self, obj: JsonObject) -> None:
+        set_pod_template_defaults(obj.setdefault("template", {}))
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_pod_template(obj["template"], "template")
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return get_template_warnings(obj["template"], old and old.get("template"), "template")
 
 
 class ControllerRevisionStrategy(Strategy):
     """Strategy for ControllerRevision, whose `data` is immutable."""
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         obj.setdefault("revision", 0)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:

@@ -297,7 +297,7 @@ class StatusCounters:
     ready_field: str = ""
 
 
-DEPLOYMENT = StatusCounters(
+DEPLOYMENT_COUNTERS = StatusCounters(
     (
         "observedGeneration",
         "replicas",
@@ -311,7 +311,7 @@ DEPLOYMENT = StatusCounters(
     ("updatedReplicas", "readyReplicas", "availableReplicas"),
     "readyReplicas",
 )
-REPLICA_SET = StatusCounters(
+REPLICA_SET_COUNTERS = StatusCounters(
     (
         "replicas",
         "fullyLabeledReplicas",
@@ -323,12 +323,12 @@ REPLICA_SET = StatusCounters(
     ("fullyLabeledReplicas", "readyReplicas", "availableReplicas"),
     "readyReplicas",
 )
-REPLICATION_CONTROLLER = StatusCounters(
+REPLICATION_CONTROLLER_COUNTERS = StatusCounters(
     ("replicas", "fullyLabeledReplicas", "readyReplicas", "availableReplicas", "observedGeneration"),
     ("fullyLabeledReplicas", "readyReplicas", "availableReplicas"),
     "readyReplicas",
 )
-STATEFUL_SET = StatusCounters(
+STATEFUL_SET_COUNTERS = StatusCounters(
     (
         "replicas",
         "readyReplicas",
@@ -341,7 +341,7 @@ STATEFUL_SET = StatusCounters(
     ("readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas"),
     "status.readyReplicas",
 )
-DAEMON_SET = StatusCounters(
+DAEMON_SET_COUNTERS = StatusCounters(
     (
         "currentNumberScheduled",
         "numberMisscheduled",

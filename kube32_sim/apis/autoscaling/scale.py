@@ -6,15 +6,15 @@ from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     OPTIMISTIC_LOCK_MSG,
     bad_request,
+    build_scale_missing_error,
     conflict,
     invalid,
     invalid_value,
     path_not_found,
-    scale_missing,
 )
 from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.selectors import label_selector, selector_from_set
+from kube32_sim.apimachinery.selectors import compile_label_selector, compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_finalizer_names, validate_object_metadata
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
@@ -78,7 +78,7 @@ def _build_custom_scale(resource_type: ResourceType, obj: JsonObject, default_re
     if selector:
         status["selector"] = selector
     if replicas is None and default_replicas is None:
-        raise scale_missing(
+        raise build_scale_missing_error(
             resource_type.group, resource_type.plural, obj["metadata"].get("name", ""), ".".join(("", *paths.replicas))
         )
     return _build_scale(obj["metadata"], (default_replicas or 0) if replicas is None else replicas, status)
@@ -87,8 +87,8 @@ def _build_custom_scale(resource_type: ResourceType, obj: JsonObject, default_re
 def _format_selector(resource_type: ResourceType, spec: JsonObject) -> str:
     selector = spec.get("selector")
     if resource_type.kind == "ReplicationController":
-        return selector_from_set(selector).text
-    return label_selector(selector).text
+        return compile_map_selector(selector).text
+    return compile_label_selector(selector).text
 
 
 def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject) -> JsonObject:

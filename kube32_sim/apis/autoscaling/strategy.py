@@ -15,15 +15,15 @@ _DEFAULT_CPU_UTILIZATION = 80
 class HorizontalPodAutoscalerStrategy(SpecStrategy):
     """Strategy for autoscaling/v2 autoscalers. The default metric is 80% average CPU utilization."""
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("minReplicas", 1)
         if not spec.get("metrics") and "targetCPUUtilizationPercentage" not in spec:
             target = {"type": "Utilization", "averageUtilization": _DEFAULT_CPU_UTILIZATION}
             spec["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
         behavior = spec.get("behavior")
         if behavior is not None:
-            _default_scaling_rules(behavior.setdefault("scaleUp", {}), _DEFAULT_SCALE_UP)
-            _default_scaling_rules(behavior.setdefault("scaleDown", {}), _DEFAULT_SCALE_DOWN)
+            _set_scaling_rule_defaults(behavior.setdefault("scaleUp", {}), _DEFAULT_SCALE_UP)
+            _set_scaling_rule_defaults(behavior.setdefault("scaleDown", {}), _DEFAULT_SCALE_DOWN)
 
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = {"currentMetrics": None, "desiredReplicas": 0}
@@ -47,7 +47,7 @@ _DEFAULT_SCALE_UP: JsonObject = {
 _DEFAULT_SCALE_DOWN: JsonObject = {"selectPolicy": "Max", "policies": (("Percent", 100),)}
 
 
-def _default_scaling_rules(rules: JsonObject, defaults: JsonObject) -> None:
+def _set_scaling_rule_defaults(rules: JsonObject, defaults: JsonObject) -> None:
     rules.setdefault("selectPolicy", defaults["selectPolicy"])
     if "stabilizationWindowSeconds" in defaults:
         rules.setdefault("stabilizationWindowSeconds", defaults["stabilizationWindowSeconds"])

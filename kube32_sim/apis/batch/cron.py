@@ -94,7 +94,7 @@ def _find_schedule_error(schedule: str) -> str:
         return f"expected exactly 5 fields, found {len(fields)}: [{' '.join(fields)}]"
     for text, (low, high, names) in zip(fields, _FIELD_RANGES, strict=True):
         for part in text.split(","):
-            if part and (reason := _list_item_error(part, low, high, names)):
+            if part and (reason := _find_list_item_error(part, low, high, names)):
                 return reason
     return ""
 
@@ -132,7 +132,7 @@ def _find_duration_error(text: str) -> str:
     return ""
 
 
-def _list_item_error(part: str, low: int, high: int, names: dict[str, int]) -> str:
+def _find_list_item_error(part: str, low: int, high: int, names: dict[str, int]) -> str:
     """Return the error message for one comma-separated item of a cron field, or "" if the item is valid.
 
     An item is `N`, `N-M`, `*` or `?`, optionally followed by `/STEP`.

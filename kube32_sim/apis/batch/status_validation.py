@@ -24,14 +24,14 @@ class _StatusUpdate(NamedTuple):
     before: JsonObject
     after: JsonObject
 
-    def changed(self, *fields: str) -> bool:
+    def has_field_changed(self, *fields: str) -> bool:
         return any(self.before.get(field) != self.after.get(field) for field in fields)
 
-    def condition_changed(self, *conditions: str) -> bool:
+    def has_condition_changed(self, *conditions: str) -> bool:
         return any(_is_condition_true(self.before, kind) != _is_condition_true(self.after, kind) for kind in conditions)
 
     @property
-    def finished_changed(self) -> bool:
+    def has_finished_state_changed(self) -> bool:
         return _is_finished(self.before) != _is_finished(self.after)
 
 
@@ -86,9 +86,9 @@ def _validate_terminal_conditions(update: _StatusUpdate) -> Iterator[FieldError]
     """Reject an update that makes the Complete condition true at the same time as Failed or FailureTarget."""
     if not _is_condition_true(update.after, "Complete"):
         return
-    if update.condition_changed("Complete", "Failed") and _is_condition_true(update.after, "Failed"):
+    if update.has_condition_changed("Complete", "Failed") and _is_condition_true(update.after, "Failed"):
         yield _build_conditions_error("cannot set Complete=True and Failed=true conditions")
-    if update.condition_changed("Complete", "FailureTarget") and _is_condition_true(update.after, "FailureTarget"):
+    if update.has_condition_changed("Complete", "FailureTarget") and _is_condition_true(update.after, "FailureTarget"):
         yield _build_conditions_error("cannot set Complete=True and FailureTarget=true conditions")
 
 
@@ -99,12 +99,12 @@ def _validate_completion_time(update: _StatusUpdate) -> Iterator[FieldError]:
     """
     complete, path = _is_condition_true(update.after, "Complete"), "status.completionTime"
     started, completed = update.after.get("startTime"), update.after.get("completionTime")
-    if update.condition_changed("Complete") or update.changed("completionTime"):
+    if update.has_condition_changed("Complete") or update.has_field_changed("completionTime"):
         if completed and not complete:
             yield invalid_value(path, completed, "cannot set completionTime when there is no Complete=True condition")
         if complete and not completed:
             yield required(path, "completionTime is required for Complete jobs")
-    if started and completed and completed < started and update.changed("startTime", "completionTime"):
+    if started and completed and completed < started and update.has_field_changed("startTime", "completionTime"):
         yield invalid_value(path, completed, "must be equal to or after `startTime`")
 
 
@@ -116,24 +116,24 @@ def _validate_finished_job(update: _StatusUpdate) -> Iterator[FieldError]:
     only if the update changes a related field or condition.
     """
     status = update.after
-    transitioned = update.condition_changed("Failed") or update.changed("failedIndexes")
+    transitioned = update.has_condition_changed("Failed") or update.has_field_changed("failedIndexes")
     if transitioned and _is_condition_true(status, "Failed") and not _is_condition_true(status, "FailureTarget"):
         yield _build_conditions_error("cannot set Failed=True condition without the FailureTarget=true condition")
-    transitioned = update.condition_changed("Complete", "SuccessCriteriaMet")
+    transitioned = update.has_condition_changed("Complete", "SuccessCriteriaMet")
     if transitioned and _is_condition_true(status, "Complete") and not _is_condition_true(status, "SuccessCriteriaMet"):
         yield _build_conditions_error(
             "cannot set Complete=True condition without the SuccessCriteriaMet=true condition"
         )
     if not _is_finished(status):
         return
-    transitioned = update.finished_changed
+    transitioned = update.has_finished_state_changed
     active, uncounted = status.get("active", 0), status.get("uncountedTerminatedPods")
     nothing_to_do = update.spec.get("suspend") and update.spec.get("completions") == 0
-    if active > 0 and (transitioned or update.changed("active")):
+    if active > 0 and (transitioned or update.has_field_changed("active")):
         yield invalid_value("status.active", active, "active>0 is invalid for finished job")
-    if not status.get("startTime") and not nothing_to_do and (transitioned or update.changed("startTime")):
+    if not status.get("startTime") and not nothing_to_do and (transitioned or update.has_field_changed("startTime")):
         yield required("status.startTime", "startTime is required for finished job")
-    if uncounted and any(uncounted.values()) and (transitioned or update.changed("uncountedTerminatedPods")):
+    if uncounted and any(uncounted.values()) and (transitioned or update.has_field_changed("uncountedTerminatedPods")):
         formatted = {"Succeeded": uncounted.get("succeeded"), "Failed": uncounted.get("failed")}
         reason = "must be empty for finished job"
         yield invalid_value("status.uncountedTerminatedPods", formatted, reason)
@@ -146,17 +146,22 @@ def _validate_indexes(update: _StatusUpdate) -> Iterator[FieldError]:
     """
     spec, completed, failed = update.spec, update.after.get("completedIndexes", ""), update.after.get("failedIndexes")
     completions, limit = spec.get("completions"), spec.get("backoffLimitPerIndex")
-    if completions is not None and update.changed("completedIndexes"):
+    if completions is not None and update.has_field_changed("completedIndexes"):
         yield from _validate_index_format("completedIndexes", completed, completions)
-    if completions is not None and limit is not None and failed is not None and update.changed("failedIndexes"):
+    if (
+        completions is not None
+        and limit is not None
+        and failed is not None
+        and update.has_field_changed("failedIndexes")
+    ):
         yield from _validate_index_format("failedIndexes", failed, completions)
-    if completed and spec.get("completionMode") != "Indexed" and update.changed("completedIndexes"):
+    if completed and spec.get("completionMode") != "Indexed" and update.has_field_changed("completedIndexes"):
         reason = "cannot set non-empty completedIndexes when non-indexed completion mode"
         yield invalid_value("status.completedIndexes", completed, reason)
-    if limit is None and failed is not None and update.changed("failedIndexes"):
+    if limit is None and failed is not None and update.has_field_changed("failedIndexes"):
         reason = "cannot set non-null failedIndexes when backoffLimitPerIndex is null"
         yield invalid_value("status.failedIndexes", failed, reason)
-    if completions is not None and failed is not None and update.changed("failedIndexes", "completedIndexes"):
+    if completions is not None and failed is not None and update.has_field_changed("failedIndexes", "completedIndexes"):
         common = _find_first_overlap(parse_intervals(completed, completions), parse_intervals(failed, completions))
         if common is not None:
             reason = f"failedIndexes and completedIndexes overlap at index: {common}"
@@ -184,9 +189,13 @@ def _find_first_overlap(left: Sequence[tuple[int, int]], right: Sequence[tuple[i
 
 def _validate_pod_counts(update: _StatusUpdate) -> Iterator[FieldError]:
     terminating, ready = update.after.get("terminating", 0), update.after.get("ready")
-    if terminating > 0 and _is_finished(update.after) and (update.finished_changed or update.changed("terminating")):
+    if (
+        terminating > 0
+        and _is_finished(update.after)
+        and (update.has_finished_state_changed or update.has_field_changed("terminating"))
+    ):
         yield invalid_value("status.terminating", terminating, "terminating>0 is invalid for finished job")
-    if ready is not None and ready > update.after.get("active", 0) and update.changed("ready", "active"):
+    if ready is not None and ready > update.after.get("active", 0) and update.has_field_changed("ready", "active"):
         yield invalid_value("status.ready", ready, "cannot set more ready pods than active")
 
 
@@ -215,10 +224,14 @@ def _validate_transitions(update: _StatusUpdate) -> Iterator[FieldError]:
         if _is_condition_true(before, kind) and not _is_condition_true(after, kind):
             yield _build_conditions_error(f"cannot disable the terminal {kind}=True condition")
     yield from _validate_no_counter_decrease(update)
-    if before.get("completionTime") and after.get("completionTime") and update.changed("completionTime"):
+    if before.get("completionTime") and after.get("completionTime") and update.has_field_changed("completionTime"):
         yield invalid_value("status.completionTime", after["completionTime"], "field is immutable")
     resumed = _is_condition_true(before, "Suspended") and not _is_condition_true(after, "Suspended")
-    if before.get("startTime") and update.changed("startTime") and not (update.spec.get("suspend") or resumed):
+    if (
+        before.get("startTime")
+        and update.has_field_changed("startTime")
+        and not (update.spec.get("suspend") or resumed)
+    ):
         yield invalid_value(
             "status.startTime", after.get("startTime"), "field is immutable for unsuspended job once set"
         )

@@ -10,7 +10,7 @@ from kube32_sim.apis.apps.strategy import WorkloadStrategy, get_name_warnings, i
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.batch import validation as batch
 from kube32_sim.apis.batch.status_validation import validate_job_status
-from kube32_sim.apis.core.pod.defaults import default_pod_template
+from kube32_sim.apis.core.pod.defaults import set_pod_template_defaults
 from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings
 
 
@@ -24,17 +24,17 @@ class JobStrategy(WorkloadStrategy):
         "set propagationPolicy=Orphan to suppress this warning"
     )
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         if spec.get("completions") is None and spec.get("parallelism") is None:
             spec["completions"] = spec["parallelism"] = 1
         spec.setdefault("parallelism", 1)
         unlimited = spec.get("backoffLimitPerIndex") is not None
         spec.setdefault("backoffLimit", 2147483647 if unlimited else 6)
-        _default_labels(obj)
+        _set_default_labels(obj)
         spec.setdefault("completionMode", "NonIndexed")
         spec.setdefault("suspend", False)
         spec.setdefault("manualSelector", False)
-        _default_failure_policy(spec)
+        _set_failure_policy_defaults(spec)
         unconditional = spec.get("podFailurePolicy") is None
         spec.setdefault("podReplacementPolicy", "TerminatingOrFailed" if unconditional else "Failed")
 
@@ -48,7 +48,7 @@ class JobStrategy(WorkloadStrategy):
                 obj["metadata"]["labels"] = template["labels"]
 
     def canonicalize(self, obj: JsonObject) -> None:
-        _default_labels(obj)
+        _set_default_labels(obj)
         if labels := obj["metadata"].get("labels"):
             obj["metadata"]["labels"] = dict(labels)  # Stop sharing the map with the template.
 
@@ -61,7 +61,7 @@ class JobStrategy(WorkloadStrategy):
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_job_status(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if is_same_generation(obj, old):
             return []
         return get_name_warnings(obj, old) + _get_job_warnings(obj["spec"], "spec")
@@ -71,14 +71,14 @@ def _get_job_warnings(spec: JsonObject, path: str) -> list[str]:
     return batch.get_job_warnings(spec, path) + get_pod_template_warnings(spec["template"], f"{path}.template")
 
 
-def _default_failure_policy(spec: JsonObject) -> None:
+def _set_failure_policy_defaults(spec: JsonObject) -> None:
     for rule in (spec.get("podFailurePolicy") or {}).get("rules") or ():
         for condition in rule.get("onPodConditions") or ():
             if not condition.get("status"):
                 condition["status"] = "True"
 
 
-def _default_labels(obj: JsonObject) -> None:
+def _set_default_labels(obj: JsonObject) -> None:
     """Give a Job without labels the labels of its pod template.
 
     The map is shared rather than copied, which tells `prepare_create` to add the generated labels to the Job too.
@@ -110,7 +110,7 @@ def _generate_selector(job: JsonObject) -> None:
 class CronJobStrategy(SpecStrategy):
     """Strategy for CronJobs."""
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("concurrencyPolicy", "Allow")
         spec.setdefault("suspend", False)
         spec.setdefault("successfulJobsHistoryLimit", 3)
@@ -118,8 +118,8 @@ class CronJobStrategy(SpecStrategy):
         template = spec.setdefault("jobTemplate", {})
         template.setdefault("metadata", {})
         job = template.setdefault("spec", {})
-        default_pod_template(job.setdefault("template", {}))
-        _default_failure_policy(job)
+        set_pod_template_defaults(job.setdefault("template", {}))
+        _set_failure_policy_defaults(job)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return batch.validate_cron_job(obj, None)
@@ -127,7 +127,7 @@ class CronJobStrategy(SpecStrategy):
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return batch.validate_cron_job(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
             return []
         warnings = get_name_warnings(obj, old)

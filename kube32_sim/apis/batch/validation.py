@@ -8,7 +8,7 @@ from typing import Any
 from kube32_sim.apimachinery.errors import (
     FieldError,
     duplicate,
-    go_value,
+    format_go_value,
     invalid_value,
     not_supported,
     required,
@@ -52,7 +52,7 @@ def _validate_enum(parent: JsonObject, path: str, field: str, supported: Sequenc
     """Validate an enum like `validate_one_of`, but also list the valid values if the field is missing."""
     if parent.get(field):
         return validate_one_of(parent, path, field, supported)
-    return [required(f"{path}.{field}", f"valid values: [{' '.join(go_value(value) for value in supported)}]")]
+    return [required(f"{path}.{field}", f"valid values: [{' '.join(format_go_value(value) for value in supported)}]")]
 
 
 def _validate_failure_rule(rule: JsonObject, spec: JsonObject, containers: set[Any], path: str) -> list[FieldError]:
@@ -193,15 +193,15 @@ def _parse_interval(part: str, completions: int) -> tuple[int, int] | str:
     ends = part.split("-")
     if len(ends) > 2:
         return (
-            f"the fragment {go_value(part)} violates the requirement that an index interval can have at most two "
-            "parts separated by '-'"
+            f"the fragment {format_go_value(part)} violates the requirement that an index interval can have at "
+            "most two parts separated by '-'"
         )
     numbers = []
     for end in ends:
         if not (end.isascii() and end.isdecimal()):
-            return f"cannot convert string to integer for index: {go_value(end)}"
+            return f"cannot convert string to integer for index: {format_go_value(end)}"
         if len(end) > 10 or int(end) >= completions:
-            return f"too large index: {go_value(end)}"
+            return f"too large index: {format_go_value(end)}"
         numbers.append(int(end))
     if len(numbers) > 1 and numbers[0] >= numbers[1]:
         return f"non-increasing order, previous: {numbers[0]}, current: {numbers[1]}"

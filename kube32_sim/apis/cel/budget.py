@@ -18,7 +18,7 @@ OPERATION_WORK_LIMIT = 4_000_000
 TOTAL_WORK_LIMIT = 32_000_000
 CHARACTERS_PER_UNIT = 8
 UNITS_PER_VISIT = 4
-OUT_OF_BUDGET = "validation failed due to running out of cost budget, no further validation rules will be run"
+OUT_OF_BUDGET_MSG = "validation failed due to running out of cost budget, no further validation rules will be run"
 
 
 class LimitExceededError(Exception):
@@ -26,18 +26,18 @@ class LimitExceededError(Exception):
 
 
 @dataclass(slots=True)
-class Budget:
-    """The remaining cost and work of a group of expressions. The caller checks `exhausted` after each expression."""
+class EvaluationBudget:
+    """The remaining cost and work of a group of expressions. The caller checks `is_exhausted` after each one."""
 
     cost: int = TOTAL_COST_LIMIT
     work: int = TOTAL_WORK_LIMIT
 
     @property
-    def exhausted(self) -> bool:
+    def is_exhausted(self) -> bool:
         return self.cost < 0
 
 
-CURRENT_BUDGET: ContextVar[Budget] = ContextVar("cel_budget")
+CURRENT_BUDGET: ContextVar[EvaluationBudget] = ContextVar("cel_budget")
 
 
 def charge_work(elements: int = 0, characters: int = 0, *, visits: int = 0) -> None:

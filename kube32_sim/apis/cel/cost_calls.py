@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, ZERO, Range, fixed_range
-from kube32_sim.apis.cel.tree import DYN, Constant, Expr, Type
+from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, ZERO, Range, build_fixed_range
+from kube32_sim.apis.cel.tree import DYN, CheckedType, Constant, Expr
 
 TRAVERSAL_FACTOR = 0.1  # cost per character of a scanned string
 REGEX_FACTOR = 0.25  # cost per character of a regular expression
@@ -38,9 +38,9 @@ class Operand:
     """The receiver or an argument of a call. Unknown sizes are None, and `element_*` describe list items."""
 
     expr: Expr
-    type: Type
+    type: CheckedType
     size: Range | None
-    element_type: Type | None = None
+    element_type: CheckedType | None = None
     element_size: Range | None = None
 
     @property
@@ -79,55 +79,55 @@ def _restrict_to_methods(estimator: Callable[[Operand, list[Operand]], CallCost]
 
 def _build_set_cost_function(factor: float) -> CostFunction:
     def cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-        return CallCost(args[0].size_or_unknown.times(args[1].size_or_unknown).scaled(factor).plus(ONE))
+        return CallCost(args[0].size_or_unknown.multiply(args[1].size_or_unknown).scale(factor).add(ONE))
 
     return cost
 
 
 def _estimate_authz_check_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    return CallCost(fixed_range(AUTHZ_CHECK_COST))
+    return CallCost(build_fixed_range(AUTHZ_CHECK_COST))
 
 
 def _estimate_selector_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     size = args[0].size_or_unknown
-    requirements = size.scaled(0.5).scaled(_LIST_CREATE + _STRUCT_CREATE)
-    return CallCost(fixed_range(_LIST_CREATE).plus(size.scaled(TRAVERSAL_FACTOR)).plus(requirements))
+    requirements = size.scale(0.5).scale(_LIST_CREATE + _STRUCT_CREATE)
+    return CallCost(build_fixed_range(_LIST_CREATE).add(size.scale(TRAVERSAL_FACTOR)).add(requirements))
 
 
 def _estimate_scan_cost(target: Operand, args: list[Operand]) -> CallCost:
     """Estimate the cost of scanning a list or string, as `isSorted`, `sum` and `indexOf` do."""
     if target.element_type is None:
-        return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR))
+        return CallCost(target.size_or_unknown.scale(TRAVERSAL_FACTOR))
     element_cost = ONE
     if target.element_type.kind in ("string", "bytes"):
-        element_cost = element_cost.plus((target.element_size or UNKNOWN).scaled(TRAVERSAL_FACTOR))
-    return CallCost(target.size_or_unknown.times(element_cost))
+        element_cost = element_cost.add((target.element_size or UNKNOWN).scale(TRAVERSAL_FACTOR))
+    return CallCost(target.size_or_unknown.multiply(element_cost))
 
 
 def _estimate_parsing_cost_with_size(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR), args[0].size_or_unknown)
+    return CallCost(args[0].size_or_unknown.scale(TRAVERSAL_FACTOR), args[0].size_or_unknown)
 
 
 def _estimate_parsing_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
     """Estimate the cost of parsing a string argument. Return None for a call without arguments."""
-    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR)) if args else None
+    return CallCost(args[0].size_or_unknown.scale(TRAVERSAL_FACTOR)) if args else None
 
 
 def _estimate_canonical_ip_check_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     """Estimate the cost of `ip.isCanonical`, which parses an address and compares it with its canonical form."""
-    return CallCost(args[0].size_or_unknown.scaled(2 * TRAVERSAL_FACTOR))
+    return CallCost(args[0].size_or_unknown.scale(2 * TRAVERSAL_FACTOR))
 
 
 def _estimate_traversal_cost(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR), target.size_or_unknown)
+    return CallCost(target.size_or_unknown.scale(TRAVERSAL_FACTOR), target.size_or_unknown)
 
 
 def _estimate_replace_cost(target: Operand, args: list[Operand]) -> CallCost:
     size, old, new = target.size_or_unknown, args[0].size_or_unknown, args[1].size_or_unknown
     max_replaced, max_retained = _count_replacements(size.max, old.min, replace_all=new.max > old.min)
     min_replaced, min_retained = _count_replacements(size.min, old.max, replace_all=old.max > new.min)
-    result_size = Range(min_replaced, max_replaced).times(new).plus(Range(min_retained, max_retained))
-    return CallCost(size.scaled(2 * TRAVERSAL_FACTOR), result_size)
+    result_size = Range(min_replaced, max_replaced).multiply(new).add(Range(min_retained, max_retained))
+    return CallCost(size.scale(2 * TRAVERSAL_FACTOR), result_size)
 
 
 def _count_replacements(size: int, old: int, *, replace_all: bool) -> tuple[int, int]:
@@ -137,10 +137,10 @@ def _count_replacements(size: int, old: int, *, replace_all: bool) -> tuple[int,
     """
     if old == 0:  # An empty string matches between all characters.
         return min(size + 1, MAX_UINT64), size
-    return (_ceil_div(size, old), 0) if replace_all else (0, size)
+    return (_divide_rounding_up(size, old), 0) if replace_all else (0, size)
 
 
-def _ceil_div(dividend: int, divisor: int) -> int:
+def _divide_rounding_up(dividend: int, divisor: int) -> int:
     return min(-(-dividend // divisor), MAX_UINT64)
 
 
@@ -150,42 +150,42 @@ def _estimate_split_cost(target: Operand, args: list[Operand]) -> CallCost:
         limit = args[1].expr
         if isinstance(limit, Constant) and isinstance(limit.value, int):
             maximum = limit.value & MAX_UINT64
-    return CallCost(target.size_or_unknown.scaled(2 * TRAVERSAL_FACTOR), Range(0, maximum))
+    return CallCost(target.size_or_unknown.scale(2 * TRAVERSAL_FACTOR), Range(0, maximum))
 
 
 def _estimate_join_cost(target: Operand, args: list[Operand]) -> CallCost:
     items, size = target.size_or_unknown, ZERO
     if target.element_type is not None:
-        size = items.times(target.element_size or UNKNOWN)
+        size = items.multiply(target.element_size or UNKNOWN)
     if args:
         separators = Range(max(items.min - 1, 0), max(items.max - 1, 0))
-        size = size.plus(args[0].size_or_unknown.times(separators))
-    return CallCost(size.scaled(TRAVERSAL_FACTOR), size)
+        size = size.add(args[0].size_or_unknown.multiply(separators))
+    return CallCost(size.scale(TRAVERSAL_FACTOR), size)
 
 
 def _estimate_regex_cost(text: Operand, pattern: Range) -> Range:
     """Estimate the cost of a regex match. The text size is increased by 1 so that an empty string is not free."""
-    return text.size_or_unknown.plus(ONE).scaled(TRAVERSAL_FACTOR).times(pattern.scaled(REGEX_FACTOR))
+    return text.size_or_unknown.add(ONE).scale(TRAVERSAL_FACTOR).multiply(pattern.scale(REGEX_FACTOR))
 
 
 def _estimate_regex_find_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(_estimate_regex_cost(target, args[0].size_or_unknown), Range(0, target.size_or_unknown.max))
 
 
-def _format_validation_cost(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR).scaled(_MAX_NAME_FORMAT_REGEX * REGEX_FACTOR))
+def _estimate_format_validation_cost(target: Operand, args: list[Operand]) -> CallCost:
+    return CallCost(args[0].size_or_unknown.scale(TRAVERSAL_FACTOR).scale(_MAX_NAME_FORMAT_REGEX * REGEX_FACTOR))
 
 
 def _estimate_contains_address_cost(target: Operand, args: list[Operand]) -> CallCost:
-    cost = _IP_SIZE.plus(_IP_SIZE).scaled(TRAVERSAL_FACTOR)
+    cost = _IP_SIZE.add(_IP_SIZE).scale(TRAVERSAL_FACTOR)
     if args[0].type.kind == "string":
-        cost = cost.plus(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR))
+        cost = cost.add(args[0].size_or_unknown.scale(TRAVERSAL_FACTOR))
     return CallCost(cost)
 
 
 def _estimate_contains_cidr_cost(target: Operand, args: list[Operand]) -> CallCost:
     compared = _estimate_contains_address_cost(target, args)
-    return CallCost(compared.cost.plus(_IP_SIZE.scaled(TRAVERSAL_FACTOR)).plus(ONE))
+    return CallCost(compared.cost.add(_IP_SIZE.scale(TRAVERSAL_FACTOR)).add(ONE))
 
 
 def _estimate_equal_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
@@ -197,9 +197,9 @@ def _estimate_equal_cost(overload: str, target: Operand | None, args: list[Opera
     if name in _CONSTANT_EQUALITY_TYPES:
         return CallCost(ONE)
     if name == "kubernetes.NamedFormat":
-        return CallCost(Range(1, _MAX_FORMAT_NAME).scaled(TRAVERSAL_FACTOR))
+        return CallCost(Range(1, _MAX_FORMAT_NAME).scale(TRAVERSAL_FACTOR))
     if name == "kubernetes.URL":
-        return CallCost(Range(1, right.size.max if right.size else 1).scaled(TRAVERSAL_FACTOR))
+        return CallCost(Range(1, right.size.max if right.size else 1).scale(TRAVERSAL_FACTOR))
     return None
 
 
@@ -211,7 +211,7 @@ def _estimate_ordering_cost(overload: str, target: Operand | None, args: list[Op
 def _estimate_comparison_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     """Estimate the cost of a comparison, which stops at the end of the shorter operand."""
     maximum = min(args[0].size_or_unknown.max, args[1].size_or_unknown.max)
-    return CallCost(Range(min(maximum, 1), maximum).scaled(TRAVERSAL_FACTOR))
+    return CallCost(Range(min(maximum, 1), maximum).scale(TRAVERSAL_FACTOR))
 
 
 _COST_BY_FUNCTION: dict[str, CostFunction] = {
@@ -236,7 +236,7 @@ _COST_BY_FUNCTION: dict[str, CostFunction] = {
     "join": _restrict_to_methods(_estimate_join_cost),
     "find": _restrict_to_methods(_estimate_regex_find_cost),
     "findAll": _restrict_to_methods(_estimate_regex_find_cost),
-    "validate": _restrict_to_methods(_format_validation_cost),
+    "validate": _restrict_to_methods(_estimate_format_validation_cost),
     "containsIP": _restrict_to_methods(_estimate_contains_address_cost),
     "containsCIDR": _restrict_to_methods(_estimate_contains_cidr_cost),
     "_==_": _estimate_equal_cost,
@@ -245,26 +245,26 @@ _COST_BY_FUNCTION: dict[str, CostFunction] = {
 
 
 def _estimate_string_format_cost(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR))
+    return CallCost(target.size_or_unknown.scale(TRAVERSAL_FACTOR))
 
 
 def _estimate_to_bytes_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     size = args[0].size_or_unknown
-    return CallCost(size.scaled(TRAVERSAL_FACTOR), Range(size.min, size.max * 4 & MAX_UINT64))
+    return CallCost(size.scale(TRAVERSAL_FACTOR), Range(size.min, size.max * 4 & MAX_UINT64))
 
 
 def _estimate_to_string_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     size = args[0].size_or_unknown
-    return CallCost(size.scaled(TRAVERSAL_FACTOR), Range(size.min // 4, size.max))
+    return CallCost(size.scale(TRAVERSAL_FACTOR), Range(size.min // 4, size.max))
 
 
 def _estimate_quote_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     size = args[0].size_or_unknown
-    return CallCost(size.scaled(TRAVERSAL_FACTOR), Range(size.min + 2 & MAX_UINT64, size.max * 2 + 2 & MAX_UINT64))
+    return CallCost(size.scale(TRAVERSAL_FACTOR), Range(size.min + 2 & MAX_UINT64, size.max * 2 + 2 & MAX_UINT64))
 
 
 def _estimate_affix_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR))
+    return CallCost(args[0].size_or_unknown.scale(TRAVERSAL_FACTOR))
 
 
 def _estimate_in_list_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
@@ -277,13 +277,13 @@ def _estimate_matches_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 def _estimate_contains_cost(target: Operand, args: list[Operand]) -> CallCost:
     return CallCost(
-        target.size_or_unknown.scaled(TRAVERSAL_FACTOR).times(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR))
+        target.size_or_unknown.scale(TRAVERSAL_FACTOR).multiply(args[0].size_or_unknown.scale(TRAVERSAL_FACTOR))
     )
 
 
 def _estimate_concat_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    size = args[0].size_or_unknown.plus(args[1].size_or_unknown)
-    return CallCost(ONE if overload == "add_list" else size.scaled(TRAVERSAL_FACTOR), size)
+    size = args[0].size_or_unknown.add(args[1].size_or_unknown)
+    return CallCost(ONE if overload == "add_list" else size.scale(TRAVERSAL_FACTOR), size)
 
 
 _COST_BY_OVERLOAD: dict[str, CostFunction] = {

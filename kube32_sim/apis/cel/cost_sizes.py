@@ -13,7 +13,7 @@ from math import ceil
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
-from kube32_sim.apis.cel.tree import Type
+from kube32_sim.apis.cel.tree import CheckedType
 
 MAX_UINT64 = (1 << 64) - 1
 
@@ -27,20 +27,20 @@ class Range(NamedTuple):
     min: int
     max: int
 
-    def plus(self, other: Range) -> Range:
+    def add(self, other: Range) -> Range:
         return Range(min(self.min + other.min, MAX_UINT64), min(self.max + other.max, MAX_UINT64))
 
-    def times(self, other: Range) -> Range:
-        return Range(saturating_multiply(self.min, other.min), saturating_multiply(self.max, other.max))
+    def multiply(self, other: Range) -> Range:
+        return Range(multiply_saturating(self.min, other.min), multiply_saturating(self.max, other.max))
 
-    def scaled(self, factor: float) -> Range:
+    def scale(self, factor: float) -> Range:
         return Range(_scale(self.min, factor), _scale(self.max, factor))
 
     def union(self, other: Range) -> Range:
         return Range(min(self.min, other.min), max(self.max, other.max))
 
 
-def saturating_multiply(left: int, right: int) -> int:
+def multiply_saturating(left: int, right: int) -> int:
     return min(left * right, MAX_UINT64)
 
 
@@ -48,7 +48,7 @@ def _scale(number: int, factor: float) -> int:
     return min(ceil(float(number) * factor), MAX_UINT64)
 
 
-def fixed_range(number: int) -> Range:
+def build_fixed_range(number: int) -> Range:
     return Range(number, number)
 
 
@@ -103,11 +103,11 @@ class SizedType:
         return current
 
     @property
-    def type(self) -> Type:
+    def type(self) -> CheckedType:
         """The corresponding checker type. Object types are unnamed."""
         if self.kind == "object":
-            return Type("message")
-        return Type(self.kind, tuple(part.type for part in (self.key, self.element) if part))
+            return CheckedType("message")
+        return CheckedType(self.kind, tuple(part.type for part in (self.key, self.element) if part))
 
     @property
     def size(self) -> Range:
@@ -140,7 +140,7 @@ def build_sized_type(schema: JsonObject, *, resource_root: bool = False) -> Size
         return SizedType("dyn", _compute_max_length(schema, 4))
     match schema.get("type"):
         case "array":
-            return _list_type(schema)
+            return _build_list_type(schema)
         case "object":
             values = schema.get("additionalProperties")
             return (
@@ -153,7 +153,7 @@ def build_sized_type(schema: JsonObject, *, resource_root: bool = False) -> Size
     return _SCALAR_TYPES.get(schema.get("type", ""))
 
 
-def _list_type(schema: JsonObject) -> SizedType | None:
+def _build_list_type(schema: JsonObject) -> SizedType | None:
     items = schema.get("items")
     element = _build_nested_type(items) if isinstance(items, Mapping) else None
     if element is None:
@@ -267,11 +267,11 @@ class Cardinality(NamedTuple):
 
     maximum: int | None = 1
 
-    def child(self, schema: Mapping[str, Any]) -> Cardinality:
+    def compute_child_cardinality(self, schema: Mapping[str, Any]) -> Cardinality:
         """Return the cardinality of the properties, items or additional properties of `schema`."""
         max_elements = _get_max_elements(schema)
         return Cardinality(
-            None if self.maximum is None or max_elements is None else saturating_multiply(self.maximum, max_elements)
+            None if self.maximum is None or max_elements is None else multiply_saturating(self.maximum, max_elements)
         )
 
 
@@ -309,7 +309,7 @@ class CostBudget:
         Return a list of field errors, which is empty unless that product violates the per-expression limit.
         """
         times = self_type.cardinality if cardinality.maximum is None else cardinality.maximum
-        return self._record_cost(field, "estimated rule cost", saturating_multiply(cost, times))
+        return self._record_cost(field, "estimated rule cost", multiply_saturating(cost, times))
 
     def add_message_expression(self, field: str, cost: int) -> list[FieldError]:
         """Add the cost of the messageExpression at `field` to the total, without multiplying it by cardinality.

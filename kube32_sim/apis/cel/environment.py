@@ -18,11 +18,11 @@ from typing import Any
 
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.cel import interpreter, library
-from kube32_sim.apis.cel.budget import Budget
+from kube32_sim.apis.cel.budget import EvaluationBudget
 from kube32_sim.apis.cel.descriptors import collect_object_types
 from kube32_sim.apis.cel.literal_checks import check_literals, needs_literal_check
 from kube32_sim.apis.cel.messages import CompileError, EvaluationError, translate_compile_error
-from kube32_sim.apis.cel.tree import Tree, decode
+from kube32_sim.apis.cel.tree import SyntaxTree, decode
 from kube32_sim.apis.cel.types import CelType, parse_type
 from kube32_sim.apis.cel.values import (
     OptionalValue,
@@ -80,7 +80,7 @@ class Environment:
             check_literals(decode(compiled.serialize()), expression)
         return compiled
 
-    def compile_to_tree(self, expression: str) -> tuple[CelType, Tree]:
+    def compile_to_tree(self, expression: str) -> tuple[CelType, SyntaxTree]:
         """Return the result type and the checked syntax tree of an expression, or raise `CompileError`."""
         compiled = self._compile(expression)
         tree = decode(compiled.serialize())
@@ -105,7 +105,7 @@ class Environment:
     def compile_for_runtime(self, expression: str) -> interpreter.Evaluator:
         """Compile an expression for evaluation. Literals are not checked, so maps may have values of mixed types."""
         tree = decode(self._compile(expression).serialize())
-        return interpreter.Compiler(tree, typed=self.typed).compile(tree.root)
+        return interpreter.ClosureCompiler(tree, typed=self.typed).compile(tree.root)
 
 
 class Program:
@@ -119,15 +119,15 @@ class Program:
         self._environment = environment
         self._root: interpreter.Evaluator | None = None
 
-    def evaluate(self, variables: Mapping[str, Any], budget: Budget | None = None) -> Any:
+    def evaluate(self, variables: Mapping[str, Any], budget: EvaluationBudget | None = None) -> Any:
         """Return the expression's value and deduct its cost from `budget`. Raise `EvaluationError` if it fails."""
         if self._root is None:
             self._root = self._environment.compile_for_runtime(self.source)
-        return interpreter.evaluate(self._root, variables, budget or Budget())
+        return interpreter.evaluate(self._root, variables, budget or EvaluationBudget())
 
 
 def _format_wrong_type_message(returns: Sequence[CelType]) -> str:
-    names = [kind.display_name() for kind in returns]
+    names = [kind.format_name() for kind in returns]
     if len(names) == 1:
         return f"must evaluate to {names[0]}"
     return f"must evaluate to one of [{' '.join(names)}]"

@@ -11,7 +11,13 @@ from functools import lru_cache
 from typing import Any
 
 from kube32_sim.apimachinery.util.offload import report_work
-from kube32_sim.apis.cel.budget import CURRENT_BUDGET, EXPRESSION_COST_LIMIT, Budget, LimitExceededError, charge_work
+from kube32_sim.apis.cel.budget import (
+    CURRENT_BUDGET,
+    EXPRESSION_COST_LIMIT,
+    EvaluationBudget,
+    LimitExceededError,
+    charge_work,
+)
 from kube32_sim.apis.cel.descriptors import KUBERNETES_TYPES
 from kube32_sim.apis.cel.functions import RUNTIME_OVERLOADS
 from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED, EvaluationError
@@ -25,11 +31,11 @@ from kube32_sim.apis.cel.tree import (
     ListExpr,
     Select,
     StructExpr,
-    Tree,
+    SyntaxTree,
     walk,
 )
 from kube32_sim.apis.cel.values import (
-    NO_OVERLOAD,
+    NO_OVERLOAD_MSG,
     NONE,
     NUMBERS,
     TYPE_NAMES,
@@ -38,7 +44,7 @@ from kube32_sim.apis.cel.values import (
     OptionalValue,
     TypeValue,
     UInt,
-    type_name,
+    get_type_name,
 )
 
 _ACCUMULATOR = "@result"  # the variable in which macros such as `all` and `map` build their result
@@ -72,7 +78,7 @@ Evaluator = Callable[[_Frame], Any]
 """A compiled node of the syntax tree, which returns its value or raises `ValueError`."""
 
 
-def evaluate(root: Evaluator, variables: Mapping[str, Any], budget: Budget) -> Any:
+def evaluate(root: Evaluator, variables: Mapping[str, Any], budget: EvaluationBudget) -> Any:
     """Run a compiled expression and deduct its cost from `budget`. Raise `EvaluationError` if it fails."""
     frame, token = _Frame(variables), CURRENT_BUDGET.set(budget)
     try:
@@ -88,14 +94,14 @@ def evaluate(root: Evaluator, variables: Mapping[str, Any], budget: Budget) -> A
     return result
 
 
-class Compiler:
+class ClosureCompiler:
     """Compiler for the nodes of one syntax tree.
 
     Args:
         typed: Charge every call as if it had one overload, because upstream knows types that are `dyn` in this tree.
     """
 
-    def __init__(self, tree: Tree, *, typed: bool) -> None:
+    def __init__(self, tree: SyntaxTree, *, typed: bool) -> None:
         self._tree, self._typed = tree, typed
 
     def compile(self, expr: Expr) -> Evaluator:
@@ -161,7 +167,7 @@ class Compiler:
             for key_node, value_node, optional in entries:
                 key, value = key_node(frame), value_node(frame)
                 if type(key) not in _KEY_TYPES:
-                    raise ValueError(NO_OVERLOAD)
+                    raise ValueError(NO_OVERLOAD_MSG)
                 for item in _convert_optional_to_list(value) if optional else (value,):
                     values[key] = item
             return values
@@ -177,7 +183,7 @@ class Compiler:
         def fold(frame: _Frame) -> Any:
             values, outer = source(frame), frame.variables
             if not isinstance(values, list | dict):
-                raise ValueError(f"got '{type_name(values)}', expected iterable type")
+                raise ValueError(f"got '{get_type_name(values)}', expected iterable type")
             start = initial(frame)
             if isinstance(start, list | dict) and not start:
                 start = start.copy()  # The step extends it in place.
@@ -203,7 +209,7 @@ class Compiler:
     def _compile_call(self, expr: Call) -> Evaluator:
         name, operands = expr.function, expr.args if expr.target is None else [expr.target, *expr.args]
         args = list(map(self.compile, operands))
-        resolved = self._typed or len(self._tree.overloads_of(expr)) <= 1
+        resolved = self._typed or len(self._tree.get_overloads(expr)) <= 1
         cost = (RESOLVED_CALL_COSTS if resolved else CALL_COSTS).get(name)
         match name, operands:
             case "_&&_" | "_||_", _:
@@ -225,7 +231,7 @@ class Compiler:
             case "duration" | "timestamp" | "dyn" | "int" | "uint" | "double" | "string" | "bytes", [Constant()]:
                 return _compile_function(name, args, lambda *_: 0)  # Upstream converts literals in advance.
             case "sum", _:  # The sum of an empty list has the list's element type.
-                zero = _ZEROS.get(self._tree.type_of(expr).kind, 0)
+                zero = _ZEROS.get(self._tree.get_type(expr).kind, 0)
                 return _compile_function("@sum", [*args, lambda frame: zero], cost)
         return _compile_function(name, args, cost)
 
@@ -282,7 +288,7 @@ def _compile_logical(operands: list[Evaluator], *, decisive: bool) -> Evaluator:
             if value is decisive:
                 return decisive
             if type(value) is not bool and error is None:
-                error = value if type(value) is ValueError else ValueError(NO_OVERLOAD)
+                error = value if type(value) is ValueError else ValueError(NO_OVERLOAD_MSG)
         if error is not None:
             raise error
         return not decisive
@@ -296,7 +302,7 @@ def _compile_conditional(condition: Evaluator, *branches: Evaluator, discounted:
     def choose(frame: _Frame) -> Any:
         value = condition(frame)
         if type(value) is not bool:
-            raise ValueError(NO_OVERLOAD)
+            raise ValueError(NO_OVERLOAD_MSG)
         frame.cost -= discounted[not value]
         return branches[not value](frame)
 
@@ -326,7 +332,7 @@ def _compile_optional_or(first: Evaluator, second: Evaluator, *, unwrap: bool) -
 def _convert_optional_to_list(optional: Any) -> list[Any]:
     """Return the value of an optional as a list of at most one element."""
     if type(optional) is not OptionalValue:
-        raise ValueError(NO_OVERLOAD)
+        raise ValueError(NO_OVERLOAD_MSG)
     return [optional.value] if optional.present else []
 
 
@@ -344,10 +350,10 @@ def _look_up_member(container: Any, key: Any, *, optional: bool) -> Any:
     if type(container) is OptionalValue:
         return _look_up_member(container.value, key, optional=True) if container.present else NONE
     if type(key) not in _KEY_TYPES:
-        raise ValueError(f"invalid qualifier type: {type_name(key)}")
+        raise ValueError(f"invalid qualifier type: {get_type_name(key)}")
     if type(container) is list:
         if type(key) not in NUMBERS:
-            raise ValueError(f"unsupported index type '{type_name(key)}' in list")
+            raise ValueError(f"unsupported index type '{get_type_name(key)}' in list")
         if key % 1:
             raise ValueError(f"unsupported index value {key} in list")
         key = int(key)
@@ -374,7 +380,7 @@ def _compile_function(name: str, args: list[Evaluator], cost: Callable[..., int]
                 characters += len(value if kind is str else value.text)
         implementation = _find_implementation(name, *signature)
         if implementation is None:
-            raise ValueError(f"{NO_OVERLOAD}: {name}" if name[0].isalpha() else NO_OVERLOAD)
+            raise ValueError(f"{NO_OVERLOAD_MSG}: {name}" if name[0].isalpha() else NO_OVERLOAD_MSG)
         frame.cost += 1 if cost is None else cost(*values)
         if frame.cost - frame.reported + characters > _COST_CHECK_INTERVAL:
             frame.check_cost()

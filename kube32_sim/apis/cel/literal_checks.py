@@ -10,7 +10,7 @@ from kube32_sim.apis.apiextensions.structural.patterns import compile_matcher
 from kube32_sim.apis.cel.functions.declarations import can_parse
 from kube32_sim.apis.cel.functions.times import parse_duration, parse_timestamp
 from kube32_sim.apis.cel.messages import CompileError
-from kube32_sim.apis.cel.tree import Call, Constant, Expr, ListExpr, StructExpr, Tree, Type, walk
+from kube32_sim.apis.cel.tree import Call, CheckedType, Constant, Expr, ListExpr, StructExpr, SyntaxTree, walk
 
 _NEEDS_CHECK_RE = re.compile(r"[\[{]|\b(?:matches|duration|timestamp)\b")
 _PARSERS: dict[str, Callable[[str], object]] = {
@@ -27,7 +27,7 @@ def needs_literal_check(source: str) -> bool:
     return _NEEDS_CHECK_RE.search(source) is not None
 
 
-def check_literals(tree: Tree, source: str) -> None:
+def check_literals(tree: SyntaxTree, source: str) -> None:
     """Raise `CompileError` for a mixed-type list or map literal, or an invalid duration, timestamp or regex literal."""
     errors = [*_find_mixed_types(tree), *_find_invalid_literals(tree)]
     if errors:
@@ -35,7 +35,7 @@ def check_literals(tree: Tree, source: str) -> None:
         raise CompileError("\n".join(_format_error(source, positions.get(id_, 0), reason) for id_, reason in errors))
 
 
-def _find_invalid_literals(tree: Tree) -> Iterator[tuple[int, str]]:
+def _find_invalid_literals(tree: SyntaxTree) -> Iterator[tuple[int, str]]:
     for expr in walk(tree.root):
         if isinstance(expr, Call) and expr.function in _PARSERS:
             text = expr.args[-1] if expr.args else None
@@ -45,7 +45,7 @@ def _find_invalid_literals(tree: Tree) -> Iterator[tuple[int, str]]:
                 yield text.id, f"invalid {expr.function} argument"
 
 
-def _find_mixed_types(tree: Tree) -> Iterator[tuple[int, str]]:
+def _find_mixed_types(tree: SyntaxTree) -> Iterator[tuple[int, str]]:
     """Yield (expression ID, message) for type mismatches in list and map literals.
 
     Only the first mismatch among each literal's elements, keys or values is reported. Arguments of `format` are exempt.
@@ -63,17 +63,17 @@ def _find_mixed_types(tree: Tree) -> Iterator[tuple[int, str]]:
             yield from _find_mismatches(tree, (entry.value for entry in expr.entries if not entry.optional))
 
 
-def _find_mismatches(tree: Tree, elements: Iterable[Expr]) -> Iterator[tuple[int, str]]:
-    expected: Type | None = None
+def _find_mismatches(tree: SyntaxTree, elements: Iterable[Expr]) -> Iterator[tuple[int, str]]:
+    expected: CheckedType | None = None
     for element in elements:
-        kind = tree.type_of(element)
+        kind = tree.get_type(element)
         if expected is not None and not _are_compatible(expected, kind):
             yield element.id, f"expected type '{_format_type(expected)}' but found '{_format_type(kind)}'"
             return
         expected = kind if expected is None or expected.kind == "null" else expected
 
 
-def _are_compatible(left: Type, right: Type) -> bool:
+def _are_compatible(left: CheckedType, right: CheckedType) -> bool:
     if "dyn" in (left.kind, right.kind) or "type_param" in (left.kind, right.kind):
         return True
     if "null" in (left.kind, right.kind):
@@ -83,14 +83,17 @@ def _are_compatible(left: Type, right: Type) -> bool:
     return all(map(_are_compatible, left.params, right.params))
 
 
-def _format_type(kind: Type) -> str:
+def _format_type(kind: CheckedType) -> str:
     name = kind.name or _TYPE_NAMES.get(kind.kind, kind.kind)
     return f"{name}({', '.join(map(_format_type, kind.params))})" if kind.params else name
 
 
-def _decode_positions(tree: Tree) -> dict[int, int]:
+def _decode_positions(tree: SyntaxTree) -> dict[int, int]:
     """Return the character offset of each expression, by expression ID."""
-    return {entry.number(1): entry.number(2) for entry in (read(raw) for raw in read(tree.source_info).raw_values(4))}
+    return {
+        entry.get_varint(1): entry.get_varint(2)
+        for entry in (read(raw) for raw in read(tree.source_info).get_repeated_bytes(4))
+    }
 
 
 def _format_error(source: str, position: int, reason: str) -> str:

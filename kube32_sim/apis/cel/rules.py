@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_fiel
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
-from kube32_sim.apis.cel.budget import OUT_OF_BUDGET, Budget
+from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG, EvaluationBudget
 from kube32_sim.apis.cel.conversion import Converter, align_lists, build_converter, has_unordered_list
 from kube32_sim.apis.cel.cost_sizes import build_sized_type
 from kube32_sim.apis.cel.environment import (
@@ -27,7 +27,7 @@ from kube32_sim.apis.cel.environment import (
     Program,
 )
 from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
-from kube32_sim.apis.cel.types import DYN, optional_of
+from kube32_sim.apis.cel.types import DYN, build_optional_type
 
 _STEP = re.compile(r"\.([^.\[\]]+)|\['((?:\\.|[^'\\])*)'\]", re.DOTALL)
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
@@ -63,7 +63,7 @@ def normalize_field_path(path: str, schema: dict[str, Any]) -> str:
 RULES = "x-kubernetes-validations"
 EMBEDDED = "x-kubernetes-embedded-resource"
 _DEFAULT_ENV = Environment({"self": DYN, "oldSelf": DYN}, typed=True)
-_OPTIONAL_OLD_SELF_ENV = Environment({"self": DYN, "oldSelf": optional_of(DYN)}, typed=True)
+_OPTIONAL_OLD_SELF_ENV = Environment({"self": DYN, "oldSelf": build_optional_type(DYN)}, typed=True)
 
 
 class CompiledRule(NamedTuple):
@@ -73,8 +73,8 @@ class CompiledRule(NamedTuple):
     program: Program | None
     error: str
     message: Program | None
-    uses_old: bool
-    optional_old: bool
+    uses_old_self: bool
+    optional_old_self: bool
     field: str
 
     @property
@@ -97,9 +97,9 @@ class RuleNode:
         self.rules = [
             _compile_rule(rule, schema) for rule in validations.get(RULES) or () if rule.get("rule", "").strip()
         ]
-        self.uses_old = any(rule.uses_old for rule in self.rules)
+        self.uses_old_self = any(rule.uses_old_self for rule in self.rules)
         self.convert: Converter | None = build_converter(schema) if self.rules else None
-        self.needs_alignment = self.uses_old and has_unordered_list(schema)
+        self.needs_alignment = self.uses_old_self and has_unordered_list(schema)
         self.items = _build_child(validations.get("items"), schema.get("items"))
         self.values = _build_child(validations.get("additionalProperties"), schema.get("additionalProperties"))
         self.properties = _build_property_nodes(validations, schema)
@@ -252,17 +252,17 @@ class _Correlation(NamedTuple):
     def should_ratchet(self) -> bool:
         """Whether the node's value is unchanged. A node with no old counterpart uses its nearest matched ancestor."""
         pair = self.current or self.nearest
-        return pair is not None and pair.equal
+        return pair is not None and pair.is_equal
 
-    def field(self, name: str) -> _Correlation:
+    def correlate_field(self, name: str) -> _Correlation:
         if self.current is None:
             return self
         if self.nearest is None and name in ("apiVersion", "kind"):
             return _Correlation(None, None)
-        return _Correlation(self.current.field(name), self.current)
+        return _Correlation(self.current.correlate_field(name), self.current)
 
-    def item(self, index: int) -> _Correlation:
-        return self if self.current is None else _Correlation(self.current.item(index), self.current)
+    def correlate_item(self, index: int) -> _Correlation:
+        return self if self.current is None else _Correlation(self.current.correlate_item(index), self.current)
 
 
 class _RuleEvaluator:
@@ -271,7 +271,7 @@ class _RuleEvaluator:
     def __init__(self) -> None:
         self.errors: list[FieldError] = []
         self.ratcheted: list[FieldError] = []
-        self._budget = Budget()
+        self._budget = EvaluationBudget()
 
     def validate(self, node: RuleNode, path: str, new: Any, old: Any, correlation: _Correlation) -> None:
         if new is None:
@@ -284,33 +284,33 @@ class _RuleEvaluator:
             old_items = _index_old_items(node.schema, old)
             for index, item in enumerate(new):
                 old_item = old_items.get(_build_item_key(node.schema, item)) if old_items else None
-                self.validate(node.items, f"{path}[{index}]", item, old_item, correlation.item(index))
+                self.validate(node.items, f"{path}[{index}]", item, old_item, correlation.correlate_item(index))
         elif isinstance(new, dict):
             self._validate_object(node, path, new, old if isinstance(old, dict) else {}, correlation)
 
     def _validate_object(self, node: RuleNode, path: str, new: Any, old: JsonObject, correlation: _Correlation) -> None:
         if node.values is not None:
             for key, value in new.items():
-                self.validate(node.values, f"{path}[{key}]", value, old.get(key), correlation.field(key))
+                self.validate(node.values, f"{path}[{key}]", value, old.get(key), correlation.correlate_field(key))
         for name, inner in node.properties.items():
             if name in new:
                 child_path = f"{path}.{name}" if path else name
-                self.validate(inner, child_path, new[name], old.get(name), correlation.field(name))
+                self.validate(inner, child_path, new[name], old.get(name), correlation.correlate_field(name))
 
     def _evaluate(self, node: RuleNode, path: str, new: Any, old: Any, correlation: _Correlation) -> None:
         values = _build_variables(node, new, old)
         for rule in node.rules:
-            if rule.uses_old and old is None and not rule.optional_old:
+            if rule.uses_old_self and old is None and not rule.optional_old_self:
                 continue  # Transition rules need an old value.
             if rule.program is None:
                 self.errors.append(invalid_value(path, node.type, f"rule compile error: {rule.error}"))
                 continue
             variables = values
-            if rule.optional_old:
+            if rule.optional_old_self:
                 variables = values | {"oldSelf": OptionalValue(old is not None, values.get("oldSelf"))}
             result = self._run_program(rule.program, variables)
-            if self._budget.exhausted:
-                self._abort(path, node.type, OUT_OF_BUDGET)
+            if self._budget.is_exhausted:
+                self._abort(path, node.type, OUT_OF_BUDGET_MSG)
             if isinstance(result, EvaluationError):
                 self._add_evaluation_error(path, node.type, rule, str(result))
             elif result is not True:
@@ -344,12 +344,12 @@ class _RuleEvaluator:
         if rule.field:
             path = rule.field if path == NIL_PATH else f"{path}.{rule.field}"
         message = "" if rule.message is None else self._run_program(rule.message, variables)
-        if self._budget.exhausted:
-            self._abort(path, node.type, OUT_OF_BUDGET.replace("validation", "messageExpression evaluation", 1))
+        if self._budget.is_exhausted:
+            self._abort(path, node.type, OUT_OF_BUDGET_MSG.replace("validation", "messageExpression evaluation", 1))
         if isinstance(message, EvaluationError) and str(message) == LIMIT_EXCEEDED:
             reason = "no further validation rules will be run due to call cost exceeds limit for messageExpression"
             self._abort(path, node.type, f'{reason}: "{rule.rule["messageExpression"]}"')
-        target = self.ratcheted if correlation.should_ratchet and not rule.uses_old else self.errors
+        target = self.ratcheted if correlation.should_ratchet and not rule.uses_old_self else self.errors
         target.append(
             _build_field_error(path, node.type, _format_failure_message(rule, message), rule.rule.get("reason"))
         )
@@ -358,7 +358,7 @@ class _RuleEvaluator:
 def _build_variables(node: RuleNode, new: Any, old: Any) -> JsonObject:
     """Return the CEL value of `self`, and that of `oldSelf` if there is an old value and a rule uses it."""
     values = {"self": new}
-    if node.uses_old and old is not None:
+    if node.uses_old_self and old is not None:
         values["oldSelf"] = align_lists(node.schema, new, old) if node.needs_alignment else old
     return values if node.convert is None else {name: node.convert(value) for name, value in values.items()}
 

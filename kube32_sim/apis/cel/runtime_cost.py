@@ -16,18 +16,18 @@ from kube32_sim.apis.cel.values import SIZED, OptionalValue, iter_scalars
 LIST_COST, MAP_COST = 10, 30
 
 
-def _size(value: Any) -> int:
+def _get_size(value: Any) -> int:
     if type(value) in SIZED:
         return len(value)
-    return _size(value.value) if type(value) is OptionalValue else 1
+    return _get_size(value.value) if type(value) is OptionalValue else 1
 
 
 def _compute_scan_cost(value: Any, *_: Any) -> int:
-    return ceil(_size(value) * TRAVERSAL_FACTOR)
+    return ceil(_get_size(value) * TRAVERSAL_FACTOR)
 
 
 def _compute_double_scan_cost(value: Any, *_: Any) -> int:
-    return ceil(_size(value) * 2 * TRAVERSAL_FACTOR)
+    return ceil(_get_size(value) * 2 * TRAVERSAL_FACTOR)
 
 
 def _compute_deep_scan_cost(value: Any, *_: Any) -> int:
@@ -35,7 +35,7 @@ def _compute_deep_scan_cost(value: Any, *_: Any) -> int:
 
 
 def _compute_comparison_cost(left: Any, right: Any) -> int:
-    return ceil(min(_size(left), _size(right)) * TRAVERSAL_FACTOR)
+    return ceil(min(_get_size(left), _get_size(right)) * TRAVERSAL_FACTOR)
 
 
 def _compute_concatenation_cost(left: Any, right: Any) -> int:
@@ -47,17 +47,17 @@ def _compute_regex_cost(text: str, pattern: str, *_: Any) -> int:
 
 
 def _compute_join_cost(values: list[Any], separator: str = "") -> int:
-    length = sum(map(_size, iter_scalars(values))) + len(separator) * max(0, len(values) - 1)
+    length = sum(map(_get_size, iter_scalars(values))) + len(separator) * max(0, len(values) - 1)
     return ceil(length * 2 * TRAVERSAL_FACTOR)
 
 
-def _list_creation_cost(length: float) -> int:
+def _compute_list_creation_cost(length: float) -> int:
     return max(0, int(length)) + 1 + LIST_COST
 
 
 def _compute_sort_cost(values: list[Any]) -> int:
     factor = 2 + TRAVERSAL_FACTOR if values and type(values[0]) in (str, bytes) else 2
-    return _list_creation_cost(len(values) ** 2 * factor)
+    return _compute_list_creation_cost(len(values) ** 2 * factor)
 
 
 CALL_COSTS: dict[str, Callable[..., int]] = {
@@ -76,10 +76,10 @@ CALL_COSTS: dict[str, Callable[..., int]] = {
     "validate": lambda _, text: _compute_scan_cost(
         text
     ),  # Upstream also multiplies by a factor that depends on the format.
-    "lists.range": _list_creation_cost,
-    "reverse": lambda values: _list_creation_cost(len(values)),
-    "slice": lambda values, start, end: _list_creation_cost(min(len(values), end - start)),
-    "flatten": lambda values, depth=1: _list_creation_cost(len(values) * depth),
+    "lists.range": _compute_list_creation_cost,
+    "reverse": lambda values: _compute_list_creation_cost(len(values)),
+    "slice": lambda values, start, end: _compute_list_creation_cost(min(len(values), end - start)),
+    "flatten": lambda values, depth=1: _compute_list_creation_cost(len(values) * depth),
     "distinct": _compute_sort_cost,
 }
 

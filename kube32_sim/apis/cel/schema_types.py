@@ -3,7 +3,15 @@
 from __future__ import annotations
 
 from kube32_sim.apis.cel.cost_sizes import SizedType
-from kube32_sim.apis.cel.types import DURATION, DYN, TIMESTAMP, CelType, build_object_type, list_of, map_of
+from kube32_sim.apis.cel.types import (
+    DURATION,
+    DYN,
+    TIMESTAMP,
+    CelType,
+    build_list_type,
+    build_map_type,
+    build_object_type,
+)
 
 _TIME_TYPES = {"timestamp": TIMESTAMP, "duration": DURATION}  # Other scalar kinds are already CEL type names.
 
@@ -23,4 +31,4 @@ def to_cel_type(kind: SizedType, name: str = "selfType") -> CelType:
     if kind.element is None:
         return _TIME_TYPES.get(kind.kind) or CelType(kind.kind)
     element = to_cel_type(kind.element, f"{name}_{'items' if kind.kind == 'list' else 'values'}")
-    return list_of(element) if kind.kind == "list" else map_of(element)
+    return build_list_type(element) if kind.kind == "list" else build_map_type(element)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, fields
 from functools import lru_cache
 
-from kube32_sim.apimachinery.serializer.protobuf.wire import Message, decode_double, read, read_varints, to_signed
+from kube32_sim.apimachinery.serializer.protobuf.wire import WireMessage, decode_double, read, read_varints, to_signed
 
 CHECKED_TYPE_URL = "type.googleapis.com/cel.expr.CheckedExpr"
 PARSED_TYPE_URL = "type.googleapis.com/cel.expr.ParsedExpr"
@@ -67,7 +67,7 @@ class ListExpr:
 
 
 @dataclass(slots=True)
-class Entry:
+class StructEntry:
     """An entry of a map literal (`key` is an expression) or a message literal (`key` is a field name)."""
 
     id: int
@@ -82,7 +82,7 @@ class StructExpr:
 
     id: int
     message: str
-    entries: list[Entry]
+    entries: list[StructEntry]
 
 
 @dataclass(slots=True)
@@ -104,7 +104,7 @@ Expr = Constant | Ident | Select | Call | ListExpr | StructExpr | Comprehension
 
 
 @dataclass(frozen=True, slots=True)
-class Type:
+class CheckedType:
     """A type inferred by the checker.
 
     Attributes:
@@ -114,11 +114,11 @@ class Type:
     """
 
     kind: str
-    params: tuple[Type, ...] = ()
+    params: tuple[CheckedType, ...] = ()
     name: str = ""
 
 
-DYN = Type("dyn")
+DYN = CheckedType("dyn")
 
 
 @dataclass(slots=True)
@@ -130,80 +130,80 @@ class Reference:
 
 
 @dataclass(slots=True)
-class Tree:
+class SyntaxTree:
     """A syntax tree. If it is type-checked, `types` and `references` describe its nodes by ID."""
 
     root: Expr
-    types: dict[int, Type] = field(default_factory=dict)
+    types: dict[int, CheckedType] = field(default_factory=dict)
     references: dict[int, Reference] = field(default_factory=dict)
     checked: bool = False
     source_info: bytes = b""
 
-    def type_of(self, expr: Expr) -> Type:
+    def get_type(self, expr: Expr) -> CheckedType:
         return self.types.get(expr.id, DYN)
 
-    def overloads_of(self, expr: Expr) -> tuple[str, ...]:
+    def get_overloads(self, expr: Expr) -> tuple[str, ...]:
         reference = self.references.get(expr.id)
         return reference.overloads if reference else ()
 
 
-def decode(serialized: bytes) -> Tree:
+def decode(serialized: bytes) -> SyntaxTree:
     """Decode the output of `Expression.serialize()`, or raise `ValueError` if it is malformed."""
     envelope = read(serialized)
-    url, body = envelope.text(1), read(envelope.raw(2))
+    url, body = envelope.get_string(1), read(envelope.get_bytes(2))
     if url == CHECKED_TYPE_URL:
-        types = {item.number(1): _decode_type(item.raw(2)) for item in body.messages(3)}
-        references = {item.number(1): _decode_reference(read(item.raw(2))) for item in body.messages(2)}
-        return Tree(_decode_expr(read(body.raw(4))), types, references, True, body.raw(5))
+        types = {item.get_varint(1): _decode_type(item.get_bytes(2)) for item in body.parse_messages(3)}
+        references = {item.get_varint(1): _decode_reference(read(item.get_bytes(2))) for item in body.parse_messages(2)}
+        return SyntaxTree(_decode_expr(read(body.get_bytes(4))), types, references, True, body.get_bytes(5))
     if url == PARSED_TYPE_URL:
-        return Tree(_decode_expr(read(body.raw(2))), source_info=body.raw(3))
+        return SyntaxTree(_decode_expr(read(body.get_bytes(2))), source_info=body.get_bytes(3))
     raise ValueError(f"not a CEL syntax tree: {url!r}")
 
 
-def _decode_reference(message: Message) -> Reference:
-    return Reference(message.text(1), tuple(message.texts(3)))
+def _decode_reference(message: WireMessage) -> Reference:
+    return Reference(message.get_string(1), tuple(message.get_repeated_strings(3)))
 
 
 @lru_cache(maxsize=256)
-def _decode_type(serialized: bytes) -> Type:
+def _decode_type(serialized: bytes) -> CheckedType:
     message = read(serialized)
-    for number in message.field_numbers():
+    for number in message.list_field_numbers():
         reader = _TYPE_DECODERS.get(number)
         if reader is not None:
             return reader(message, number)
     return DYN
 
 
-def _build_simple_type_decoder(kind: str) -> Callable[[Message, int], Type]:
-    return lambda message, number: Type(kind)
+def _build_simple_type_decoder(kind: str) -> Callable[[WireMessage, int], CheckedType]:
+    return lambda message, number: CheckedType(kind)
 
 
-def _build_enum_type_decoder(names: tuple[str, ...]) -> Callable[[Message, int], Type]:
-    def decoder(message: Message, number: int) -> Type:
-        value = message.number(number)
-        return Type(names[value] if value < len(names) else "dyn")
-
-    return decoder
-
-
-def _build_named_type_decoder(kind: str) -> Callable[[Message, int], Type]:
-    return lambda message, number: Type(kind, name=message.text(number))
-
-
-def _build_generic_type_decoder(kind: str, *numbers: int) -> Callable[[Message, int], Type]:
-    def decoder(message: Message, number: int) -> Type:
-        inner = read(message.raw(number))
-        return Type(kind, tuple(_decode_type(inner.raw(param)) for param in numbers))
+def _build_enum_type_decoder(names: tuple[str, ...]) -> Callable[[WireMessage, int], CheckedType]:
+    def decoder(message: WireMessage, number: int) -> CheckedType:
+        value = message.get_varint(number)
+        return CheckedType(names[value] if value < len(names) else "dyn")
 
     return decoder
 
 
-def _decode_opaque(message: Message, number: int) -> Type:
-    inner = read(message.raw(number))
-    return Type("opaque", tuple(map(_decode_type, inner.raw_values(2))), inner.text(1))
+def _build_named_type_decoder(kind: str) -> Callable[[WireMessage, int], CheckedType]:
+    return lambda message, number: CheckedType(kind, name=message.get_string(number))
 
 
-_TYPE_DECODERS: dict[int, Callable[[Message, int], Type]] = {
+def _build_generic_type_decoder(kind: str, *numbers: int) -> Callable[[WireMessage, int], CheckedType]:
+    def decoder(message: WireMessage, number: int) -> CheckedType:
+        inner = read(message.get_bytes(number))
+        return CheckedType(kind, tuple(_decode_type(inner.get_bytes(param)) for param in numbers))
+
+    return decoder
+
+
+def _decode_opaque(message: WireMessage, number: int) -> CheckedType:
+    inner = read(message.get_bytes(number))
+    return CheckedType("opaque", tuple(map(_decode_type, inner.get_repeated_bytes(2))), inner.get_string(1))
+
+
+_TYPE_DECODERS: dict[int, Callable[[WireMessage, int], CheckedType]] = {
     1: _build_simple_type_decoder("dyn"),
     2: _build_simple_type_decoder("null"),
     3: _build_enum_type_decoder(_PRIMITIVES),
@@ -220,73 +220,83 @@ _TYPE_DECODERS: dict[int, Callable[[Message, int], Type]] = {
 }
 
 
-def _decode_expr(message: Message) -> Expr:
-    for number in message.field_numbers():
+def _decode_expr(message: WireMessage) -> Expr:
+    for number in message.list_field_numbers():
         reader = _EXPR_DECODERS.get(number)
         if reader is not None:
-            return reader(message.number(2), read(message.raw(number)))
+            return reader(message.get_varint(2), read(message.get_bytes(number)))
     raise ValueError("invalid CEL syntax tree: expression has no kind")
 
 
-def _decode_constant(id_: int, message: Message) -> Expr:
-    for number in message.field_numbers():
+def _decode_constant(id_: int, message: WireMessage) -> Expr:
+    for number in message.list_field_numbers():
         if 0 < number < len(_CONSTANT_KINDS):
             kind = _CONSTANT_KINDS[number]
             return Constant(id_, kind, _decode_constant_value(kind, message, number))
     raise ValueError("invalid CEL syntax tree: constant has no kind")
 
 
-def _decode_constant_value(kind: str, message: Message, number: int) -> bool | int | float | str | bytes | None:
+def _decode_constant_value(kind: str, message: WireMessage, number: int) -> bool | int | float | str | bytes | None:
     match kind:
         case "null":
             return None
         case "bool":
-            return bool(message.number(number))
+            return bool(message.get_varint(number))
         case "int":
-            return to_signed(message.number(number))
+            return to_signed(message.get_varint(number))
         case "uint":
-            return message.number(number)
+            return message.get_varint(number)
         case "double":
-            return decode_double(message.raw(number))
+            return decode_double(message.get_bytes(number))
         case "string":
-            return message.text(number)
-    return message.raw(number)
+            return message.get_string(number)
+    return message.get_bytes(number)
 
 
-def _decode_ident(id_: int, message: Message) -> Expr:
-    return Ident(id_, message.text(1))
+def _decode_ident(id_: int, message: WireMessage) -> Expr:
+    return Ident(id_, message.get_string(1))
 
 
-def _decode_select(id_: int, message: Message) -> Expr:
-    return Select(id_, _decode_expr(read(message.raw(1))), message.text(2), bool(message.number(3)))
+def _decode_select(id_: int, message: WireMessage) -> Expr:
+    return Select(id_, _decode_expr(read(message.get_bytes(1))), message.get_string(2), bool(message.get_varint(3)))
 
 
-def _decode_call(id_: int, message: Message) -> Expr:
-    target = _decode_expr(read(message.raw(1))) if message.has(1) else None
-    return Call(id_, message.text(2), [_decode_expr(item) for item in message.messages(3)], target)
+def _decode_call(id_: int, message: WireMessage) -> Expr:
+    target = _decode_expr(read(message.get_bytes(1))) if message.has_field(1) else None
+    return Call(id_, message.get_string(2), [_decode_expr(item) for item in message.parse_messages(3)], target)
 
 
-def _decode_list(id_: int, message: Message) -> Expr:
-    return ListExpr(id_, [_decode_expr(item) for item in message.messages(1)], read_varints(message, 2))
+def _decode_list(id_: int, message: WireMessage) -> Expr:
+    return ListExpr(id_, [_decode_expr(item) for item in message.parse_messages(1)], read_varints(message, 2))
 
 
-def _decode_struct(id_: int, message: Message) -> Expr:
-    return StructExpr(id_, message.text(1), [_decode_entry(item) for item in message.messages(2)])
+def _decode_struct(id_: int, message: WireMessage) -> Expr:
+    return StructExpr(id_, message.get_string(1), [_decode_entry(item) for item in message.parse_messages(2)])
 
 
-def _decode_entry(message: Message) -> Entry:
-    key = _decode_expr(read(message.raw(3))) if message.has(3) else message.text(2)
-    return Entry(message.number(1), key, _decode_expr(read(message.raw(4))), bool(message.number(5)))
-
-
-def _decode_comprehension(id_: int, message: Message) -> Expr:
-    parts = {number: _decode_expr(read(message.raw(number))) for number in (2, 4, 5, 6, 7)}
-    return Comprehension(
-        id_, message.text(1), parts[2], message.text(3), parts[4], parts[5], parts[6], parts[7], message.text(8)
+def _decode_entry(message: WireMessage) -> StructEntry:
+    key = _decode_expr(read(message.get_bytes(3))) if message.has_field(3) else message.get_string(2)
+    return StructEntry(
+        message.get_varint(1), key, _decode_expr(read(message.get_bytes(4))), bool(message.get_varint(5))
     )
 
 
-_EXPR_DECODERS: dict[int, Callable[[int, Message], Expr]] = {
+def _decode_comprehension(id_: int, message: WireMessage) -> Expr:
+    parts = {number: _decode_expr(read(message.get_bytes(number))) for number in (2, 4, 5, 6, 7)}
+    return Comprehension(
+        id_,
+        message.get_string(1),
+        parts[2],
+        message.get_string(3),
+        parts[4],
+        parts[5],
+        parts[6],
+        parts[7],
+        message.get_string(8),
+    )
+
+
+_EXPR_DECODERS: dict[int, Callable[[int, WireMessage], Expr]] = {
     3: _decode_constant,
     4: _decode_ident,
     5: _decode_select,
@@ -303,7 +313,7 @@ def walk(expr: Expr) -> Iterator[Expr]:
     for attribute in fields(expr):
         value = getattr(expr, attribute.name)
         for item in value if isinstance(value, list) else (value,):
-            if isinstance(item, Entry):
+            if isinstance(item, StructEntry):
                 for part in (item.key, item.value):
                     if isinstance(part, Expr):
                         yield from walk(part)

@@ -24,11 +24,11 @@ class CelType:
         """Format the type for a function signature: `map<string, list<int>>`."""
         return f"{self.name}<{', '.join(map(str, self.parameters))}>" if self.parameters else self.name
 
-    def display_name(self) -> str:
+    def format_name(self) -> str:
         """Format the type as in Kubernetes error messages: `map(string, list(int))`."""
         if not self.parameters:
             return self.name
-        return f"{self.name}({', '.join(part.display_name() for part in self.parameters)})"
+        return f"{self.name}({', '.join(part.format_name() for part in self.parameters)})"
 
 
 DYN = CelType("dyn")
@@ -46,15 +46,15 @@ AUTHORIZER = CelType("kubernetes.authorization.Authorizer")
 RESOURCE_CHECK = CelType("kubernetes.authorization.ResourceCheck")
 
 
-def list_of(element: CelType) -> CelType:
+def build_list_type(element: CelType) -> CelType:
     return CelType("list", (element,))
 
 
-def map_of(value: CelType) -> CelType:
+def build_map_type(value: CelType) -> CelType:
     return CelType("map", (STRING, value))
 
 
-def optional_of(value: CelType) -> CelType:
+def build_optional_type(value: CelType) -> CelType:
     return CelType("optional_type", (value,))
 
 
@@ -63,8 +63,8 @@ def build_object_type(name: str, fields: Mapping[str, CelType]) -> CelType:
     return CelType(name, (), fields)
 
 
-LIST_STRING = list_of(STRING)
-MAP = map_of(DYN)
+LIST_STRING = build_list_type(STRING)
+MAP = build_map_type(DYN)
 
 _LIBRARY_NAMES = {"TIMESTAMP": TIMESTAMP.name, "DURATION": DURATION.name}
 _BUILTIN_NAMES = ("DYN", "NULL", "BOOL", "INT", "UINT", "DOUBLE", "STRING", "BYTES", "LIST", "MAP", "TYPE")

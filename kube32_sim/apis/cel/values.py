@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apis.cel.budget import charge_work
 
-NO_OVERLOAD = "no such overload"
+NO_OVERLOAD_MSG = "no such overload"
 MIN_INT, MAX_INT, MAX_UINT = -(2**63), 2**63 - 1, 2**64 - 1
 NANOS_PER_SECOND = 10**9
 
@@ -86,7 +86,7 @@ TYPE_NAMES: dict[type, str] = {
 }
 
 
-def type_name(value: Any) -> str:
+def get_type_name(value: Any) -> str:
     return value.type if isinstance(value, OpaqueValue) else TYPE_NAMES[type(value)]
 
 
@@ -104,7 +104,7 @@ def check_uint(value: int) -> UInt:
     return UInt(value)
 
 
-def equal(left: Any, right: Any) -> bool:
+def are_equal(left: Any, right: Any) -> bool:
     """Compare two values with CEL semantics: 1 equals 1.0, but true does not equal 1."""
     kind = type(left)
     if kind is not type(right):
@@ -112,28 +112,28 @@ def equal(left: Any, right: Any) -> bool:
             return False
         return float(left) == float(right) if float in (kind, type(right)) else bool(left == right)
     if kind is OptionalValue:
-        return left.present == right.present and equal(left.value, right.value)
+        return left.present == right.present and are_equal(left.value, right.value)
     if kind in SIZED and len(left) != len(right):
         return False
     if kind is list:
         charge_work(visits=1 + len(left))
-        return all(map(equal, left, right))
+        return all(map(are_equal, left, right))
     if kind is dict:
         charge_work(visits=1 + len(left))
-        return all(key in right and equal(item, right[key]) for key, item in left.items())
+        return all(key in right and are_equal(item, right[key]) for key, item in left.items())
     if kind in SIZED and len(left) >= 1024:
         charge_work(len(left) // 1024)  # Comparing memory is fast and allocates nothing.
     return bool(left == right)
 
 
 def contains(values: list[Any], target: Any) -> bool:
-    """Return whether a list has an element that is `equal` to `target`."""
+    """Return whether a list has an element that equals `target` with CEL semantics."""
     # Python differs from CEL for 0 and 1, which equal booleans, and for integers that a double cannot represent.
     if type(target) is str or (type(target) is int and 1 < abs(target) <= 2**53):
-        charge_work(len(values) * (1 + len(str(target)) // 1024) // 32)  # Python's `in` is far cheaper than `equal`.
+        charge_work(len(values) * (1 + len(str(target)) // 1024) // 32)  # Python's `in` is cheaper than `are_equal`.
         return target in values
     charge_work(visits=len(values))
-    return any(equal(value, target) for value in values)
+    return any(are_equal(value, target) for value in values)
 
 
 def iter_scalars(value: Any) -> Iterator[Any]:

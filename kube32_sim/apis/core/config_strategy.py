@@ -27,7 +27,7 @@ class ConfigMapStrategy(Strategy):
 class SecretStrategy(Strategy):
     """Strategy for Secrets. The write-only `stringData` is merged into `data` and takes precedence."""
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         if not obj.get("type"):
             obj["type"] = "Opaque"
         string_data = obj.pop("stringData", None)
@@ -48,23 +48,23 @@ class SecretStrategy(Strategy):
             + config_validation.validate_secret(obj)
         )
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return config_validation.get_secret_warnings(obj)
 
 
 class LimitRangeStrategy(CreateOnUpdateStrategy):
     """Write strategy for LimitRange objects."""
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         for limit in spec.get("limits") or ():
             if limit.get("type") == "Container":
-                _default_limit(limit)
+                _set_limit_defaults(limit)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return quota_validation.validate_limit_range(obj["spec"])
 
 
-def _default_limit(limit: JsonObject) -> None:
+def _set_limit_defaults(limit: JsonObject) -> None:
     """Fill in the missing default limits and requests of a LimitRange item.
 
     For each resource, `default` falls back to `max`, and `defaultRequest` falls back to `default` and then to `min`.
@@ -80,7 +80,7 @@ def _default_limit(limit: JsonObject) -> None:
 class ResourceQuotaStrategy(SpecStrategy):
     """Write strategy for ResourceQuota objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return quota_validation.validate_quota(obj["spec"])
@@ -91,7 +91,7 @@ class ResourceQuotaStrategy(SpecStrategy):
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return quota_validation.validate_quota_status(obj.get("status") or {})
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return quota_validation.get_quota_warnings(obj["spec"]) if old is None else []
 
 

@@ -8,7 +8,7 @@ import re
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required, too_long
 from kube32_sim.apimachinery.redaction import REDACTED
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
+from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import count_utf8_bytes, validate_config_map_key
 from kube32_sim.apis.validation import validate_format
@@ -85,7 +85,7 @@ def _validate_docker_config(data: JsonObject, key: str) -> list[FieldError]:
         return [invalid_value(f"data[{key}]", REDACTED, str(error))]
     if config is None or isinstance(config, dict):
         return []
-    reason = f"json: cannot unmarshal {json_type_name(config)} into Go value of type map[string]interface {{}}"
+    reason = f"json: cannot unmarshal {get_json_type_name(config)} into Go value of type map[string]interface {{}}"
     return [invalid_value(f"data[{key}]", REDACTED, reason)]
 
 

@@ -30,7 +30,7 @@ _IMMUTABLE_FIELDS = (
 class EventStrategy(Strategy):
     """Write strategy for Event objects."""
 
-    create_on_update = True
+    allow_create_on_update = True
     propagates_deletion = False
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:

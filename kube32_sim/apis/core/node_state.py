@@ -48,6 +48,6 @@ def reports_free_resources(node: JsonObject) -> bool:
     if any(name.startswith(_BOARD_RESOURCES) for name in resources):
         return True
     try:  # A script that acts as a board may report nothing but memory.
-        return quantity.value(str(resources.get("memory", 0))) in _MICROCONTROLLER_MEMORY
+        return quantity.parse_value(str(resources.get("memory", 0))) in _MICROCONTROLLER_MEMORY
     except quantity.QuantityError:
         return False

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_field, go_value, invalid_value
+from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_field, format_go_value, invalid_value
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
@@ -96,7 +96,9 @@ def _validate_features(status: JsonObject) -> list[FieldError]:
         elif index and features[index - 1] > feature:
             errors.append(invalid_value(item_path, feature, "list must be sorted alphabetically"))
         if reason := _find_feature_name_error(feature):
-            errors.append(invalid_value(item_path, feature, f"invalid feature name {go_value(feature)}: {reason}"))
+            errors.append(
+                invalid_value(item_path, feature, f"invalid feature name {format_go_value(feature)}: {reason}")
+            )
     return errors
 
 

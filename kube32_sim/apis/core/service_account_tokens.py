@@ -38,7 +38,7 @@ class SigningKey:
         self._pem = pem
 
     @cached_property
-    def private(self) -> RSAPrivateKey:
+    def private_key(self) -> RSAPrivateKey:
         from cryptography.hazmat.primitives.asymmetric import rsa
         from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
@@ -53,7 +53,7 @@ class SigningKey:
         """The key ID (`kid`) in token headers and in the JSON Web Key Set."""
         from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-        der = self.private.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+        der = self.private_key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
         return _b64url_encode(hashlib.sha256(der).digest())
 
 
@@ -90,7 +90,7 @@ def sign_token(claims: JsonObject, key: SigningKey = PROCESS_SIGNING_KEY) -> str
     from jwt import api_jws
 
     # Kubernetes tokens have no "typ" header.
-    return api_jws.encode(orjson.dumps(claims), key.private, _ALGORITHM, headers={"kid": key.id, "typ": None})
+    return api_jws.encode(orjson.dumps(claims), key.private_key, _ALGORITHM, headers={"kid": key.id, "typ": None})
 
 
 def read_unverified_issuer(token: str) -> str:
@@ -127,7 +127,7 @@ def _verify_signature(token: str, key: SigningKey) -> bytes:
     """Return a token's payload, or raise if `key` did not sign it. Cached because clients reuse their token."""
     from jwt import api_jws
 
-    verified = api_jws.decode_complete(token, key.private.public_key(), algorithms=[_ALGORITHM])
+    verified = api_jws.decode_complete(token, key.private_key.public_key(), algorithms=[_ALGORITHM])
     # PyJWT accepts several base64 spellings of one signature. Only the issued spelling is valid.
     if verified["header"].get("kid") != key.id or token.rpartition(".")[2] != _b64url_encode(verified["signature"]):
         raise ValueError("the token has the wrong key ID or a non-canonical signature")
@@ -138,7 +138,7 @@ def build_jwks(key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject:
     """Return the public key as a JSON Web Key Set."""
     from jwt.algorithms import RSAAlgorithm
 
-    jwk = RSAAlgorithm.to_jwk(key.private.public_key(), as_dict=True)
+    jwk = RSAAlgorithm.to_jwk(key.private_key.public_key(), as_dict=True)
     return {"keys": [{"use": "sig", "kty": "RSA", "kid": key.id, "alg": _ALGORITHM, "n": jwk["n"], "e": jwk["e"]}]}
 
 

@@ -21,10 +21,10 @@ class NodeStrategy(Strategy):
 
     status_is_report = True
 
-    def default_status(self, obj: JsonObject) -> None:
-        self.default(obj)
+    def set_status_defaults(self, obj: JsonObject) -> None:
+        self.set_defaults(obj)
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         spec = obj.setdefault("spec", {})
         if "podCIDR" in spec or "podCIDRs" in spec:
             _sync_pod_cidrs(spec)
@@ -56,7 +56,7 @@ class NodeStrategy(Strategy):
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return node_validation.validate_node_update(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return [] if context.subresource else node_validation.get_node_warnings(obj)
 
 
@@ -73,15 +73,15 @@ def _sync_pod_cidrs(spec: JsonObject) -> None:
 class NamespaceStrategy(Strategy):
     """Strategy for Namespaces. A deleted namespace stays Terminating until `spec.finalizers` is empty."""
 
-    returns_deleted = True
+    returns_deleted_object = True
     deleted_in_two_steps = True
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         if name := obj["metadata"].get("name"):
             obj["metadata"].setdefault("labels", {})[NAME_LABEL] = name
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
-        self.default(obj)
+        self.set_defaults(obj)
         finalizers = obj.setdefault("spec", {}).setdefault("finalizers", [])
         if KUBERNETES_FINALIZER not in finalizers:
             finalizers.append(KUBERNETES_FINALIZER)
@@ -131,7 +131,7 @@ class NamespaceStrategy(Strategy):
 class ServiceAccountStrategy(Strategy):
     """Write strategy for ServiceAccount objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
@@ -141,7 +141,7 @@ class ServiceAccountStrategy(Strategy):
         super().prepare_update(obj, old, context)
         _clean_secret_references(obj)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         was_annotated = old is not None and _ENFORCE_MOUNTABLE_SECRETS in (old["metadata"].get("annotations") or {})
         if was_annotated or _ENFORCE_MOUNTABLE_SECRETS not in (obj["metadata"].get("annotations") or {}):
             return []

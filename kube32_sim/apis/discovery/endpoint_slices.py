@@ -72,7 +72,7 @@ def build_numbered_slices(
     names = chain([base], (name for number in count(1) if not is_service(name := f"{base}-{number}")))
     slices = [
         _build_slice(
-            service, _PlannedSlice(next(names), family, (), ports, sorted(members, key=lambda entry: entry.order))
+            service, _PlannedSlice(next(names), family, (), ports, sorted(members, key=lambda entry: entry.sort_key))
         )
         for family in get_ip_families(service)
         for ports, members in sorted(group_by_ports(entries, family).items()) or [((), [])]
@@ -179,7 +179,7 @@ def _fill_slices(
         result.append(slice_)
     for slice_ in result:
         slice_.ports = ports
-        slice_.members.sort(key=lambda entry: entry.order)
+        slice_.members.sort(key=lambda entry: entry.sort_key)
     return result
 
 

@@ -30,7 +30,7 @@ class PodEndpoint:
 
     family: str
     ports: Ports
-    order: tuple[bytes, str]
+    sort_key: tuple[bytes, str]
     uid: str
     serving: bool
     address: JsonObject
@@ -43,7 +43,7 @@ def selects_pods(service: JsonObject) -> bool:
     return bool(spec.get("selector")) and spec.get("type") != "ExternalName"
 
 
-def pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
+def resolve_active_pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
     """Return the result of `resolve_pod_endpoints`, or an empty tuple if the pod is terminating."""
     return () if is_terminating(pod) else resolve_pod_endpoints(service, pod)
 
@@ -178,7 +178,7 @@ def _build_common_fields(service: JsonObject, pod: JsonObject) -> JsonObject:
     return common
 
 
-_SORT_KEY = attrgetter("order")
+_SORT_KEY = attrgetter("sort_key")
 
 
 def _build_address_sort_key(address: str) -> bytes:

@@ -13,9 +13,9 @@ from kube32_sim.apis.validation import validate_immutable
 class EndpointsStrategy(Strategy):
     """Write strategy for Endpoints objects."""
 
-    create_on_update = True
+    allow_create_on_update = True
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         for subset in obj.get("subsets") or ():
             for port in subset.get("ports") or ():
                 port.setdefault("protocol", "TCP")
@@ -23,14 +23,14 @@ class EndpointsStrategy(Strategy):
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_endpoints(obj)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return warnings.get_endpoints_warnings(obj)
 
 
 class EndpointSliceStrategy(Strategy):
     """Write strategy for EndpointSlice objects."""
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         for port in obj.get("ports") or ():
             port.setdefault("name", "")
             port.setdefault("protocol", "TCP")
@@ -53,7 +53,7 @@ class EndpointSliceStrategy(Strategy):
         errors = validation.validate_endpoint_slice(obj, old)
         return errors + validate_immutable(obj.get("addressType"), old.get("addressType"), "addressType")
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return warnings.get_endpoint_slice_warnings(obj, is_create=old is None)
 
 

@@ -21,7 +21,7 @@ from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.kube32 import GROUP, is_sha256
 
 
-class Driver(NamedTuple):
+class DeviceDriver(NamedTuple):
     """A built-in device driver.
 
     Attributes:
@@ -36,12 +36,12 @@ class Driver(NamedTuple):
 
 
 DRIVERS = {
-    "bme688": Driver(5000, ("0x77", "0x76"), "BME688"),
-    "button": Driver(50, resource="esp32.io/gpio-input-{pin}"),
-    "chip-temp": Driver(10000, resource="hardware.kube32.io/chip-temp"),
-    "miniscale": Driver(1000, ("0x26",), "MiniScale"),
-    "rfid": Driver(200, ("0x28",), "MFRC522"),
-    "switch": Driver(30000, resource="esp32.io/gpio-{pin}"),
+    "bme688": DeviceDriver(5000, ("0x77", "0x76"), "BME688"),
+    "button": DeviceDriver(50, resource="esp32.io/gpio-input-{pin}"),
+    "chip-temp": DeviceDriver(10000, resource="hardware.kube32.io/chip-temp"),
+    "miniscale": DeviceDriver(1000, ("0x26",), "MiniScale"),
+    "rfid": DeviceDriver(200, ("0x28",), "MFRC522"),
+    "switch": DeviceDriver(30000, resource="esp32.io/gpio-{pin}"),
 }
 
 
@@ -51,7 +51,7 @@ class DeviceStrategy(SpecStrategy):
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_dns1123_label(name, prefix=prefix)
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         if spec.setdefault("activation", "OnDemand") == "OnDemand":
             spec.setdefault("idleSeconds", 300)
         driver = DRIVERS.get(spec.get("driver", ""))
@@ -145,7 +145,7 @@ def _validate_pins(driver: str, pins: dict[str, int]) -> Iterator[FieldError]:
 class CheckpointStrategy(SpecStrategy):
     """Strategy for Checkpoints."""
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("action", "Save")
 
     def reset_status(self, obj: JsonObject) -> None:
@@ -162,7 +162,7 @@ class CheckpointStrategy(SpecStrategy):
 class FirmwareRolloutStrategy(SpecStrategy):
     """Strategy for FirmwareRollouts."""
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec["nodeTimeoutSeconds"] = spec.get("nodeTimeoutSeconds") or 900
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:

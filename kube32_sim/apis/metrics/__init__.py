@@ -11,14 +11,14 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import NAME, build_string_column, build_table
-from kube32_sim.apis.sim.schema_helpers import META, object_schema, reference, string
+from kube32_sim.apis.printers.helpers import NAME, build_columns, build_string_column
+from kube32_sim.apis.sim.schema_helpers import META, describe_object, describe_ref, describe_string
 
 GROUP, VERSION = "metrics.k8s.io", "v1beta1"
 _PREFIX = "io.k8s.metrics.pkg.apis.metrics.v1beta1"
 
 
-def _print_metrics(obj: JsonObject) -> Sequence[Cell]:
+def _build_metrics_cells(obj: JsonObject) -> Sequence[Cell]:
     def format_total_usage(resource: str) -> str:
         amounts = (quantity.parse(part["usage"].get(resource, "0")) for part in obj.get("containers", [obj]))
         return reduce(quantity.add, amounts, quantity.parse("0")).text
@@ -27,8 +27,8 @@ def _print_metrics(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _build_resource_type(kind: str, plural: str, *, namespaced: bool) -> ResourceType:
-    columns = build_table(
-        _print_metrics,
+    columns = build_columns(
+        _build_metrics_cells,
         NAME,
         build_string_column("CPU", "CPU usage."),
         build_string_column("Memory", "Memory usage."),
@@ -50,14 +50,19 @@ def _build_definitions() -> dict[str, JsonObject]:
 
     amount = {"$ref": "#/$defs/io.k8s.apimachinery.pkg.api.resource.Quantity"}
     usage = {"additionalProperties": amount, "description": "Usage by resource name.", "type": "object"}
-    type_meta = {"apiVersion": string("API group and version of the object."), "kind": string("Kind of the object.")}
-    list_meta = reference(f"{META}.ListMeta", "Standard list metadata.")
-    sample = {
-        "metadata": reference(f"{META}.ObjectMeta", "Standard metadata."),
-        "timestamp": reference(f"{META}.Time", "The end of the measurement."),
-        "window": string("The duration of the measurement."),
+    type_meta = {
+        "apiVersion": describe_string("API group and version of the object."),
+        "kind": describe_string("Kind of the object."),
     }
-    container = object_schema("Resource usage of a container.", {"name": string("Container name."), "usage": usage})
+    list_meta = describe_ref(f"{META}.ListMeta", "Standard list metadata.")
+    sample = {
+        "metadata": describe_ref(f"{META}.ObjectMeta", "Standard metadata."),
+        "timestamp": describe_ref(f"{META}.Time", "The end of the measurement."),
+        "window": describe_string("The duration of the measurement."),
+    }
+    container = describe_object(
+        "Resource usage of a container.", {"name": describe_string("Container name."), "usage": usage}
+    )
     definitions = {f"{_PREFIX}.ContainerMetrics": container}
     for kind, subject, fields in (
         ("NodeMetrics", "a node", {**sample, "usage": usage}),
@@ -66,7 +71,7 @@ def _build_definitions() -> dict[str, JsonObject]:
         ("PodMetricsList", "pods", {"metadata": list_meta, "items": array_schema("PodMetrics")}),
     ):
         definitions[f"{_PREFIX}.{kind}"] = {
-            **object_schema(f"Resource usage of {subject}.", type_meta | fields),
+            **describe_object(f"Resource usage of {subject}.", type_meta | fields),
             "x-kubernetes-group-version-kind": [{"group": GROUP, "kind": kind, "version": VERSION}],
         }
     return definitions

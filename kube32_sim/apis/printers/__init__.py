@@ -14,12 +14,12 @@ from kube32_sim.apis.printers import access, autoscaling, config, kube32, networ
 from kube32_sim.apis.printers.helpers import NAME
 
 
-def _print_default(obj: dict[str, Any]) -> Sequence[Cell]:
+def _build_default_cells(obj: dict[str, Any]) -> Sequence[Cell]:
     return get_name(obj), obj["metadata"].get("creationTimestamp")
 
 
 DEFAULT_COLUMNS = Columns(
-    (NAME, ColumnDefinition("Created At", "When the object was created.", type="date")), _print_default
+    (NAME, ColumnDefinition("Created At", "When the object was created.", type="date")), _build_default_cells
 )
 
 _BY_KIND: dict[tuple[str, str], Columns] = {

@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import get_name
-from kube32_sim.apimachinery.tables import Cell, human_duration
+from kube32_sim.apimachinery.tables import Cell, format_human_duration
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
-    age_of,
+    build_age_cell,
+    build_columns,
     build_integer_column,
     build_string_column,
-    build_table,
     get_condition_status,
     get_nested_map,
 )
 
 
-def _print_binding(obj: JsonObject) -> Sequence[Cell]:
+def _build_binding_cells(obj: JsonObject) -> Sequence[Cell]:
     role = get_nested_map(obj, "roleRef")
     subjects: dict[str, list[str]] = {"User": [], "Group": [], "ServiceAccount": []}
     for subject in obj.get("subjects") or ():
@@ -31,7 +31,7 @@ def _print_binding(obj: JsonObject) -> Sequence[Cell]:
     return (
         get_name(obj),
         f"{role.get('kind', '')}/{role.get('name', '')}",
-        age_of(obj),
+        build_age_cell(obj),
         ", ".join(subjects["User"]),
         ", ".join(subjects["Group"]),
         ", ".join(subjects["ServiceAccount"]),
@@ -49,21 +49,21 @@ def _format_signing_status(obj: JsonObject) -> str:
     return ",".join(words)
 
 
-def _print_signing_request(obj: JsonObject) -> Sequence[Cell]:
+def _build_signing_request_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     seconds = spec.get("expirationSeconds")
     return (
         get_name(obj),
-        age_of(obj),
+        build_age_cell(obj),
         spec.get("signerName") or "<none>",
         spec.get("username", ""),
-        "<none>" if seconds is None else human_duration(seconds),
+        "<none>" if seconds is None else format_human_duration(seconds),
         _format_signing_status(obj),
     )
 
 
-def _print_webhooks(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), len(obj.get("webhooks") or ()), age_of(obj)
+def _build_webhooks_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), len(obj.get("webhooks") or ()), build_age_cell(obj)
 
 
 def _format_param_kind(spec: JsonObject) -> str:
@@ -71,14 +71,14 @@ def _format_param_kind(spec: JsonObject) -> str:
     return "<unset>" if kind is None else f"{kind.get('apiVersion', '')}/{kind.get('kind', '')}"
 
 
-def _print_validating_policy(obj: JsonObject) -> Sequence[Cell]:
+def _build_validating_policy_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
-    return get_name(obj), len(spec.get("validations") or ()), _format_param_kind(spec), age_of(obj)
+    return get_name(obj), len(spec.get("validations") or ()), _format_param_kind(spec), build_age_cell(obj)
 
 
-def _print_mutating_policy(obj: JsonObject) -> Sequence[Cell]:
+def _build_mutating_policy_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
-    return get_name(obj), len(spec.get("mutations") or ()), _format_param_kind(spec), age_of(obj)
+    return get_name(obj), len(spec.get("mutations") or ()), _format_param_kind(spec), build_age_cell(obj)
 
 
 def _format_param_ref(spec: JsonObject) -> str:
@@ -103,12 +103,12 @@ def _format_go_selector(selector: JsonObject) -> str:
     )
 
 
-def _print_policy_binding(obj: JsonObject) -> Sequence[Cell]:
+def _build_policy_binding_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
-    return get_name(obj), spec.get("policyName", ""), _format_param_ref(spec), age_of(obj)
+    return get_name(obj), spec.get("policyName", ""), _format_param_ref(spec), build_age_cell(obj)
 
 
-def _print_flow_schema(obj: JsonObject) -> Sequence[Cell]:
+def _build_flow_schema_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     method = spec.get("distinguisherMethod")
     return (
@@ -116,12 +116,12 @@ def _print_flow_schema(obj: JsonObject) -> Sequence[Cell]:
         get_nested_map(spec, "priorityLevelConfiguration").get("name", ""),
         spec.get("matchingPrecedence") or 0,
         "<none>" if method is None else method.get("type", ""),
-        age_of(obj),
+        build_age_cell(obj),
         get_condition_status(get_nested_map(obj, "status").get("conditions") or (), "Dangling") or "?",
     )
 
 
-def _print_priority_level(obj: JsonObject) -> Sequence[Cell]:
+def _build_priority_level_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     limited = get_nested_map(spec, "limited")
     queuing = get_nested_map(limited, "limitResponse", "queuing")
@@ -132,7 +132,7 @@ def _print_priority_level(obj: JsonObject) -> Sequence[Cell]:
         queuing.get("queues", "<none>"),
         queuing.get("handSize", "<none>"),
         queuing.get("queueLengthLimit", "<none>"),
-        age_of(obj),
+        build_age_cell(obj),
     )
 
 
@@ -144,14 +144,14 @@ def _format_availability(obj: JsonObject) -> str:
     return "Unknown"
 
 
-def _print_api_service(obj: JsonObject) -> Sequence[Cell]:
+def _build_api_service_cells(obj: JsonObject) -> Sequence[Cell]:
     service = get_nested_map(obj, "spec").get("service")
     location = "Local" if service is None else f"{service.get('namespace', '')}/{service.get('name', '')}"
-    return get_name(obj), location, _format_availability(obj), age_of(obj)
+    return get_name(obj), location, _format_availability(obj), build_age_cell(obj)
 
 
-_BINDING_COLUMNS = build_table(
-    _print_binding,
+_BINDING_COLUMNS = build_columns(
+    _build_binding_cells,
     NAME,
     build_string_column("Role", "The role that is granted."),
     AGE,
@@ -159,10 +159,12 @@ _BINDING_COLUMNS = build_table(
     build_string_column("Groups", "Groups in the binding.", wide=True),
     build_string_column("ServiceAccounts", "Service accounts in the binding.", wide=True),
 )
-_WEBHOOKS_COLUMNS = build_table(_print_webhooks, NAME, build_integer_column("Webhooks", "The number of webhooks."), AGE)
+_WEBHOOKS_COLUMNS = build_columns(
+    _build_webhooks_cells, NAME, build_integer_column("Webhooks", "The number of webhooks."), AGE
+)
 _PARAM_KIND = build_string_column("ParamKind", "The kind of the policy's parameter objects.")
-_POLICY_BINDING_COLUMNS = build_table(
-    _print_policy_binding,
+_POLICY_BINDING_COLUMNS = build_columns(
+    _build_policy_binding_cells,
     NAME,
     build_string_column("PolicyName", "The policy that is bound."),
     build_string_column("ParamRef", "The name or selector of the parameter objects."),
@@ -173,8 +175,8 @@ _ADMISSION = "admissionregistration.k8s.io"
 COLUMNS = {
     ("rbac.authorization.k8s.io", "RoleBinding"): _BINDING_COLUMNS,
     ("rbac.authorization.k8s.io", "ClusterRoleBinding"): _BINDING_COLUMNS,
-    ("certificates.k8s.io", "CertificateSigningRequest"): build_table(
-        _print_signing_request,
+    ("certificates.k8s.io", "CertificateSigningRequest"): build_columns(
+        _build_signing_request_cells,
         NAME,
         AGE,
         build_string_column("SignerName", "The requested signer."),
@@ -184,20 +186,24 @@ COLUMNS = {
     ),
     (_ADMISSION, "MutatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
     (_ADMISSION, "ValidatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
-    (_ADMISSION, "ValidatingAdmissionPolicy"): build_table(
-        _print_validating_policy,
+    (_ADMISSION, "ValidatingAdmissionPolicy"): build_columns(
+        _build_validating_policy_cells,
         NAME,
         build_integer_column("Validations", "The number of validations."),
         _PARAM_KIND,
         AGE,
     ),
-    (_ADMISSION, "MutatingAdmissionPolicy"): build_table(
-        _print_mutating_policy, NAME, build_integer_column("Mutations", "The number of mutations."), _PARAM_KIND, AGE
+    (_ADMISSION, "MutatingAdmissionPolicy"): build_columns(
+        _build_mutating_policy_cells,
+        NAME,
+        build_integer_column("Mutations", "The number of mutations."),
+        _PARAM_KIND,
+        AGE,
     ),
     (_ADMISSION, "ValidatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
     (_ADMISSION, "MutatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
-    ("flowcontrol.apiserver.k8s.io", "FlowSchema"): build_table(
-        _print_flow_schema,
+    ("flowcontrol.apiserver.k8s.io", "FlowSchema"): build_columns(
+        _build_flow_schema_cells,
         NAME,
         build_string_column("PriorityLevel", "The priority level of matching requests."),
         build_string_column("MatchingPrecedence", "The matching order. Lower numbers are tried first."),
@@ -205,8 +211,8 @@ COLUMNS = {
         AGE,
         build_string_column("MissingPL", "Whether the referenced priority level is missing."),
     ),
-    ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): build_table(
-        _print_priority_level,
+    ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): build_columns(
+        _build_priority_level_cells,
         NAME,
         build_string_column("Type", "Whether requests are limited or exempt."),
         build_string_column("NominalConcurrencyShares", "The share of the server's concurrency limit."),
@@ -215,8 +221,8 @@ COLUMNS = {
         build_string_column("QueueLengthLimit", "The maximum number of requests per queue."),
         AGE,
     ),
-    ("apiregistration.k8s.io", "APIService"): build_table(
-        _print_api_service,
+    ("apiregistration.k8s.io", "APIService"): build_columns(
+        _build_api_service_cells,
         NAME,
         build_string_column("Service", "The service that serves the group."),
         build_string_column("Available", "Whether the API service is available."),

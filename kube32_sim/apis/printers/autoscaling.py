@@ -10,12 +10,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
-    age_of,
+    build_age_cell,
+    build_columns,
     build_integer_column,
     build_string_column,
-    build_table,
+    get_int_or_zero,
     get_nested_map,
-    int_or_zero,
 )
 
 _MAX_METRICS_SHOWN = 2
@@ -73,7 +73,7 @@ def _format_v1_target(spec: JsonObject, status: JsonObject) -> str:
     return f"cpu: {'<unknown>' if current is None else f'{current}%'}/{target}%"
 
 
-def _print_autoscaler(obj: JsonObject) -> Sequence[Cell]:
+def _build_autoscaler_cells(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     reference = get_nested_map(spec, "scaleTargetRef")
     return (
@@ -81,20 +81,20 @@ def _print_autoscaler(obj: JsonObject) -> Sequence[Cell]:
         f"{reference.get('kind', '')}/{reference.get('name', '')}",
         _format_targets(spec, status),
         str(spec.get("minReplicas", "<unset>")),
-        int_or_zero(spec.get("maxReplicas")),
-        int_or_zero(status.get("currentReplicas")),
-        age_of(obj),
+        get_int_or_zero(spec.get("maxReplicas")),
+        get_int_or_zero(status.get("currentReplicas")),
+        build_age_cell(obj),
     )
 
 
-def _print_scale(obj: JsonObject) -> Sequence[Cell]:
+def _build_scale_cells(obj: JsonObject) -> Sequence[Cell]:
     desired, available = get_nested_map(obj, "spec").get("replicas"), get_nested_map(obj, "status").get("replicas")
-    return get_name(obj), int_or_zero(desired), int_or_zero(available), age_of(obj)
+    return get_name(obj), get_int_or_zero(desired), get_int_or_zero(available), build_age_cell(obj)
 
 
 COLUMNS = {
-    ("autoscaling", "HorizontalPodAutoscaler"): build_table(
-        _print_autoscaler,
+    ("autoscaling", "HorizontalPodAutoscaler"): build_columns(
+        _build_autoscaler_cells,
         NAME,
         build_string_column("Reference", "The object that is scaled."),
         build_string_column("Targets", "The current and target value of each metric."),
@@ -103,8 +103,8 @@ COLUMNS = {
         build_string_column("Replicas", "The current number of replicas."),
         AGE,
     ),
-    ("autoscaling", "Scale"): build_table(
-        _print_scale,
+    ("autoscaling", "Scale"): build_columns(
+        _build_scale_cells,
         ColumnDefinition("Name", NAME.description),
         build_integer_column("Desired", "The desired number of replicas."),
         build_integer_column("Available", "The current number of replicas."),

@@ -10,31 +10,31 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
-    age_of,
+    build_age_cell,
+    build_columns,
+    build_name_and_age_cells,
     build_string_column,
-    build_table,
     get_nested_map,
-    print_name_and_age,
 )
 
 
-def _print_config_map(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), len(get_nested_map(obj, "data")) + len(get_nested_map(obj, "binaryData")), age_of(obj)
+def _build_config_map_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), len(get_nested_map(obj, "data")) + len(get_nested_map(obj, "binaryData")), build_age_cell(obj)
 
 
-def _print_secret(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), obj.get("type", ""), len(get_nested_map(obj, "data")), age_of(obj)
+def _build_secret_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), obj.get("type", ""), len(get_nested_map(obj, "data")), build_age_cell(obj)
 
 
-def _print_resource_quota(obj: JsonObject) -> Sequence[Cell]:
+def _build_resource_quota_cells(obj: JsonObject) -> Sequence[Cell]:
     hard, used = get_nested_map(obj, "status", "hard"), get_nested_map(obj, "status", "used")
     texts = {resource: f"{resource}: {used.get(resource, '0')}/{hard[resource]}" for resource in sorted(hard)}
     requests = [text for resource, text in texts.items() if not resource.startswith("limits.")]
     limits = [text for resource, text in texts.items() if resource.startswith("limits.")]
-    return get_name(obj), ", ".join(requests), ", ".join(limits), age_of(obj)
+    return get_name(obj), ", ".join(requests), ", ".join(limits), build_age_cell(obj)
 
 
-def _print_component_status(obj: JsonObject) -> Sequence[Cell]:
+def _build_component_status_cells(obj: JsonObject) -> Sequence[Cell]:
     for condition in obj.get("conditions") or ():
         if condition.get("type") == "Healthy":
             status = "Healthy" if condition.get("status") == "True" else "Unhealthy"
@@ -46,7 +46,7 @@ def _format_event_source(component: str, instance: str) -> str:
     return f"{component}, {instance}" if instance else component
 
 
-def _print_event(obj: JsonObject) -> Sequence[Cell]:
+def _build_event_cells(obj: JsonObject) -> Sequence[Cell]:
     """Return the cells of an Event in either its core/v1 or its events.k8s.io form."""
     first = obj.get("firstTimestamp") or obj.get("deprecatedFirstTimestamp") or obj.get("eventTime") or ""
     last = obj.get("lastTimestamp") or obj.get("deprecatedLastTimestamp") or first
@@ -71,8 +71,8 @@ def _print_event(obj: JsonObject) -> Sequence[Cell]:
     )
 
 
-_EVENT_COLUMNS = build_table(
-    _print_event,
+_EVENT_COLUMNS = build_columns(
+    _build_event_cells,
     build_string_column("Last Seen", "Time since the event last occurred."),
     build_string_column("Type", "The type of the event: Normal or Warning."),
     build_string_column("Reason", "A short, machine-readable reason for the event."),
@@ -86,26 +86,26 @@ _EVENT_COLUMNS = build_table(
 )
 
 COLUMNS = {
-    ("", "ConfigMap"): build_table(
-        _print_config_map, NAME, build_string_column("Data", "The number of data keys."), AGE
+    ("", "ConfigMap"): build_columns(
+        _build_config_map_cells, NAME, build_string_column("Data", "The number of data keys."), AGE
     ),
-    ("", "Secret"): build_table(
-        _print_secret,
+    ("", "Secret"): build_columns(
+        _build_secret_cells,
         NAME,
         build_string_column("Type", "The type of the secret."),
         build_string_column("Data", "The number of data keys."),
         AGE,
     ),
-    ("", "ServiceAccount"): build_table(print_name_and_age, NAME, AGE),
-    ("", "ResourceQuota"): build_table(
-        _print_resource_quota,
+    ("", "ServiceAccount"): build_columns(build_name_and_age_cells, NAME, AGE),
+    ("", "ResourceQuota"): build_columns(
+        _build_resource_quota_cells,
         NAME,
         build_string_column("Request", "Usage and quota for object counts and resource requests."),
         build_string_column("Limit", "Usage and quota for resource limits."),
         AGE,
     ),
-    ("", "ComponentStatus"): build_table(
-        _print_component_status,
+    ("", "ComponentStatus"): build_columns(
+        _build_component_status_cells,
         NAME,
         build_string_column("Status", "Whether the component is healthy."),
         build_string_column("Message", "The message from the health check."),

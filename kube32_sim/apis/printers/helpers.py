@@ -16,7 +16,7 @@ IMAGES = ColumnDefinition("Images", "The images of the template's containers.", 
 SELECTOR = ColumnDefinition("Selector", "The label selector for the object's pods.", priority=1)
 
 
-def build_table(cells: Callable[[JsonObject], Sequence[Cell]], *definitions: ColumnDefinition) -> Columns:
+def build_columns(cells: Callable[[JsonObject], Sequence[Cell]], *definitions: ColumnDefinition) -> Columns:
     return Columns(definitions, cells)
 
 
@@ -32,7 +32,7 @@ def build_boolean_column(name: str, description: str) -> ColumnDefinition:
     return ColumnDefinition(name, description, type="boolean")
 
 
-def age_of(obj: JsonObject) -> Age:
+def build_age_cell(obj: JsonObject) -> Age:
     return Age(obj["metadata"].get("creationTimestamp") or "")
 
 
@@ -96,7 +96,7 @@ def format_truncated(items: Sequence[str], maximum: int = 3, placeholder: str = 
     return ",".join(items) or placeholder
 
 
-def int_or_zero(value: Any) -> int:
+def get_int_or_zero(value: Any) -> int:
     return value or 0
 
 
@@ -106,5 +106,5 @@ def format_bool(value: bool | None) -> str:
     return "True" if value else "False"
 
 
-def print_name_and_age(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), age_of(obj)
+def build_name_and_age_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), build_age_cell(obj)

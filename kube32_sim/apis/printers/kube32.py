@@ -8,7 +8,14 @@ from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import GROUP
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_string_column, build_table, get_nested_map
+from kube32_sim.apis.printers.helpers import (
+    AGE,
+    NAME,
+    build_age_cell,
+    build_columns,
+    build_string_column,
+    get_nested_map,
+)
 
 _PHASE = build_string_column("Phase", "The current phase.")
 _MESSAGE = build_string_column("Message", "Details about the phase.", wide=True)
@@ -25,33 +32,33 @@ def _format_address(spec: JsonObject) -> str:
     return ",".join(f"gpio{pin}" for pin in get_nested_map(spec, "pins").values()) or "<none>"
 
 
-def _print_device(obj: JsonObject) -> Sequence[Cell]:
+def _build_device_cells(obj: JsonObject) -> Sequence[Cell]:
     driver, node, phase = _format_cells(obj, "spec.driver", "status.nodeName", "status.phase")
     wide = _format_cells(obj, "status.chip", "status.podName", "spec.activation", "status.message")
-    return get_name(obj), driver, node, _format_address(get_nested_map(obj, "spec")), phase, age_of(obj), *wide
+    return get_name(obj), driver, node, _format_address(get_nested_map(obj, "spec")), phase, build_age_cell(obj), *wide
 
 
-def _print_checkpoint(obj: JsonObject) -> Sequence[Cell]:
+def _build_checkpoint_cells(obj: JsonObject) -> Sequence[Cell]:
     cells = _format_cells(obj, "spec.podName", "spec.action", "status.phase", "status.nodeName", "status.sizeBytes")
     return (
         get_name(obj),
         *cells,
-        age_of(obj),
+        build_age_cell(obj),
         *_format_cells(obj, "status.targetNode", "status.newPodName", "status.message"),
     )
 
 
-def _print_rollout(obj: JsonObject) -> Sequence[Cell]:
+def _build_rollout_cells(obj: JsonObject) -> Sequence[Cell]:
     status = get_nested_map(obj, "status")
     version, phase, node, message = _format_cells(status, "version", "phase", "node", "message")
     image = get_nested_map(obj, "spec").get("sha256", "")[:12]
     updated = f"{status.get('updatedNodes', 0)}/{status.get('totalNodes', 0)}"
-    return get_name(obj), version, image, phase, node, updated, age_of(obj), message
+    return get_name(obj), version, image, phase, node, updated, build_age_cell(obj), message
 
 
 COLUMNS = {
-    (GROUP, "Device"): build_table(
-        _print_device,
+    (GROUP, "Device"): build_columns(
+        _build_device_cells,
         NAME,
         build_string_column("Driver", "The name of the driver."),
         build_string_column("Node", "The selected node."),
@@ -63,8 +70,8 @@ COLUMNS = {
         build_string_column("Activation", "When the driver runs: OnDemand or Always.", wide=True),
         _MESSAGE,
     ),
-    (GROUP, "Checkpoint"): build_table(
-        _print_checkpoint,
+    (GROUP, "Checkpoint"): build_columns(
+        _build_checkpoint_cells,
         NAME,
         build_string_column("Pod", "The pod to save or move."),
         build_string_column("Action", "The requested action: Save or Move."),
@@ -76,8 +83,8 @@ COLUMNS = {
         build_string_column("New Pod", "The replacement pod.", wide=True),
         _MESSAGE,
     ),
-    (GROUP, "FirmwareRollout"): build_table(
-        _print_rollout,
+    (GROUP, "FirmwareRollout"): build_columns(
+        _build_rollout_cells,
         NAME,
         build_string_column("Version", "The firmware version."),
         build_string_column("Image", "The abbreviated digest of the firmware image."),

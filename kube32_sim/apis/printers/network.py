@@ -12,9 +12,9 @@ from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
     SELECTOR,
-    age_of,
+    build_age_cell,
+    build_columns,
     build_string_column,
-    build_table,
     format_labels,
     format_selector_or_none,
     format_truncated,
@@ -46,7 +46,7 @@ def _format_port(port: JsonObject) -> str:
     return f"{number}/{port.get('protocol', '')}"
 
 
-def _print_service(obj: JsonObject) -> Sequence[Cell]:
+def _build_service_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     addresses = spec.get("clusterIPs") or [spec.get("clusterIP") or "<none>"]
     return (
@@ -55,7 +55,7 @@ def _print_service(obj: JsonObject) -> Sequence[Cell]:
         addresses[0],
         _format_external_ip(spec, get_nested_map(obj, "status")),
         ",".join(map(_format_port, spec.get("ports") or ())) or "<none>",
-        age_of(obj),
+        build_age_cell(obj),
         format_labels(spec.get("selector")),
     )
 
@@ -72,10 +72,10 @@ def _list_subset_addresses(subset: JsonObject) -> list[str]:
     return [_format_host_port(address, port.get("port", 0)) for port in ports for address in addresses]
 
 
-def _print_endpoints(obj: JsonObject) -> Sequence[Cell]:
+def _build_endpoints_cells(obj: JsonObject) -> Sequence[Cell]:
     subsets = obj.get("subsets")
     addresses = [address for subset in subsets or () for address in _list_subset_addresses(subset)]
-    return get_name(obj), format_truncated(addresses, placeholder="") if subsets else "<none>", age_of(obj)
+    return get_name(obj), format_truncated(addresses, placeholder="") if subsets else "<none>", build_age_cell(obj)
 
 
 def _format_slice_port(port: JsonObject) -> str:
@@ -83,10 +83,16 @@ def _format_slice_port(port: JsonObject) -> str:
     return str(port.get("name", "*") if number is None else number)
 
 
-def _print_endpoint_slice(obj: JsonObject) -> Sequence[Cell]:
+def _build_endpoint_slice_cells(obj: JsonObject) -> Sequence[Cell]:
     addresses = [address for endpoint in obj.get("endpoints") or () for address in endpoint.get("addresses") or ()]
     ports = [_format_slice_port(port) for port in obj.get("ports") or ()]
-    return get_name(obj), obj.get("addressType", ""), format_truncated(ports), format_truncated(addresses), age_of(obj)
+    return (
+        get_name(obj),
+        obj.get("addressType", ""),
+        format_truncated(ports),
+        format_truncated(addresses),
+        build_age_cell(obj),
+    )
 
 
 def _format_hosts(rules: Sequence[JsonObject]) -> str:
@@ -100,7 +106,7 @@ def _format_hosts(rules: Sequence[JsonObject]) -> str:
     return ",".join(hosts) or "*"
 
 
-def _print_ingress(obj: JsonObject) -> Sequence[Cell]:
+def _build_ingress_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     return (
         get_name(obj),
@@ -108,11 +114,11 @@ def _print_ingress(obj: JsonObject) -> Sequence[Cell]:
         _format_hosts(spec.get("rules") or ()),
         ",".join(_list_ingress_addresses(get_nested_map(obj, "status"))),
         "80, 443" if spec.get("tls") else "80",
-        age_of(obj),
+        build_age_cell(obj),
     )
 
 
-def _print_ingress_class(obj: JsonObject) -> Sequence[Cell]:
+def _build_ingress_class_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     parameters = spec.get("parameters")
     reference = "<none>"
@@ -121,33 +127,33 @@ def _print_ingress_class(obj: JsonObject) -> Sequence[Cell]:
         kind = parameters.get("kind", "") + (f".{group}" if group is not None else "")
         reference = f"{kind}/{parameters.get('name', '')}"
     suffix = " (default)" if is_default(obj, DEFAULT_INGRESS_CLASS_KEYS) else ""
-    return f"{get_name(obj)}{suffix}", spec.get("controller", ""), reference, age_of(obj)
+    return f"{get_name(obj)}{suffix}", spec.get("controller", ""), reference, build_age_cell(obj)
 
 
-def _print_network_policy(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), format_selector_or_none(get_nested_map(obj, "spec").get("podSelector")), age_of(obj)
+def _build_network_policy_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), format_selector_or_none(get_nested_map(obj, "spec").get("podSelector")), build_age_cell(obj)
 
 
-def _print_service_cidr(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), ",".join(get_nested_map(obj, "spec").get("cidrs") or ()), age_of(obj)
+def _build_service_cidr_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), ",".join(get_nested_map(obj, "spec").get("cidrs") or ()), build_age_cell(obj)
 
 
-def _print_ip_address(obj: JsonObject) -> Sequence[Cell]:
+def _build_ip_address_cells(obj: JsonObject) -> Sequence[Cell]:
     """Return the name, parent reference and age of an IPAddress.
 
     As upstream, the age is included although the table defines no column for it.
     """
     parent = get_nested_map(obj, "spec").get("parentRef")
     if parent is None:
-        return get_name(obj), "<none>", age_of(obj)
+        return get_name(obj), "<none>", build_age_cell(obj)
     group, resource = parent.get("group"), parent.get("resource", "").lower()
     path = [f"{resource}.{group}" if group else resource, parent.get("namespace"), parent.get("name", "")]
-    return get_name(obj), "/".join(part for part in path if part), age_of(obj)
+    return get_name(obj), "/".join(part for part in path if part), build_age_cell(obj)
 
 
 COLUMNS = {
-    ("", "Service"): build_table(
-        _print_service,
+    ("", "Service"): build_columns(
+        _build_service_cells,
         NAME,
         build_string_column("Type", "How the service is exposed."),
         build_string_column("Cluster-IP", "The primary cluster IP of the service."),
@@ -156,19 +162,19 @@ COLUMNS = {
         AGE,
         SELECTOR,
     ),
-    ("", "Endpoints"): build_table(
-        _print_endpoints, NAME, build_string_column("Endpoints", "Addresses and ports that are ready."), AGE
+    ("", "Endpoints"): build_columns(
+        _build_endpoints_cells, NAME, build_string_column("Endpoints", "Addresses and ports that are ready."), AGE
     ),
-    ("discovery.k8s.io", "EndpointSlice"): build_table(
-        _print_endpoint_slice,
+    ("discovery.k8s.io", "EndpointSlice"): build_columns(
+        _build_endpoint_slice_cells,
         NAME,
         build_string_column("AddressType", "The address type: IPv4, IPv6 or FQDN."),
         build_string_column("Ports", "The ports of each endpoint."),
         build_string_column("Endpoints", "The addresses of the endpoints."),
         AGE,
     ),
-    ("networking.k8s.io", "Ingress"): build_table(
-        _print_ingress,
+    ("networking.k8s.io", "Ingress"): build_columns(
+        _build_ingress_cells,
         NAME,
         build_string_column("Class", "The name of the IngressClass."),
         build_string_column("Hosts", "The hosts that the rules match."),
@@ -176,20 +182,23 @@ COLUMNS = {
         build_string_column("Ports", "The ports that the ingress exposes."),
         AGE,
     ),
-    ("networking.k8s.io", "IngressClass"): build_table(
-        _print_ingress_class,
+    ("networking.k8s.io", "IngressClass"): build_columns(
+        _build_ingress_class_cells,
         NAME,
         build_string_column("Controller", "The controller that implements the class."),
         build_string_column("Parameters", "The object that configures the controller."),
         AGE,
     ),
-    ("networking.k8s.io", "NetworkPolicy"): build_table(
-        _print_network_policy, NAME, build_string_column("Pod-Selector", "The pods that the policy applies to."), AGE
+    ("networking.k8s.io", "NetworkPolicy"): build_columns(
+        _build_network_policy_cells,
+        NAME,
+        build_string_column("Pod-Selector", "The pods that the policy applies to."),
+        AGE,
     ),
-    ("networking.k8s.io", "ServiceCIDR"): build_table(
-        _print_service_cidr, NAME, build_string_column("CIDRs", "The IP ranges for services."), AGE
+    ("networking.k8s.io", "ServiceCIDR"): build_columns(
+        _build_service_cidr_cells, NAME, build_string_column("CIDRs", "The IP ranges for services."), AGE
     ),
-    ("networking.k8s.io", "IPAddress"): build_table(
-        _print_ip_address, NAME, build_string_column("ParentRef", "The object that uses the address.")
+    ("networking.k8s.io", "IPAddress"): build_columns(
+        _build_ip_address_cells, NAME, build_string_column("ParentRef", "The object that uses the address.")
     ),
 }

@@ -7,7 +7,14 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, build_string_column, build_table, get_nested_map
+from kube32_sim.apis.printers.helpers import (
+    AGE,
+    NAME,
+    build_age_cell,
+    build_columns,
+    build_string_column,
+    get_nested_map,
+)
 
 ROLE_PREFIX = "node-role.kubernetes.io/"
 ROLE_LABEL = "kubernetes.io/role"
@@ -40,14 +47,14 @@ def _format_kernel(info: JsonObject) -> str:
     return f"{version} ({architecture})" if architecture else version
 
 
-def _print_node(node: JsonObject) -> Sequence[Cell]:
+def _build_node_cells(node: JsonObject) -> Sequence[Cell]:
     status = get_nested_map(node, "status")
     info = get_nested_map(status, "nodeInfo")
     return (
         get_name(node),
         _format_status(node),
         _format_roles(node),
-        age_of(node),
+        build_age_cell(node),
         info.get("kubeletVersion", ""),
         _find_address(status, "InternalIP"),
         _find_address(status, "ExternalIP"),
@@ -57,21 +64,21 @@ def _print_node(node: JsonObject) -> Sequence[Cell]:
     )
 
 
-def _print_namespace(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), get_nested_map(obj, "status").get("phase", ""), age_of(obj)
+def _build_namespace_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), get_nested_map(obj, "status").get("phase", ""), build_age_cell(obj)
 
 
-def _print_lease(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), get_nested_map(obj, "spec").get("holderIdentity", ""), age_of(obj)
+def _build_lease_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), get_nested_map(obj, "spec").get("holderIdentity", ""), build_age_cell(obj)
 
 
-def _print_runtime_class(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), obj.get("handler", ""), age_of(obj)
+def _build_runtime_class_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), obj.get("handler", ""), build_age_cell(obj)
 
 
 COLUMNS = {
-    ("", "Node"): build_table(
-        _print_node,
+    ("", "Node"): build_columns(
+        _build_node_cells,
         NAME,
         build_string_column("Status", "Whether the node is ready and schedulable."),
         build_string_column("Roles", "The node's roles, derived from its labels."),
@@ -83,13 +90,13 @@ COLUMNS = {
         build_string_column("Kernel-Version", "The kernel the node reports, and its architecture.", wide=True),
         build_string_column("Container-Runtime", "The container runtime the node reports.", wide=True),
     ),
-    ("", "Namespace"): build_table(
-        _print_namespace, NAME, build_string_column("Status", "Whether the namespace is active."), AGE
+    ("", "Namespace"): build_columns(
+        _build_namespace_cells, NAME, build_string_column("Status", "Whether the namespace is active."), AGE
     ),
-    ("coordination.k8s.io", "Lease"): build_table(
-        _print_lease, NAME, build_string_column("Holder", "The identity of the lease holder."), AGE
+    ("coordination.k8s.io", "Lease"): build_columns(
+        _build_lease_cells, NAME, build_string_column("Holder", "The identity of the lease holder."), AGE
     ),
-    ("node.k8s.io", "RuntimeClass"): build_table(
-        _print_runtime_class, NAME, build_string_column("Handler", "The container runtime handler."), AGE
+    ("node.k8s.io", "RuntimeClass"): build_columns(
+        _build_runtime_class_cells, NAME, build_string_column("Handler", "The container runtime handler."), AGE
     ),
 }

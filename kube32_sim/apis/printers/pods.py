@@ -11,9 +11,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
-    age_of,
+    build_age_cell,
+    build_columns,
     build_string_column,
-    build_table,
     format_containers_and_images,
     format_labels,
     get_condition_status,
@@ -150,7 +150,7 @@ def _format_pod_ip(status: JsonObject) -> str:
     return address or "<none>"
 
 
-def _print_pod(pod: JsonObject) -> Sequence[Cell]:
+def _build_pod_cells(pod: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(pod, "spec"), get_nested_map(pod, "status")
     summary = _summarize_pod(pod)
     total = len(spec.get("containers") or ()) + sum(map(_is_sidecar, spec.get("initContainers") or ()))
@@ -159,7 +159,7 @@ def _print_pod(pod: JsonObject) -> Sequence[Cell]:
         f"{summary.ready}/{total}",
         summary.reason,
         _format_restarts(summary),
-        age_of(pod),
+        build_age_cell(pod),
         _format_pod_ip(status),
         spec.get("nodeName") or "<none>",
         status.get("nominatedNodeName") or "<none>",
@@ -183,7 +183,7 @@ def _get_pod_row_conditions(pod: JsonObject) -> Sequence[JsonObject]:
     return (_FAILED,) if phase == "Failed" else ()
 
 
-def _print_pod_template(obj: JsonObject) -> Sequence[Cell]:
+def _build_pod_template_cells(obj: JsonObject) -> Sequence[Cell]:
     template = get_nested_map(obj, "template")
     return (
         get_name(obj),
@@ -209,11 +209,11 @@ COLUMNS = {
                 "Readiness Gates", "The number of satisfied readiness gates out of the total.", wide=True
             ),
         ),
-        _print_pod,
+        _build_pod_cells,
         _get_pod_row_conditions,
     ),
-    ("", "PodTemplate"): build_table(
-        _print_pod_template,
+    ("", "PodTemplate"): build_columns(
+        _build_pod_template_cells,
         NAME,
         build_string_column("Containers", "The names of the template's containers."),
         build_string_column("Images", "The images of the template's containers."),

@@ -17,13 +17,13 @@ from kube32_sim.apis.default_classes import (
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
-    age_of,
+    build_age_cell,
     build_boolean_column,
+    build_columns,
     build_integer_column,
+    build_name_and_age_cells,
     build_string_column,
-    build_table,
     get_nested_map,
-    print_name_and_age,
 )
 
 _ACCESS_MODE_ABBREVIATIONS = {
@@ -47,7 +47,7 @@ def _format_phase(obj: JsonObject) -> str:
     return phase
 
 
-def _print_volume(obj: JsonObject) -> Sequence[Cell]:
+def _build_volume_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     claim = spec.get("claimRef")
     return (
@@ -60,12 +60,12 @@ def _print_volume(obj: JsonObject) -> Sequence[Cell]:
         get_storage_class(obj),
         spec.get("volumeAttributesClassName", "<unset>"),
         get_nested_map(obj, "status").get("reason", ""),
-        age_of(obj),
+        build_age_cell(obj),
         spec.get("volumeMode", "<unset>"),
     )
 
 
-def _print_claim(obj: JsonObject) -> Sequence[Cell]:
+def _build_claim_cells(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     volume = spec.get("volumeName") or ""
     return (
@@ -76,27 +76,27 @@ def _print_claim(obj: JsonObject) -> Sequence[Cell]:
         _format_access_modes(status.get("accessModes")) if volume else "",
         get_storage_class(obj),
         spec.get("volumeAttributesClassName", "<unset>"),
-        age_of(obj),
+        build_age_cell(obj),
         spec.get("volumeMode", "<unset>"),
     )
 
 
-def _print_storage_class(obj: JsonObject) -> Sequence[Cell]:
+def _build_storage_class_cells(obj: JsonObject) -> Sequence[Cell]:
     return (
         _format_class_name(obj, DEFAULT_STORAGE_CLASS_KEYS),
         obj.get("provisioner", ""),
         obj.get("reclaimPolicy", "Delete"),
         obj.get("volumeBindingMode", "Immediate"),
         bool(obj.get("allowVolumeExpansion")),
-        age_of(obj),
+        build_age_cell(obj),
     )
 
 
-def _print_attributes_class(obj: JsonObject) -> Sequence[Cell]:
-    return _format_class_name(obj, DEFAULT_ATTRIBUTES_CLASS_KEYS), obj.get("driverName", ""), age_of(obj)
+def _build_attributes_class_cells(obj: JsonObject) -> Sequence[Cell]:
+    return _format_class_name(obj, DEFAULT_ATTRIBUTES_CLASS_KEYS), obj.get("driverName", ""), build_age_cell(obj)
 
 
-def _print_attachment(obj: JsonObject) -> Sequence[Cell]:
+def _build_attachment_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     return (
         get_name(obj),
@@ -104,15 +104,15 @@ def _print_attachment(obj: JsonObject) -> Sequence[Cell]:
         get_nested_map(spec, "source").get("persistentVolumeName", ""),
         spec.get("nodeName", ""),
         bool(get_nested_map(obj, "status").get("attached")),
-        age_of(obj),
+        build_age_cell(obj),
     )
 
 
-def _print_csi_node(obj: JsonObject) -> Sequence[Cell]:
-    return get_name(obj), len(get_nested_map(obj, "spec").get("drivers") or ()), age_of(obj)
+def _build_csi_node_cells(obj: JsonObject) -> Sequence[Cell]:
+    return get_name(obj), len(get_nested_map(obj, "spec").get("drivers") or ()), build_age_cell(obj)
 
 
-def _print_csi_driver(obj: JsonObject) -> Sequence[Cell]:
+def _build_csi_driver_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     requests = spec.get("tokenRequests")
     return (
@@ -123,11 +123,11 @@ def _print_csi_driver(obj: JsonObject) -> Sequence[Cell]:
         "<unset>" if requests is None else ",".join(request.get("audience", "") for request in requests),
         bool(spec.get("requiresRepublish")),
         ",".join(spec.get("volumeLifecycleModes") or ()) or "<none>",
-        age_of(obj),
+        build_age_cell(obj),
     )
 
 
-def _print_resource_claim(obj: JsonObject) -> Sequence[Cell]:
+def _build_resource_claim_cells(obj: JsonObject) -> Sequence[Cell]:
     status = get_nested_map(obj, "status")
     states = ["deleted"] if is_terminating(obj) else []
     if "allocation" in status:
@@ -136,13 +136,13 @@ def _print_resource_claim(obj: JsonObject) -> Sequence[Cell]:
             states.append("reserved")
     elif not states:
         states.append("pending")
-    return get_name(obj), ",".join(states), age_of(obj)
+    return get_name(obj), ",".join(states), build_age_cell(obj)
 
 
-def _print_resource_slice(obj: JsonObject) -> Sequence[Cell]:
+def _build_resource_slice_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     pool = get_nested_map(spec, "pool").get("name", "")
-    return get_name(obj), spec.get("nodeName", ""), spec.get("driver", ""), pool, age_of(obj)
+    return get_name(obj), spec.get("nodeName", ""), spec.get("driver", ""), pool, build_age_cell(obj)
 
 
 _VOLUME_MODE = build_string_column("VolumeMode", "Whether the volume is a file system or a block device.", wide=True)
@@ -150,8 +150,8 @@ _ATTRIBUTES = build_string_column("VolumeAttributesClass", "The name of the Volu
 _STORAGE_CLASS = build_string_column("StorageClass", "The name of the StorageClass.")
 
 COLUMNS = {
-    ("", "PersistentVolume"): build_table(
-        _print_volume,
+    ("", "PersistentVolume"): build_columns(
+        _build_volume_cells,
         NAME,
         build_string_column("Capacity", "The size of the volume."),
         build_string_column("Access Modes", "How the volume can be mounted."),
@@ -164,8 +164,8 @@ COLUMNS = {
         AGE,
         _VOLUME_MODE,
     ),
-    ("", "PersistentVolumeClaim"): build_table(
-        _print_claim,
+    ("", "PersistentVolumeClaim"): build_columns(
+        _build_claim_cells,
         NAME,
         build_string_column("Status", "The phase of the claim."),
         build_string_column("Volume", "The volume that the claim is bound to."),
@@ -176,8 +176,8 @@ COLUMNS = {
         AGE,
         _VOLUME_MODE,
     ),
-    ("storage.k8s.io", "StorageClass"): build_table(
-        _print_storage_class,
+    ("storage.k8s.io", "StorageClass"): build_columns(
+        _build_storage_class_cells,
         NAME,
         build_string_column("Provisioner", "The provisioner that creates volumes of this class."),
         build_string_column("ReclaimPolicy", "What happens to volumes that are released."),
@@ -185,14 +185,14 @@ COLUMNS = {
         build_string_column("AllowVolumeExpansion", "Whether volumes can be expanded."),
         AGE,
     ),
-    ("storage.k8s.io", "VolumeAttributesClass"): build_table(
-        _print_attributes_class,
+    ("storage.k8s.io", "VolumeAttributesClass"): build_columns(
+        _build_attributes_class_cells,
         NAME,
         build_string_column("DriverName", "The CSI driver that the attributes apply to."),
         AGE,
     ),
-    ("storage.k8s.io", "VolumeAttachment"): build_table(
-        _print_attachment,
+    ("storage.k8s.io", "VolumeAttachment"): build_columns(
+        _build_attachment_cells,
         NAME,
         ColumnDefinition("Attacher", "The driver that attaches the volume.", format="name"),
         build_string_column("PV", "The name of the PersistentVolume."),
@@ -200,11 +200,11 @@ COLUMNS = {
         build_boolean_column("Attached", "Whether the volume is attached."),
         AGE,
     ),
-    ("storage.k8s.io", "CSINode"): build_table(
-        _print_csi_node, NAME, build_integer_column("Drivers", "The number of CSI drivers on the node."), AGE
+    ("storage.k8s.io", "CSINode"): build_columns(
+        _build_csi_node_cells, NAME, build_integer_column("Drivers", "The number of CSI drivers on the node."), AGE
     ),
-    ("storage.k8s.io", "CSIDriver"): build_table(
-        _print_csi_driver,
+    ("storage.k8s.io", "CSIDriver"): build_columns(
+        _build_csi_driver_cells,
         NAME,
         build_boolean_column("AttachRequired", "Whether volumes must be attached."),
         build_boolean_column("PodInfoOnMount", "Whether the driver needs pod information to mount a volume."),
@@ -214,13 +214,13 @@ COLUMNS = {
         build_string_column("Modes", "The supported volume lifecycle modes."),
         AGE,
     ),
-    ("resource.k8s.io", "DeviceClass"): build_table(print_name_and_age, NAME, AGE),
-    ("resource.k8s.io", "ResourceClaimTemplate"): build_table(print_name_and_age, NAME, AGE),
-    ("resource.k8s.io", "ResourceClaim"): build_table(
-        _print_resource_claim, NAME, build_string_column("State", "The allocation state of the claim."), AGE
+    ("resource.k8s.io", "DeviceClass"): build_columns(build_name_and_age_cells, NAME, AGE),
+    ("resource.k8s.io", "ResourceClaimTemplate"): build_columns(build_name_and_age_cells, NAME, AGE),
+    ("resource.k8s.io", "ResourceClaim"): build_columns(
+        _build_resource_claim_cells, NAME, build_string_column("State", "The allocation state of the claim."), AGE
     ),
-    ("resource.k8s.io", "ResourceSlice"): build_table(
-        _print_resource_slice,
+    ("resource.k8s.io", "ResourceSlice"): build_columns(
+        _build_resource_slice_cells,
         NAME,
         build_string_column("Node", "The node that provides the devices."),
         build_string_column("Driver", "The driver of the devices."),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import get_name
-from kube32_sim.apimachinery.tables import Age, Cell, Columns, human_duration, to_epoch_seconds
+from kube32_sim.apimachinery.tables import Age, Cell, Columns, format_human_duration, to_epoch_seconds
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.printers.helpers import (
@@ -14,32 +14,32 @@ from kube32_sim.apis.printers.helpers import (
     IMAGES,
     NAME,
     SELECTOR,
-    age_of,
+    build_age_cell,
     build_boolean_column,
+    build_columns,
     build_integer_column,
     build_string_column,
-    build_table,
     format_bool,
     format_containers_and_images,
     format_labels,
     format_selector,
     format_selector_or_none,
     get_condition_status,
+    get_int_or_zero,
     get_nested_map,
-    int_or_zero,
 )
 
 _JOB_CONDITIONS = ("Complete", "Failed", "Suspended", "FailureTarget", "SuccessCriteriaMet")
 
 
-def _print_deployment(obj: JsonObject) -> Sequence[Cell]:
+def _build_deployment_cells(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
         get_name(obj),
-        f"{int_or_zero(status.get('readyReplicas'))}/{int_or_zero(spec.get('replicas'))}",
-        int_or_zero(status.get("updatedReplicas")),
-        int_or_zero(status.get("availableReplicas")),
-        age_of(obj),
+        f"{get_int_or_zero(status.get('readyReplicas'))}/{get_int_or_zero(spec.get('replicas'))}",
+        get_int_or_zero(status.get("updatedReplicas")),
+        get_int_or_zero(status.get("availableReplicas")),
+        build_age_cell(obj),
         *format_containers_and_images(get_nested_map(spec, "template")),
         format_selector(spec.get("selector")),
     )
@@ -49,44 +49,44 @@ def _build_replica_cells(obj: JsonObject) -> tuple[Cell, ...]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
         get_name(obj),
-        int_or_zero(spec.get("replicas")),
-        int_or_zero(status.get("replicas")),
-        int_or_zero(status.get("readyReplicas")),
-        age_of(obj),
+        get_int_or_zero(spec.get("replicas")),
+        get_int_or_zero(status.get("replicas")),
+        get_int_or_zero(status.get("readyReplicas")),
+        build_age_cell(obj),
         *format_containers_and_images(get_nested_map(spec, "template")),
     )
 
 
-def _print_replica_set(obj: JsonObject) -> Sequence[Cell]:
+def _build_replica_set_cells(obj: JsonObject) -> Sequence[Cell]:
     return *_build_replica_cells(obj), format_selector_or_none(get_nested_map(obj, "spec").get("selector"))
 
 
-def _print_replication_controller(obj: JsonObject) -> Sequence[Cell]:
+def _build_replication_controller_cells(obj: JsonObject) -> Sequence[Cell]:
     return *_build_replica_cells(obj), format_labels(get_nested_map(obj, "spec").get("selector"))
 
 
-def _print_stateful_set(obj: JsonObject) -> Sequence[Cell]:
+def _build_stateful_set_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
-    ready = int_or_zero(get_nested_map(obj, "status").get("readyReplicas"))
+    ready = get_int_or_zero(get_nested_map(obj, "status").get("readyReplicas"))
     return (
         get_name(obj),
-        f"{ready}/{int_or_zero(spec.get('replicas'))}",
-        age_of(obj),
+        f"{ready}/{get_int_or_zero(spec.get('replicas'))}",
+        build_age_cell(obj),
         *format_containers_and_images(get_nested_map(spec, "template")),
     )
 
 
-def _print_daemon_set(obj: JsonObject) -> Sequence[Cell]:
+def _build_daemon_set_cells(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
         get_name(obj),
-        int_or_zero(status.get("desiredNumberScheduled")),
-        int_or_zero(status.get("currentNumberScheduled")),
-        int_or_zero(status.get("numberReady")),
-        int_or_zero(status.get("updatedNumberScheduled")),
-        int_or_zero(status.get("numberAvailable")),
+        get_int_or_zero(status.get("desiredNumberScheduled")),
+        get_int_or_zero(status.get("currentNumberScheduled")),
+        get_int_or_zero(status.get("numberReady")),
+        get_int_or_zero(status.get("updatedNumberScheduled")),
+        get_int_or_zero(status.get("numberAvailable")),
         format_labels(get_nested_map(spec, "template", "spec").get("nodeSelector")),
-        age_of(obj),
+        build_age_cell(obj),
         *format_containers_and_images(get_nested_map(spec, "template")),
         format_selector_or_none(spec.get("selector")),
     )
@@ -101,10 +101,10 @@ def _format_job_status(obj: JsonObject) -> str:
 
 
 def _format_completions(spec: JsonObject, status: JsonObject) -> str:
-    succeeded, desired = int_or_zero(status.get("succeeded")), spec.get("completions")
+    succeeded, desired = get_int_or_zero(status.get("succeeded")), spec.get("completions")
     if desired is not None:
         return f"{succeeded}/{desired}"
-    parallelism = int_or_zero(spec.get("parallelism"))
+    parallelism = get_int_or_zero(spec.get("parallelism"))
     return f"{succeeded}/1 of {parallelism}" if parallelism > 1 else f"{succeeded}/1"
 
 
@@ -115,23 +115,23 @@ def _format_duration(status: JsonObject) -> Cell:
     if not completed:
         return Age(started)
     start, end = to_epoch_seconds(started), to_epoch_seconds(completed)
-    return "<unknown>" if start is None or end is None else human_duration(end - start)
+    return "<unknown>" if start is None or end is None else format_human_duration(end - start)
 
 
-def _print_job(obj: JsonObject) -> Sequence[Cell]:
+def _build_job_cells(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     return (
         get_name(obj),
         _format_job_status(obj),
         _format_completions(spec, status),
         _format_duration(status),
-        age_of(obj),
+        build_age_cell(obj),
         *format_containers_and_images(get_nested_map(spec, "template")),
         format_selector_or_none(spec.get("selector")),
     )
 
 
-def _print_cron_job(obj: JsonObject) -> Sequence[Cell]:
+def _build_cron_job_cells(obj: JsonObject) -> Sequence[Cell]:
     spec, status = get_nested_map(obj, "spec"), get_nested_map(obj, "status")
     job = get_nested_map(spec, "jobTemplate", "spec")
     last = status.get("lastScheduleTime")
@@ -142,16 +142,21 @@ def _print_cron_job(obj: JsonObject) -> Sequence[Cell]:
         format_bool(spec.get("suspend")),
         len(status.get("active") or ()),
         Age(last) if last else "<none>",
-        age_of(obj),
+        build_age_cell(obj),
         *format_containers_and_images(get_nested_map(job, "template")),
         format_selector_or_none(job.get("selector")),
     )
 
 
-def _print_controller_revision(obj: JsonObject) -> Sequence[Cell]:
+def _build_controller_revision_cells(obj: JsonObject) -> Sequence[Cell]:
     owners = obj["metadata"].get("ownerReferences") or ()
     owner = next((owner for owner in owners if owner.get("controller")), None)
-    return get_name(obj), _format_owner(owner) if owner else "<none>", int_or_zero(obj.get("revision")), age_of(obj)
+    return (
+        get_name(obj),
+        _format_owner(owner) if owner else "<none>",
+        get_int_or_zero(obj.get("revision")),
+        build_age_cell(obj),
+    )
 
 
 def _format_owner(owner: JsonObject) -> str:
@@ -161,24 +166,30 @@ def _format_owner(owner: JsonObject) -> str:
     return f"{kind}.{group}/{owner.get('name', '')}" if group else f"{kind}/{owner.get('name', '')}"
 
 
-def _print_disruption_budget(obj: JsonObject) -> Sequence[Cell]:
+def _build_disruption_budget_cells(obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
     return (
         get_name(obj),
         str(spec.get("minAvailable", "N/A")),
         str(spec.get("maxUnavailable", "N/A")),
-        int_or_zero(get_nested_map(obj, "status").get("disruptionsAllowed")),
-        age_of(obj),
+        get_int_or_zero(get_nested_map(obj, "status").get("disruptionsAllowed")),
+        build_age_cell(obj),
     )
 
 
-def _print_priority_class(obj: JsonObject) -> Sequence[Cell]:
+def _build_priority_class_cells(obj: JsonObject) -> Sequence[Cell]:
     preemption = obj.get("preemptionPolicy", "")
-    return get_name(obj), int_or_zero(obj.get("value")), bool(obj.get("globalDefault")), age_of(obj), preemption
+    return (
+        get_name(obj),
+        get_int_or_zero(obj.get("value")),
+        bool(obj.get("globalDefault")),
+        build_age_cell(obj),
+        preemption,
+    )
 
 
-_REPLICA_COLUMNS = build_table(
-    _print_replica_set,
+_REPLICA_COLUMNS = build_columns(
+    _build_replica_set_cells,
     NAME,
     build_integer_column("Desired", "Desired number of pods."),
     build_integer_column("Current", "Current number of pods."),
@@ -190,8 +201,8 @@ _REPLICA_COLUMNS = build_table(
 )
 
 COLUMNS = {
-    ("apps", "Deployment"): build_table(
-        _print_deployment,
+    ("apps", "Deployment"): build_columns(
+        _build_deployment_cells,
         NAME,
         build_string_column("Ready", "Ready pods out of the desired number."),
         build_string_column("Up-to-date", "Number of pods that use the current template."),
@@ -202,17 +213,17 @@ COLUMNS = {
         SELECTOR,
     ),
     ("apps", "ReplicaSet"): _REPLICA_COLUMNS,
-    ("", "ReplicationController"): Columns(_REPLICA_COLUMNS.definitions, _print_replication_controller),
-    ("apps", "StatefulSet"): build_table(
-        _print_stateful_set,
+    ("", "ReplicationController"): Columns(_REPLICA_COLUMNS.definitions, _build_replication_controller_cells),
+    ("apps", "StatefulSet"): build_columns(
+        _build_stateful_set_cells,
         NAME,
         build_string_column("Ready", "Ready pods out of the desired number."),
         AGE,
         CONTAINERS,
         IMAGES,
     ),
-    ("apps", "DaemonSet"): build_table(
-        _print_daemon_set,
+    ("apps", "DaemonSet"): build_columns(
+        _build_daemon_set_cells,
         NAME,
         build_integer_column("Desired", "Number of nodes that should run the pod."),
         build_integer_column("Current", "Number of eligible nodes that run the pod."),
@@ -225,15 +236,15 @@ COLUMNS = {
         IMAGES,
         SELECTOR,
     ),
-    ("apps", "ControllerRevision"): build_table(
-        _print_controller_revision,
+    ("apps", "ControllerRevision"): build_columns(
+        _build_controller_revision_cells,
         NAME,
         build_string_column("Controller", "The controller that owns the revision."),
         build_string_column("Revision", "The revision number."),
         AGE,
     ),
-    ("batch", "Job"): build_table(
-        _print_job,
+    ("batch", "Job"): build_columns(
+        _build_job_cells,
         NAME,
         build_string_column("Status", "Status of the job."),
         build_string_column("Completions", "Succeeded pods out of the desired number."),
@@ -243,8 +254,8 @@ COLUMNS = {
         IMAGES,
         SELECTOR,
     ),
-    ("batch", "CronJob"): build_table(
-        _print_cron_job,
+    ("batch", "CronJob"): build_columns(
+        _build_cron_job_cells,
         NAME,
         build_string_column("Schedule", "When jobs start, in cron format."),
         build_string_column("Timezone", "The time zone of the schedule."),
@@ -256,16 +267,16 @@ COLUMNS = {
         IMAGES,
         SELECTOR,
     ),
-    ("policy", "PodDisruptionBudget"): build_table(
-        _print_disruption_budget,
+    ("policy", "PodDisruptionBudget"): build_columns(
+        _build_disruption_budget_cells,
         NAME,
         build_string_column("Min Available", "The number of pods that must stay available."),
         build_string_column("Max Unavailable", "The number of pods that may be unavailable."),
         build_integer_column("Allowed Disruptions", "The number of pods that may be evicted now."),
         AGE,
     ),
-    ("scheduling.k8s.io", "PriorityClass"): build_table(
-        _print_priority_class,
+    ("scheduling.k8s.io", "PriorityClass"): build_columns(
+        _build_priority_class_cells,
         NAME,
         build_integer_column("Value", "The priority of pods in this class."),
         build_boolean_column("Global-Default", "Whether this is the default class for pods."),

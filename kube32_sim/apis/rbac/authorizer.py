@@ -9,11 +9,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.authorization import NO_OPINION, Attributes, Decision, ResolvedRules, SubjectRules
-from kube32_sim.apimachinery.errors import format_aggregate, go_value
+from kube32_sim.apimachinery.authorization import (
+    NO_OPINION,
+    AuthorizationAttributes,
+    Decision,
+    ResolvedRules,
+    SubjectRules,
+)
+from kube32_sim.apimachinery.errors import format_aggregate, format_go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
-from kube32_sim.apimachinery.util.offload import on_event_loop
+from kube32_sim.apimachinery.util.offload import run_on_event_loop
 
 MAX_RULE_EXPANSION = 4096  # rules with more verb, group and resource combinations are scanned, not indexed
 
@@ -40,7 +46,7 @@ class _IndexEntry:
         for name in names:
             self.by_name.setdefault(name, position)
 
-    def first(self, name: str) -> int | None:
+    def find_first_grant(self, name: str) -> int | None:
         if self.by_name is None:
             return self.any_name
         named = self.by_name.get(name)
@@ -98,12 +104,12 @@ class GrantIndex:
                         entry = by_resource[resource] = _IndexEntry()
                     entry.add(position, names)
 
-    def decide(self, attributes: Attributes) -> Decision | None:
+    def decide(self, attributes: AuthorizationAttributes) -> Decision | None:
         """Return the decision of the first grant that allows the request, or None if there is none."""
         position = self._match_path(attributes) if attributes.path else self._match_resource(attributes)
         return None if position is None else self._decisions[position]
 
-    def _match_path(self, attributes: Attributes) -> int | None:
+    def _match_path(self, attributes: AuthorizationAttributes) -> int | None:
         matches: list[int] = []
         for verb in (attributes.verb, "*"):
             position = self._paths.get(verb, _NO_PATHS).get(attributes.path)
@@ -112,7 +118,7 @@ class GrantIndex:
             matches += [grant for prefix, grant in self._prefixes.get(verb, ()) if attributes.path.startswith(prefix)]
         return min(matches, default=None)
 
-    def _match_resource(self, attributes: Attributes) -> int | None:
+    def _match_resource(self, attributes: AuthorizationAttributes) -> int | None:
         resource, subresource = attributes.resource, attributes.subresource
         patterns = (f"{resource}/{subresource}", "*", f"*/{subresource}") if subresource else (resource, "*")
         best: int | None = None
@@ -127,12 +133,14 @@ class GrantIndex:
                 for pattern in patterns:
                     entry = by_resource.get(pattern)
                     if entry is not None:
-                        position = entry.first(attributes.name)
+                        position = entry.find_first_grant(attributes.name)
                         if position is not None and (best is None or position < best):
                             best = position
         return self._match_unindexed(attributes, patterns, best) if self._unindexed else best
 
-    def _match_unindexed(self, attributes: Attributes, patterns: Sequence[str], best: int | None) -> int | None:
+    def _match_unindexed(
+        self, attributes: AuthorizationAttributes, patterns: Sequence[str], best: int | None
+    ) -> int | None:
         for position, rule in self._unindexed:
             if (best is None or position < best) and _rule_allows(rule, attributes, patterns):
                 return position
@@ -142,7 +150,7 @@ class GrantIndex:
 _NO_PATHS: Mapping[str, int] = {}
 
 
-def _rule_allows(rule: JsonObject, attributes: Attributes, patterns: Sequence[str]) -> bool:
+def _rule_allows(rule: JsonObject, attributes: AuthorizationAttributes, patterns: Sequence[str]) -> bool:
     verbs, groups, names = rule["verbs"], rule["apiGroups"], rule.get("resourceNames")
     return (
         (attributes.verb in verbs or "*" in verbs)
@@ -192,9 +200,8 @@ class RbacAuthorizer:
         reference = obj["roleRef"]
         kind, role = reference.get("kind", ""), reference.get("name", "")
         qualified_name = f"{name}/{namespace}" if namespace else name
-        title = (
-            f"{'Role' if namespace else 'ClusterRole'}Binding {go_value(qualified_name)} of {kind} {go_value(role)} to "
-        )
+        binding_kind = "RoleBinding" if namespace else "ClusterRoleBinding"
+        title = f"{binding_kind} {format_go_value(qualified_name)} of {kind} {format_go_value(role)} to "
         subjects = [_parse_subject(subject, namespace) for subject in obj.get("subjects") or ()]
         binding = _Binding(title, (kind, role), [parsed for parsed in subjects if parsed[0]])
         self._bindings.setdefault(namespace, {})[name] = binding
@@ -216,8 +223,8 @@ class RbacAuthorizer:
                 del self._bindings[namespace], self._by_subject[namespace]
         self._grants.clear()
 
-    @on_event_loop
-    def decide(self, user: User, attributes: Attributes) -> Decision:
+    @run_on_event_loop
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         """Authorize a request. RBAC either allows it or has no opinion."""
         key = (user.name, user.groups, attributes.namespace)
         grants = self._grants.get(key)
@@ -234,19 +241,19 @@ class RbacAuthorizer:
     def _build_index(self, user: User, namespace: str) -> GrantIndex:
         """Index a user's rules. If several bindings grant the same role, decisions cite the first of those bindings."""
         grants, seen = GrantIndex(), set()
-        for resolved in self.rules_for(user, namespace):
-            if resolved.failure:
-                grants.errors.append(resolved.failure)
+        for resolved in self.resolve_user_rules(user, namespace):
+            if resolved.error:
+                grants.errors.append(resolved.error)
             elif resolved.role not in seen:
                 seen.add(resolved.role)
                 grants.add(resolved.source, resolved.rules)
         return grants
 
-    @on_event_loop
-    def rules_for(self, user: User, namespace: str) -> list[ResolvedRules]:
+    @run_on_event_loop
+    def resolve_user_rules(self, user: User, namespace: str) -> list[ResolvedRules]:
         """Return the rules of each binding that applies to the user in `namespace`.
 
-        ClusterRoleBindings come before RoleBindings. If a binding's role cannot be found, its entry has `failure` set.
+        ClusterRoleBindings come before RoleBindings. If a binding's role cannot be found, its entry has `error` set.
         """
         resolved = []
         keys = [f"User {user.name}", *(f"Group {group}" for group in user.groups)]
@@ -257,28 +264,28 @@ class RbacAuthorizer:
                 binding = self._bindings[scope][name]
                 subject = next(described for key, described in binding.subjects if key in keys)
                 kind, role = binding.role
-                rules, error = self.role_rules(kind, scope, role)
+                rules, error = self.get_role_rules(kind, scope, role)
                 role_namespace = scope if kind == "Role" else ""
                 resolved.append(ResolvedRules(binding.title + subject, (kind, role_namespace, role), rules, error))
         return resolved
 
-    def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
+    def get_role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
         """Return a role's rules and an error message, which is empty if the role was found."""
         if kind not in _PLURALS:
-            return (), f"unsupported role reference kind: {go_value(kind)}"
+            return (), f"unsupported role reference kind: {format_go_value(kind)}"
         rules = None
         if kind == "ClusterRole" or namespace:
             rules = self._roles.get(("" if kind == "ClusterRole" else namespace, name))
         if rules is None:
-            return (), f"{_PLURALS[kind]}.{GROUP} {go_value(name)} not found"
+            return (), f"{_PLURALS[kind]}.{GROUP} {format_go_value(name)} not found"
         return rules, ""
 
-    def rules(self, user: User, namespace: str) -> SubjectRules:
+    def list_rules(self, user: User, namespace: str) -> SubjectRules:
         """Return the user's permissions in a namespace, for a SelfSubjectRulesReview."""
         resource, path, errors = [], [], []
-        for resolved in self.rules_for(user, namespace):
-            if resolved.failure:
-                errors.append(resolved.failure)
+        for resolved in self.resolve_user_rules(user, namespace):
+            if resolved.error:
+                errors.append(resolved.error)
             for rule in resolved.rules:
                 if rule.get("resources"):
                     resource.append(_pick_fields(rule, "verbs", "apiGroups", "resources", "resourceNames"))
@@ -297,5 +304,5 @@ def _parse_subject(subject: JsonObject, namespace: str) -> tuple[str, str]:
     if kind == "ServiceAccount":
         scope = subject.get("namespace") or namespace
         key = f"User {SERVICE_ACCOUNT_PREFIX}{scope}:{name}" if scope else ""
-        return key, f"{kind} {go_value(f'{name}/{scope}')}"
-    return (f"{kind} {name}" if kind in ("User", "Group") else ""), f"{kind} {go_value(name)}"
+        return key, f"{kind} {format_go_value(f'{name}/{scope}')}"
+    return (f"{kind} {name}" if kind in ("User", "Group") else ""), f"{kind} {format_go_value(name)}"

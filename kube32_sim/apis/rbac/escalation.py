@@ -12,8 +12,8 @@ from operator import and_, or_
 from typing import Protocol
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import MASTERS_GROUP, Attributes, Authorizer
-from kube32_sim.apimachinery.errors import ApiError, format_aggregate, go_list, go_value
+from kube32_sim.apimachinery.authorization import MASTERS_GROUP, AuthorizationAttributes, Authorizer
+from kube32_sim.apimachinery.errors import ApiError, format_aggregate, format_go_list, format_go_value
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
@@ -140,7 +140,7 @@ def describe_rules(subrules: Sequence[JsonObject]) -> list[str]:
 
 
 def _format_rule(rule: JsonObject) -> str:
-    return "{" + ", ".join(f"{title}:{go_list(rule[name])}" for title, name in _FIELDS if rule.get(name)) + "}"
+    return "{" + ", ".join(f"{title}:{format_go_list(rule[name])}" for title, name in _FIELDS if rule.get(name)) + "}"
 
 
 FULL_AUTHORITY: Sequence[JsonObject] = (
@@ -173,7 +173,7 @@ def check_role(obj: JsonObject, old: JsonObject | None, context: AuthorizationCo
     A role with an `aggregationRule` requires all permissions. The check is skipped for members of `system:masters`, for
     users with the `escalate` verb, and for updates that change only `_GC_FIELDS`.
     """
-    if MASTERS_GROUP in context.user.groups or _only_gc_fields_changed(obj, old):
+    if MASTERS_GROUP in context.user.groups or _changes_only_gc_fields(obj, old):
         return
     name = "" if old is None else context.name
     if _is_allowed(context, "escalate", plural, name):
@@ -196,14 +196,14 @@ def check_binding(obj: JsonObject, old: JsonObject | None, context: Authorizatio
     Raises:
         ApiError: 403 if a permission is missing or `roleRef.kind` is unsupported, or 404 if the role does not exist.
     """
-    if MASTERS_GROUP in context.user.groups or _only_gc_fields_changed(obj, old):
+    if MASTERS_GROUP in context.user.groups or _changes_only_gc_fields(obj, old):
         return
     reference = obj.get("roleRef") or {}
     kind, role = reference.get("kind", ""), reference.get("name", "")
     roles = {"ClusterRole": "clusterroles", "Role": "roles"}.get(kind, "")
     if roles and _is_allowed(context, "bind", roles, role):
         return
-    rules, error = context.authorizer.rule_resolver.role_rules(kind, context.namespace, role)
+    rules, error = context.authorizer.rule_resolver.get_role_rules(kind, context.namespace, role)
     if error and roles:
         raise errors.not_found(GROUP, roles, role)
     if error:
@@ -211,7 +211,7 @@ def check_binding(obj: JsonObject, old: JsonObject | None, context: Authorizatio
     _confirm_no_escalation(rules, context, plural, obj)
 
 
-def _only_gc_fields_changed(obj: JsonObject, old: JsonObject | None) -> bool:
+def _changes_only_gc_fields(obj: JsonObject, old: JsonObject | None) -> bool:
     if old is None:
         return False
     return _strip_gc_fields(obj) == _strip_gc_fields(old)
@@ -223,7 +223,7 @@ def _strip_gc_fields(obj: JsonObject) -> JsonObject:
 
 
 def _is_allowed(context: AuthorizationContext, verb: str, plural: str, name: str) -> bool:
-    attributes = Attributes(verb, GROUP, "*", plural, namespace=context.namespace, name=name)
+    attributes = AuthorizationAttributes(verb, GROUP, "*", plural, namespace=context.namespace, name=name)
     return context.authorizer.decide(context.user, attributes).allowed
 
 
@@ -232,16 +232,16 @@ def _confirm_no_escalation(
 ) -> None:
     """Raise a 403 ApiError unless the user holds all of the given permissions."""
     user, held, resolution_errors = context.user, list[JsonObject](), list[str]()
-    for resolved in context.authorizer.rule_resolver.rules_for(user, context.namespace):
+    for resolved in context.authorizer.rule_resolver.resolve_user_rules(user, context.namespace):
         held += resolved.rules
-        if resolved.failure:
-            resolution_errors.append(resolved.failure)
+        if resolved.error:
+            resolution_errors.append(resolved.error)
     missing = find_uncovered_rules(held, rules)
     if not missing:
         return
     text = (
-        f"user {go_value(user.name)} (groups={go_list(user.groups)}) is attempting to grant RBAC permissions "
-        "not currently held:\n" + "\n".join(describe_rules(missing))
+        f"user {format_go_value(user.name)} (groups={format_go_list(user.groups)}) is attempting to grant "
+        "RBAC permissions not currently held:\n" + "\n".join(describe_rules(missing))
     )
     if resolution_errors:
         text += f"; resolution errors: [{format_aggregate(resolution_errors)}]"

@@ -10,7 +10,7 @@ from kube32_sim.apis.rbac import escalation, validation
 
 
 class _RbacStrategy(Strategy):
-    create_on_update = True
+    allow_create_on_update = True
 
     def __init__(self, *, namespaced: bool) -> None:
         self.namespaced = namespaced
@@ -45,7 +45,7 @@ class RoleBindingStrategy(_RbacStrategy):
         super().prepare_update(obj, old, context)
         escalation.check_binding(obj, old, context, context.resource_type.plural)
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         reference = obj.setdefault("roleRef", {})
         if not reference.get("apiGroup"):
             reference["apiGroup"] = validation.GROUP

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from kube32_sim.apis.cel.environment import CompileError, Environment
-from kube32_sim.apis.cel.types import BOOL, DYN, STRING, build_object_type, map_of
+from kube32_sim.apis.cel.types import BOOL, DYN, STRING, build_map_type, build_object_type
 
 _FIELDS = {
     "driver": STRING,
     "allowMultipleAllocations": BOOL,
-    "attributes": map_of(map_of(DYN)),
-    "capacity": map_of(map_of(DYN)),
+    "attributes": build_map_type(build_map_type(DYN)),
+    "capacity": build_map_type(build_map_type(DYN)),
 }
 _ENVIRONMENT = Environment({"device": build_object_type("kubernetes.DRADevice", _FIELDS)})
 
@@ -25,4 +25,4 @@ def validate_device_expression(expression: str) -> list[str]:
         kind = _ENVIRONMENT.check(expression)
     except CompileError as error:
         return [f"compilation failed: {error}"]
-    return [] if kind in (BOOL, DYN) else [f"must evaluate to bool or the unknown type, not {kind.display_name()}"]
+    return [] if kind in (BOOL, DYN) else [f"must evaluate to bool or the unknown type, not {kind.format_name()}"]

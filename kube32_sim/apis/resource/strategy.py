@@ -30,15 +30,15 @@ def _get_device_requests(spec: JsonObject) -> Sequence[JsonObject]:
     return (spec.get("devices") or {}).get("requests") or ()
 
 
-def _default_requests(spec: JsonObject) -> None:
+def _set_request_defaults(spec: JsonObject) -> None:
     for request in _get_device_requests(spec):
         for option in filter(None, (request.get("exactly"), *request.get("firstAvailable", ()))):
             if option.setdefault("allocationMode", "ExactCount") == "ExactCount" and not option.get("count"):
                 option["count"] = 1
-            _default_tolerations(option)
+            _set_toleration_defaults(option)
 
 
-def _default_tolerations(parent: JsonObject) -> None:
+def _set_toleration_defaults(parent: JsonObject) -> None:
     for toleration in parent.get("tolerations") or ():
         toleration.setdefault("operator", "Equal")
 
@@ -63,16 +63,16 @@ def _validate_admin_requests(spec: JsonObject, context: WriteContext) -> list[Fi
 class ResourceClaimStrategy(SpecStrategy):
     """Write strategy for ResourceClaims, whose spec is immutable."""
 
-    returns_deleted = True
+    returns_deleted_object = True
     status_reset_metadata = ALL_METADATA
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
-        _default_requests(spec)
-        self.default_status(obj)
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
+        _set_request_defaults(spec)
+        self.set_status_defaults(obj)
 
-    def default_status(self, obj: JsonObject) -> None:
+    def set_status_defaults(self, obj: JsonObject) -> None:
         for result in get_allocation_results(obj):
-            _default_tolerations(result)
+            _set_toleration_defaults(result)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return _validate_admin_requests(obj["spec"], context) + validate_resource_claim(obj["spec"])
@@ -90,10 +90,10 @@ class ResourceClaimStrategy(SpecStrategy):
 class ResourceClaimTemplateStrategy(SpecStrategy):
     """Write strategy for ResourceClaimTemplate objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
-        _default_requests(spec.setdefault("spec", {}))
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
+        _set_request_defaults(spec.setdefault("spec", {}))
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return _validate_admin_requests(obj["spec"]["spec"], context) + _validate_template(obj["spec"])
@@ -110,7 +110,7 @@ def _validate_template(spec: JsonObject) -> list[FieldError]:
 class DeviceClassStrategy(SpecStrategy):
     """Write strategy for DeviceClass objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_device_class(obj["spec"])
@@ -119,14 +119,14 @@ class DeviceClassStrategy(SpecStrategy):
 class ResourceSliceStrategy(SpecStrategy):
     """Write strategy for ResourceSlice objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
-        _default_taint_times(obj["spec"], context.now)
+        _set_default_taint_times(obj["spec"], context.now)
         super().prepare_create(obj, context)
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        _default_taint_times(obj["spec"], context.now)
+        _set_default_taint_times(obj["spec"], context.now)
         super().prepare_update(obj, old, context)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
@@ -136,7 +136,7 @@ class ResourceSliceStrategy(SpecStrategy):
         return validate_resource_slice(obj["spec"], old["spec"])
 
 
-def _default_taint_times(spec: JsonObject, now: str) -> None:
+def _set_default_taint_times(spec: JsonObject, now: str) -> None:
     for device in spec.get("devices") or ():
         for taint in device.get("taints") or ():
             taint.setdefault("timeAdded", now)

@@ -28,7 +28,7 @@ _MAX_BINDING_CONDITIONS = 4
 _MAX_IDENTIFIER_LENGTH = 32
 _MAX_POOL_LENGTH = 253
 _IDENTIFIER = "[A-Za-z_][A-Za-z0-9_]*"
-_IDENTIFIER_MSG = names.regex_error(
+_IDENTIFIER_MSG = names.format_regex_error(
     "a valid C identifier must start with alphabetic character or '_', followed by a string of alphanumeric "
     "characters or '_'",
     _IDENTIFIER,

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import blobs, clocks, explanations, faults, forks, previews, recordings, snapshots
 from kube32_sim.apis.sim.schema_helpers import API_VERSION, GROUP, PREFIX, VERSION
 
-__all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION", "definitions"]
+__all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION", "build_definitions"]
 
 _TYPES = (blobs, clocks, explanations, faults, forks, previews, recordings, snapshots)
 
@@ -17,9 +17,9 @@ PROFILE_LABEL = f"{GROUP}/profile"  # on the Clock, so that clients can look up 
 SCHEDULER_LABEL = f"{GROUP}/scheduler-profile"  # also on the Clock
 
 
-def definitions() -> dict[str, JsonObject]:
+def build_definitions() -> dict[str, JsonObject]:
     """Return the group's schemas by qualified name, in the format of `apimachinery.schema.get_all_definitions`."""
-    return {f"{PREFIX}.{name}": entry for module in _TYPES for name, entry in module.definitions().items()}
+    return {f"{PREFIX}.{name}": entry for module in _TYPES for name, entry in module.build_definitions().items()}
 
 
-schema.register(definitions)
+schema.register(build_definitions)

@@ -65,7 +65,7 @@ class NodeFault(NamedTuple):
     seconds: float = 0.0
 
     @property
-    def silent(self) -> bool:
+    def silences_node(self) -> bool:
         """Whether the fault prevents the node from reaching the API server."""
         return self.kind in ("partitioned", "stopped")
 

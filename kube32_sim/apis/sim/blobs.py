@@ -3,22 +3,33 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.schema_helpers import integer, kind_schema, list_schema, object_schema, sim_reference, string
+from kube32_sim.apis.sim.schema_helpers import (
+    build_kind_schema,
+    build_list_schema,
+    describe_integer,
+    describe_object,
+    describe_sim_ref,
+    describe_string,
+)
 
 
-def definitions() -> dict[str, JsonObject]:
+def build_definitions() -> dict[str, JsonObject]:
     status = {
-        "phase": string("Receiving, Staged or Failed."),
-        "sha256": string("The expected SHA-256 digest of the firmware image."),
-        "size": integer("The expected size in bytes."),
-        "received": integer("Number of bytes uploaded."),
-        "version": string("The firmware version read from the image."),
-        "message": string("Why the upload failed, if the phase is Failed."),
+        "phase": describe_string("Receiving, Staged or Failed."),
+        "sha256": describe_string("The expected SHA-256 digest of the firmware image."),
+        "size": describe_integer("The expected size in bytes."),
+        "received": describe_integer("Number of bytes uploaded."),
+        "version": describe_string("The firmware version read from the image."),
+        "message": describe_string("Why the upload failed, if the phase is Failed."),
     }
-    blob = kind_schema(
+    blob = build_kind_schema(
         "Blob",
         "An inline Wasm module, named after its digest, or a part of the staged firmware image. Read-only.",
-        data={**string("The base64-encoded contents of the blob."), "format": "byte"},
-        status=sim_reference("BlobStatus", "Set only on the Blob named firmware."),
+        data={**describe_string("The base64-encoded contents of the blob."), "format": "byte"},
+        status=describe_sim_ref("BlobStatus", "Set only on the Blob named firmware."),
     )
-    return {"Blob": blob, "BlobList": list_schema("Blob"), "BlobStatus": object_schema("A firmware upload.", status)}
+    return {
+        "Blob": blob,
+        "BlobList": build_list_schema("Blob"),
+        "BlobStatus": describe_object("A firmware upload.", status),
+    }

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.schema_helpers import (
-    boolean,
-    integer,
-    kind_schema,
-    object_schema,
-    reference,
-    sim_reference,
-    string,
-    string_array,
+    build_kind_schema,
+    describe_boolean,
+    describe_integer,
+    describe_object,
+    describe_ref,
+    describe_sim_ref,
+    describe_string,
+    describe_string_array,
 )
 
 POD = "io.k8s.api.core.v1.Pod"
@@ -23,16 +23,18 @@ def _build_array_schema(description: str, items: JsonObject) -> JsonObject:
 
 
 def _build_spec_schema() -> JsonObject:
-    manifest = reference(RAW_EXTENSION, "A manifest.")
-    return object_schema(
+    manifest = describe_ref(RAW_EXTENSION, "A manifest.")
+    return describe_object(
         "The pods to schedule and the scheduler profile to use.",
         {
-            "profile": string("Scheduler profile: kube32, kestrel or kubernetes. Defaults to the server's scheduler."),
-            "pods": _build_array_schema("Pods to schedule, in order.", reference(POD, "A pod.")),
+            "profile": describe_string(
+                "Scheduler profile: kube32, kestrel or kubernetes. Defaults to the server's scheduler."
+            ),
+            "pods": _build_array_schema("Pods to schedule, in order.", describe_ref(POD, "A pod.")),
             "objects": _build_array_schema(
                 "Manifests of any kind. Their pods are scheduled in order, after spec.pods.", manifest
             ),
-            "limit": integer("Maximum number of top-ranked nodes to report per pod, or 0 for all."),
+            "limit": describe_integer("Maximum number of top-ranked nodes to report per pod, or 0 for all."),
         },
     )
 
@@ -43,87 +45,91 @@ def _build_node_result_schema() -> JsonObject:
         "description": "Percentage of each of the two scored resources that would remain free.",
         "type": ["object", "null"],
     }
-    return object_schema(
+    return describe_object(
         "The result of evaluating one node for a pod.",
         {
-            "name": string("Name of the node."),
-            "feasible": boolean("Whether the node passes all filters."),
-            "reason": string("Reason given by the first failing filter."),
-            "score": integer("Score of the node, if it is feasible."),
+            "name": describe_string("Name of the node."),
+            "feasible": describe_boolean("Whether the node passes all filters."),
+            "reason": describe_string("Reason given by the first failing filter."),
+            "score": describe_integer("Score of the node, if it is feasible."),
             "percentages": percentages,
             "plugins": {**percentages, "description": "Weighted score of each plugin of the kubernetes profile."},
-            "detail": string("Details of the reason, such as the requested and free amounts."),
+            "detail": describe_string("Details of the reason, such as the requested and free amounts."),
         },
     )
 
 
 def _build_victim_schema() -> JsonObject:
-    return object_schema(
+    return describe_object(
         "A pod that would be evicted.",
         {
-            "pod": string("Namespace and name of the pod."),
-            "priority": integer("Priority of the pod."),
-            "node": string("Node to which the pod would be rescheduled."),
-            "phase": string("Pending if the pod would not fit on any node, or Deleted if it would not be recreated."),
+            "pod": describe_string("Namespace and name of the pod."),
+            "priority": describe_integer("Priority of the pod."),
+            "node": describe_string("Node to which the pod would be rescheduled."),
+            "phase": describe_string(
+                "Pending if the pod would not fit on any node, or Deleted if it would not be recreated."
+            ),
         },
     )
 
 
 def _build_placement_schema() -> JsonObject:
-    return object_schema(
+    return describe_object(
         "The predicted placement of a pod.",
         {
-            "pod": string("Name of the pod. Generated names end in a number."),
-            "namespace": string("Namespace of the pod."),
-            "owner": string("The workload that owns the pod, such as Deployment/web."),
-            "node": string("The selected node, or null if the pod is unschedulable."),
-            "score": integer("Score of the selected node."),
-            "message": string("The scheduler's message."),
-            "note": string("Additional information, for example that the kubelet would reject the pod."),
-            "tieBreak": string_array("The nodes tied for the best score, if any. The first by name is selected."),
+            "pod": describe_string("Name of the pod. Generated names end in a number."),
+            "namespace": describe_string("Namespace of the pod."),
+            "owner": describe_string("The workload that owns the pod, such as Deployment/web."),
+            "node": describe_string("The selected node, or null if the pod is unschedulable."),
+            "score": describe_integer("Score of the selected node."),
+            "message": describe_string("The scheduler's message."),
+            "note": describe_string("Additional information, for example that the kubelet would reject the pod."),
+            "tieBreak": describe_string_array(
+                "The nodes tied for the best score, if any. The first by name is selected."
+            ),
             "victims": _build_array_schema(
-                "Pods that would be preempted.", sim_reference("SchedulingPreviewVictim", "A preempted pod.")
+                "Pods that would be preempted.", describe_sim_ref("SchedulingPreviewVictim", "A preempted pod.")
             ),
             "nodes": _build_array_schema(
-                "Results for each node.", sim_reference("SchedulingPreviewNode", "A node result.")
+                "Results for each node.", describe_sim_ref("SchedulingPreviewNode", "A node result.")
             ),
-            "nodesOmitted": integer("Number of nodes omitted because of spec.limit."),
+            "nodesOmitted": describe_integer("Number of nodes omitted because of spec.limit."),
         },
     )
 
 
 def _build_workload_schema() -> JsonObject:
-    return object_schema(
+    return describe_object(
         "The effect of the manifests on an existing workload.",
         {
-            "name": string("Kind and name of the workload, such as Deployment/web."),
-            "namespace": string("Namespace of the workload."),
-            "kept": string_array("Existing pods that would remain."),
-            "deleted": string_array("Existing pods that would be deleted, in order."),
-            "stuck": boolean("Whether outdated pods would remain because their replacements cannot run."),
-            "message": string("A summary of the other fields."),
+            "name": describe_string("Kind and name of the workload, such as Deployment/web."),
+            "namespace": describe_string("Namespace of the workload."),
+            "kept": describe_string_array("Existing pods that would remain."),
+            "deleted": describe_string_array("Existing pods that would be deleted, in order."),
+            "stuck": describe_boolean("Whether outdated pods would remain because their replacements cannot run."),
+            "message": describe_string("A summary of the other fields."),
         },
     )
 
 
-def definitions() -> dict[str, JsonObject]:
+def build_definitions() -> dict[str, JsonObject]:
     placements = _build_array_schema(
-        "Placements in scheduling order.", sim_reference("SchedulingPreviewPlacement", "A placement.")
+        "Placements in scheduling order.", describe_sim_ref("SchedulingPreviewPlacement", "A placement.")
     )
     workloads = _build_array_schema(
-        "Workloads that already exist.", sim_reference("SchedulingPreviewWorkload", "A workload.")
+        "Workloads that already exist.", describe_sim_ref("SchedulingPreviewWorkload", "A workload.")
     )
-    warnings = string_array("Omissions and assumptions that affect the result.")
-    preview = kind_schema(
+    warnings = describe_string_array("Omissions and assumptions that affect the result.")
+    preview = build_kind_schema(
         "SchedulingPreview",
         "Predicts where pods would be scheduled and why other nodes are ruled out. Nothing is stored.",
-        spec=sim_reference("SchedulingPreviewSpec", "The pods to schedule."),
-        status=sim_reference("SchedulingPreviewStatus", "The predicted placements."),
+        spec=describe_sim_ref("SchedulingPreviewSpec", "The pods to schedule."),
+        status=describe_sim_ref("SchedulingPreviewStatus", "The predicted placements."),
     )
     return {
         "SchedulingPreview": preview,
         "SchedulingPreviewSpec": _build_spec_schema(),
-        "SchedulingPreviewStatus": object_schema(
+        "SchedulingPreviewStatus": describe_object(
             "The predicted placements.", {"placements": placements, "workloads": workloads, "warnings": warnings}
         ),
         "SchedulingPreviewPlacement": _build_placement_schema(),

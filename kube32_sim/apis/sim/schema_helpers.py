@@ -12,49 +12,51 @@ PREFIX = "io.kube32.sim.v1alpha1"
 META = "io.k8s.apimachinery.pkg.apis.meta.v1"
 
 
-def boolean(description: str) -> JsonObject:
+def describe_boolean(description: str) -> JsonObject:
     return {"description": description, "type": ["boolean", "null"]}
 
 
-def integer(description: str) -> JsonObject:
+def describe_integer(description: str) -> JsonObject:
     return {"description": description, "format": "int32", "type": ["integer", "null"]}
 
 
-def string(description: str) -> JsonObject:
+def describe_string(description: str) -> JsonObject:
     return {"description": description, "type": ["string", "null"]}
 
 
-def reference(key: str, description: str) -> JsonObject:
+def describe_ref(key: str, description: str) -> JsonObject:
     return {"$ref": f"#/$defs/{key}", "description": description}
 
 
-def sim_reference(name: str, description: str) -> JsonObject:
-    return reference(f"{PREFIX}.{name}", description)
+def describe_sim_ref(name: str, description: str) -> JsonObject:
+    return describe_ref(f"{PREFIX}.{name}", description)
 
 
-def object_schema(description: str, properties: JsonObject) -> JsonObject:
+def describe_object(description: str, properties: JsonObject) -> JsonObject:
     return {"description": description, "properties": properties, "type": ["object", "null"]}
 
 
-def kind_schema(name: str, description: str, api_version: str = API_VERSION, /, **properties: JsonObject) -> JsonObject:
+def build_kind_schema(
+    name: str, description: str, api_version: str = API_VERSION, /, **properties: JsonObject
+) -> JsonObject:
     """Build the schema of a kind from its properties, adding apiVersion, kind and metadata."""
     identity = {
-        "apiVersion": {**string("API group and version of the object."), "enum": [api_version]},
-        "kind": {**string("Kind of the object."), "enum": [name]},
-        "metadata": reference(f"{META}.ObjectMeta", "Standard metadata."),
+        "apiVersion": {**describe_string("API group and version of the object."), "enum": [api_version]},
+        "kind": {**describe_string("Kind of the object."), "enum": [name]},
+        "metadata": describe_ref(f"{META}.ObjectMeta", "Standard metadata."),
     }
     group, _, version = api_version.partition("/")
     gvks = [{"group": group, "kind": name, "version": version}]
-    return {**object_schema(description, {**identity, **properties}), "x-kubernetes-group-version-kind": gvks}
+    return {**describe_object(description, {**identity, **properties}), "x-kubernetes-group-version-kind": gvks}
 
 
-def list_schema(name: str, api_version: str = API_VERSION, prefix: str = PREFIX) -> JsonObject:
+def build_list_schema(name: str, api_version: str = API_VERSION, prefix: str = PREFIX) -> JsonObject:
     """Build the schema of the list type for the kind `name`."""
     items = {"description": "The objects.", "items": {"$ref": f"#/$defs/{prefix}.{name}"}, "type": "array"}
-    schema = kind_schema(f"{name}List", f"A list of objects of kind {name}.", api_version, items=items)
-    schema["properties"]["metadata"] = reference(f"{META}.ListMeta", "Standard list metadata.")
+    schema = build_kind_schema(f"{name}List", f"A list of objects of kind {name}.", api_version, items=items)
+    schema["properties"]["metadata"] = describe_ref(f"{META}.ListMeta", "Standard list metadata.")
     return {**schema, "required": ["items"]}
 
 
-def string_array(description: str) -> JsonObject:
+def describe_string_array(description: str) -> JsonObject:
     return {"description": description, "items": {"type": "string"}, "type": ["array", "null"]}

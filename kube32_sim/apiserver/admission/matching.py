@@ -12,10 +12,10 @@ from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.errors import not_found
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.selectors import LabelSelector, label_selector
+from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.offload import on_event_loop
+from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
 EXEMPT_RESOURCES = frozenset(
@@ -67,7 +67,7 @@ class EquivalentResourceMapper:
         self._table_version = -1
         self._cache: dict[tuple[str, str], list[ResourceType]] = {}
 
-    @on_event_loop
+    @run_on_event_loop
     def find(self, resource_type: ResourceType, subresource: str) -> Sequence[ResourceType]:
         """Return the other resource types that share this type's storage and have the given subresource."""
         if self._table_version != self._table.generation:
@@ -80,7 +80,7 @@ class EquivalentResourceMapper:
         return [
             other
             for other in candidates
-            if other is not resource_type and (not subresource or other.subresource(subresource))
+            if other is not resource_type and (not subresource or other.get_subresource(subresource))
         ]
 
 
@@ -241,6 +241,6 @@ def _build_matcher(match: JsonObject, rules: tuple[Rule, ...] | None) -> Request
         rules,
         tuple(map(Rule.from_json, match.get("excludeResourceRules") or ())),
         match.get("matchPolicy") == "Equivalent",
-        label_selector(match.get("namespaceSelector")),
-        label_selector(match.get("objectSelector")),
+        compile_label_selector(match.get("namespaceSelector")),
+        compile_label_selector(match.get("objectSelector")),
     )

@@ -90,7 +90,7 @@ class AdmissionRequest:
             obj = conversion.to_storage_version(object_type, obj)
             if object_type.converter is not None:
                 obj = conversion.convert_by_webhook(obj, object_type, self.resource_type)
-            self.resource_type.strategy.default(obj)
+            self.resource_type.strategy.set_defaults(obj)
         if obj == self.obj:
             return False
         self.obj = obj

@@ -157,7 +157,7 @@ class Authenticator:
             user = self._certificates.authenticate(request.transport)
         except ValueError:
             user = self._authenticate_token(authorization)  # the token may still be valid
-            if user.anonymous:
+            if user.is_anonymous:
                 raise errors.unauthorized() from None
         return user or self._authenticate_token(authorization)
 

@@ -14,7 +14,12 @@ from urllib.parse import unquote
 from multidict import CIMultiDictProxy
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import MASTERS_GROUP, UNAUTHENTICATED_GROUP, Attributes, Authorizer
+from kube32_sim.apimachinery.authorization import (
+    MASTERS_GROUP,
+    UNAUTHENTICATED_GROUP,
+    AuthorizationAttributes,
+    Authorizer,
+)
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.users import ANONYMOUS, SERVICE_ACCOUNT_PREFIX, User, get_service_account_groups
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
@@ -55,7 +60,7 @@ class ImpersonatedUser(NamedTuple):
 
 
 def impersonate(
-    user: User, headers: CIMultiDictProxy[str], authorizer: Authorizer, request_attributes: Attributes
+    user: User, headers: CIMultiDictProxy[str], authorizer: Authorizer, request_attributes: AuthorizationAttributes
 ) -> User:
     """Return the user that the headers impersonate.
 
@@ -112,7 +117,7 @@ def _iter_candidate_modes(user: User, impersonated: ImpersonatedUser) -> Iterato
 
 
 def _is_mode_allowed(
-    user: User, impersonated: ImpersonatedUser, authorizer: Authorizer, attributes: Attributes, mode: str
+    user: User, impersonated: ImpersonatedUser, authorizer: Authorizer, attributes: AuthorizationAttributes, mode: str
 ) -> bool:
     verb = f"impersonate-on:{mode}:{attributes.verb}"
     if not authorizer.decide(user, attributes._replace(verb=verb)).allowed:
@@ -130,7 +135,7 @@ def _split_service_account(name: str) -> tuple[str, str] | None:
     return (namespace, account) if valid else None
 
 
-def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> Iterator[Attributes]:
+def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> Iterator[AuthorizationAttributes]:
     """Yield the authorization attributes to check before a caller may impersonate an identity.
 
     `group` is the API group in which the username and groups are checked. If it is the core group, a node is checked as
@@ -139,18 +144,18 @@ def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> 
     user = impersonated.user
     if impersonated.account is not None:
         namespace, name = impersonated.account
-        yield Attributes(verb, group, "v1", "serviceaccounts", namespace=namespace, name=name)
+        yield AuthorizationAttributes(verb, group, "v1", "serviceaccounts", namespace=namespace, name=name)
     elif impersonated.node and group:
-        yield Attributes(verb, group, "v1", "nodes", name=impersonated.node)
+        yield AuthorizationAttributes(verb, group, "v1", "nodes", name=impersonated.node)
     else:
-        yield Attributes(verb, group, "v1", "users", name=user.name)
+        yield AuthorizationAttributes(verb, group, "v1", "users", name=user.name)
     for user_group in user.groups:
-        yield Attributes(verb, group, "v1", "groups", name=user_group)
+        yield AuthorizationAttributes(verb, group, "v1", "groups", name=user_group)
     for key, values in user.extra.items():
         for value in values:
-            yield Attributes(verb, AUTHENTICATION_GROUP, "v1", "userextras", key, name=value)
+            yield AuthorizationAttributes(verb, AUTHENTICATION_GROUP, "v1", "userextras", key, name=value)
     if user.uid:
-        yield Attributes(verb, AUTHENTICATION_GROUP, "v1", "uids", name=user.uid)
+        yield AuthorizationAttributes(verb, AUTHENTICATION_GROUP, "v1", "uids", name=user.uid)
 
 
 def _add_implicit_group(name: str, groups: Sequence[str]) -> tuple[str, ...]:

@@ -13,7 +13,7 @@ def reject_aggregated(store: Store, info: RequestInfo) -> None:
     if info.prefix != "apis" or not info.group:
         return
     for stored in store.list(API_SERVICES):
-        spec = stored.object()["spec"]
+        spec = stored.get_object()["spec"]
         if spec.get("group") != info.group or info.version not in ("", spec.get("version")):
             continue
         if spec.get("service") is not None:

@@ -14,7 +14,7 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
 from kube32_sim.apiserver.authorization import authorize
@@ -77,7 +77,7 @@ async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
     if request.resource_type.kind == "Node" and obj["status"].keys() & {"conditions", "capacity", "allocatable"}:
         decision = registry.authorizer.decide(request.user, _build_attributes(request, "update", "status"))
         request = request._replace(
-            with_status=decision.allowed and obj["status"] != registry.get(request).object()["status"]
+            with_status=decision.allowed and obj["status"] != registry.get(request).get_object()["status"]
         )
     return await registry.update(request, obj)
 
@@ -105,9 +105,11 @@ def _default_renew_time(registry: Registry, lease: JsonObject) -> None:
         lease["spec"]["renewTime"] = format_rfc3339_micro(registry.clock.now())
 
 
-def _build_attributes(request: WriteRequest, verb: str, subresource: str = "") -> Attributes:
+def _build_attributes(request: WriteRequest, verb: str, subresource: str = "") -> AuthorizationAttributes:
     target = request.resource_type
-    return Attributes(verb, target.group, target.version, target.plural, subresource, request.namespace, request.name)
+    return AuthorizationAttributes(
+        verb, target.group, target.version, target.plural, subresource, request.namespace, request.name
+    )
 
 
 async def _record_event(registry: Registry, request: WriteRequest, event: JsonObject) -> WriteResult:
@@ -115,7 +117,7 @@ async def _record_event(registry: Registry, request: WriteRequest, event: JsonOb
 
     The name includes a hash of the identifying fields, so that all server replicas derive the same name.
     """
-    involved, now = event["involvedObject"], registry.clock.timestamp()
+    involved, now = event["involvedObject"], registry.clock.now_rfc3339()
     if not involved.get("name"):
         raise errors.invalid(
             "", "Event", "", [errors.required("involvedObject.name", "set involvedObject.name or metadata.name")]
@@ -145,12 +147,14 @@ async def handle_upload(registry: Registry, context: RequestContext) -> web.Resp
         raise errors.bad_request("dryRun is not supported for uploads")
     data = await read_body(context.request)
     if len(data) > MAX_UPLOAD_BYTES:
-        raise errors.too_large(
+        raise errors.request_entity_too_large(
             f"Request entity too large: limit is {MAX_UPLOAD_BYTES} bytes for log and metrics uploads"
         )
     response: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
     if context.info.subresource:
-        response = registry.logs.upload(registry.get(context.to_write_request()).object(), data, registry.clock.now())
+        response = registry.logs.upload(
+            registry.get(context.to_write_request()).get_object(), data, registry.clock.now()
+        )
     elif registry.metrics is not None:
         registry.metrics.upload(context.info.name, data)
     return build_response(orjson.dumps(response))

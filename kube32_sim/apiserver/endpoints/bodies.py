@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.serializer.decode import (
     build_undecodable_body_error,
     decode_value,
 )
-from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
+from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.endpoints.patch import Patcher
@@ -167,7 +167,9 @@ def _require_object(value: Any) -> JsonObject:
     if value is None:
         return {}
     if not isinstance(value, dict):
-        raise jsontext.JsonError(f"json: cannot unmarshal {json_type_name(value)} into Go value of type {_TYPE_META}")
+        raise jsontext.JsonError(
+            f"json: cannot unmarshal {get_json_type_name(value)} into Go value of type {_TYPE_META}"
+        )
     return value
 
 
@@ -177,7 +179,7 @@ def _pop_type_field(value: JsonObject, name: str) -> str:
     if text is None or isinstance(text, str):
         return text or ""
     raise jsontext.JsonError(
-        f"json: cannot unmarshal {json_type_name(text)} into Go struct field .{name} of type string"
+        f"json: cannot unmarshal {get_json_type_name(text)} into Go struct field .{name} of type string"
     )
 
 
@@ -222,7 +224,7 @@ def _find_unknown_fields(body: _ParsedBody, resource_type: ResourceType) -> list
     """Return the unknown-field warnings that upstream adds when it rejects a custom resource's version."""
     if resource_type.custom is None or not body.kind or body.api_version in ("", resource_type.api_version):
         return []
-    other = resource_type.custom.sibling(body.api_version)
+    other = resource_type.custom.get_sibling(body.api_version)
     if not body.api_version.startswith(f"{resource_type.group}/"):
         return []
     if other is None:

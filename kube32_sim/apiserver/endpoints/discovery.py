@@ -47,7 +47,7 @@ def list_sorted_group_versions(table: ResourceTable) -> dict[str, list[str]]:
 
     The built-in groups come first, in priority order. The other groups follow in alphabetical order.
     """
-    groups = table.groups()
+    groups = table.get_versions_by_group()
     builtin = [group for group in GROUP_ORDER if group in groups]
     others = sorted(group for group in groups if group not in GROUP_ORDER)
     ordered = {group: groups[group] for group in builtin}
@@ -84,7 +84,7 @@ def build_api_group(table: ResourceTable, group: str) -> JsonObject:
 
 
 def _list_sorted_types(table: ResourceTable, group: str, version: str) -> list[ResourceType]:
-    return sorted(table.resource_types(group, version), key=lambda resource_type: resource_type.plural)
+    return sorted(table.list_resource_types(group, version), key=lambda resource_type: resource_type.plural)
 
 
 GroupResources = Collection[tuple[str, str]]
@@ -111,7 +111,7 @@ def build_resource_list(table: ResourceTable, group: str, version: str, read_onl
         entry = _build_resource(resource_type, read_only)
         if resource_type.stored and "watch" in resource_type.verbs:
             entry["storageVersionHash"] = compute_storage_version_hash(
-                table.by_group_resource(resource_type.group_resource)
+                table.get_by_group_resource(resource_type.group_resource)
             )
         resources.append(entry)
         resources.extend(_build_subresource(resource_type, sub) for sub in resource_type.subresources)

@@ -39,8 +39,10 @@ class VersioningCodec:
     def is_storage_version(self, resource_type: ResourceType) -> bool:
         """Return whether objects can be served in this resource type's version without conversion."""
         if resource_type.custom is not None:
-            return resource_type.custom.as_stored
-        return not resource_type.stored or self._table.by_group_resource(resource_type.group_resource) is resource_type
+            return resource_type.custom.matches_storage_schema
+        return (
+            not resource_type.stored or self._table.get_by_group_resource(resource_type.group_resource) is resource_type
+        )
 
     def encode_item(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
         """Encode a list item. Items of built-in kinds omit apiVersion and kind."""
@@ -48,13 +50,13 @@ class VersioningCodec:
             return self.encode_object(resource_type, stored)
         if self.is_storage_version(resource_type):
             return stored.raw
-        return orjson.dumps(conversion.from_storage_version(resource_type, stored.object()))
+        return orjson.dumps(conversion.from_storage_version(resource_type, stored.get_object()))
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
         raw = (
             stored.raw
             if self.is_storage_version(resource_type)
-            else orjson.dumps(conversion.from_storage_version(resource_type, stored.object()))
+            else orjson.dumps(conversion.from_storage_version(resource_type, stored.get_object()))
         )
         return _encode_type_meta_prefix(resource_type.kind, resource_type.api_version) + raw[1:]
 
@@ -164,13 +166,13 @@ class MetadataFormat:
         self._version = version
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
-        return tables.encode_partial_object(stored.metadata_raw(), self._version)
+        return tables.encode_partial_object(stored.get_raw_metadata(), self._version)
 
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
         return tables.encode_partial_object(orjson.dumps(obj["metadata"]), self._version)
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes:
-        metadatas = [stored.metadata_raw() for stored in page.items]
+        metadatas = [stored.get_raw_metadata() for stored in page.items]
         return tables.encode_partial_list(
             metadatas, str(page.revision), page.continue_token, page.remaining, self._version
         )
@@ -208,13 +210,13 @@ class TableFormat:
         cached = stored.table_row
         if cached is not None and cached[0] is resource_type:
             return cached[1]  # type: ignore[no-any-return]
-        template = tables.build_row_template(self._get_columns(resource_type), stored.object())
+        template = tables.build_row_template(self._get_columns(resource_type), stored.get_object())
         stored.table_row = (resource_type, template)
         return template
 
     def _encode_embedded_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
         if self._include == "Metadata":
-            return stored.metadata_raw()
+            return stored.get_raw_metadata()
         return self._codec.encode_object(resource_type, stored) if self._include == "Object" else b""
 
     def _encode_table(self, resource_type: ResourceType, stored: StoredObject, columns: tables.Columns | None) -> bytes:

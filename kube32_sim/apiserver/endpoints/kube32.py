@@ -75,7 +75,7 @@ class Kube32Handler:
 
     def _find_passive_slot(self) -> str:
         nodes = (
-            node.object() for node in self._registry.store.list(("", "nodes")) if CONTROL_PLANE_LABEL in node.labels
+            node.get_object() for node in self._registry.store.list(("", "nodes")) if CONTROL_PLANE_LABEL in node.labels
         )
         return "ota_0" if any(get_annotations(node).get(FIRMWARE_SLOT) == "ota_1" for node in nodes) else "ota_1"
 
@@ -106,7 +106,9 @@ class Kube32Handler:
             _parse_byte_count(query, "size"),
         )
         if not 0 < size <= SLOT_BYTES:
-            raise errors.too_large(f"size must be between 1 and {SLOT_BYTES} bytes, the size of a firmware slot")
+            raise errors.request_entity_too_large(
+                f"size must be between 1 and {SLOT_BYTES} bytes, the size of a firmware slot"
+            )
         if offset + len(data) > size:
             raise errors.bad_request(f"offset {offset} plus {len(data)} bytes of data exceeds size {size}")
         status: JsonObject = {"phase": "Receiving", "sha256": digest, "size": size}

@@ -18,7 +18,7 @@ from multidict import CIMultiDict
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.util.clock import yield_to_loop
-from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, on_event_loop, run_step
+from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_on_event_loop, run_step
 from kube32_sim.apiserver.endpoints import responses
 from kube32_sim.apiserver.endpoints.formats import JsonFormat, ResponseFormat, build_lazy_list
 from kube32_sim.apiserver.endpoints.responses import (
@@ -81,7 +81,7 @@ async def send_list(
     item_size = max(sizes, default=0)
     if item_size >= LARGE_INPUT_BYTES:
         # Formatting an item uses the store's caches, so only its transcoding can be offloaded.
-        lazy_list = lazy_list._replace(items=iter(on_event_loop(partial(next, iter(lazy_list.items), b"")), b""))
+        lazy_list = lazy_list._replace(items=iter(run_on_event_loop(partial(next, iter(lazy_list.items), b"")), b""))
     return await _send_lazy_list(request, headers, lazy_list, "pretty" if pretty else accepted.encoding, item_size)
 
 

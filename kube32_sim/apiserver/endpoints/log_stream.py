@@ -93,7 +93,7 @@ class LogStream:
                 self.end()
             elif (
                 not self._exited
-                and get_current_run(stored.object(), self._container_run.container) != self._container_run
+                and get_current_run(stored.get_object(), self._container_run.container) != self._container_run
             ):
                 self._exited = True
                 if self._uploaded:

@@ -9,7 +9,7 @@ import orjson
 from kube32_sim.apimachinery import errors, groupkinds
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.managedfields.gotext import format_value
-from kube32_sim.apimachinery.meta import get_managed_fields, get_nested, without_managed_fields
+from kube32_sim.apimachinery.meta import get_managed_fields, get_nested, strip_managed_fields
 from kube32_sim.apimachinery.patch import apply_json_patch, apply_merge_patch, apply_strategic_merge_patch
 from kube32_sim.apimachinery.patch.json import find_unknown_members, has_copy_or_move
 from kube32_sim.apimachinery.redaction import REDACTED, is_sensitive, redact_message, redact_patch_error
@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation as strictness
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
-from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
+from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import coerce_custom_resource
 
@@ -84,7 +84,7 @@ class Patcher:
         touched = {name: value for name, value in patched.items() if name not in untouched}
         entries = get_nested(patched, "metadata.managedFields")
         if entries and entries is get_managed_fields(current):
-            obj, unknown = self._decode(without_managed_fields(touched), error_context, warnings)
+            obj, unknown = self._decode(strip_managed_fields(touched), error_context, warnings)
             obj["metadata"]["managedFields"] = entries
         else:
             obj, unknown = self._decode(touched, error_context, warnings)
@@ -178,7 +178,7 @@ class _PatchErrorContext:
     def _require_string(self, name: str, value: Any) -> str:
         if value is None or isinstance(value, str):
             return value or ""
-        reason = f"json: cannot unmarshal {json_type_name(value)} into Go struct field .{name} of type string"
+        reason = f"json: cannot unmarshal {get_json_type_name(value)} into Go struct field .{name} of type string"
         raise self.build_invalid_patch_error(f"couldn't get version/kind; json parse error: {reason}")
 
     def build_invalid_patch_error(self, reason: str) -> ApiError:

@@ -179,7 +179,7 @@ def build_warning_header(text: str) -> tuple[str, str]:
 
 def encode_status(error: ApiError) -> bytes:
     """Serialize an error as a compact JSON Status with a final newline."""
-    return orjson.dumps(error.status(), option=orjson.OPT_APPEND_NEWLINE)
+    return orjson.dumps(error.to_status(), option=orjson.OPT_APPEND_NEWLINE)
 
 
 def build_plain_not_found_response() -> web.Response:

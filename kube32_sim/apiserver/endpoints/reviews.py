@@ -22,5 +22,5 @@ async def handle_review(
     if handler is not None:
         return await handler(request, obj)
     ensure_namespace_matches(request, obj.setdefault("metadata", {}))
-    context = reviews.ReviewContext(user, registry.clock.timestamp(), registry.authorizer, tokens)
+    context = reviews.ReviewContext(user, registry.clock.now_rfc3339(), registry.authorizer, tokens)
     return reviews.review(request.resource_type, obj, context)

@@ -334,7 +334,9 @@ class ResourceHandler:
                 f"server-side apply of {context.resource_type.plural} is not supported: use PUT"
             )
         request = context.to_write_request(opts)
-        obj, warnings = await run_step(patcher.apply, self._registry.get(request).object(), STRICT, size=request.size)
+        obj, warnings = await run_step(
+            patcher.apply, self._registry.get(request).get_object(), STRICT, size=request.size
+        )
         return self._respond_with_object(context, await self._registry.virtual.update(request, obj), 200, warnings)
 
     async def _read_patch(
@@ -365,9 +367,9 @@ class ResourceHandler:
         )  # sent even on failure
         backend = self._registry if context.resource_type.stored else self._registry.virtual
         result = await backend.delete(context.to_write_request(), opts)
-        if not result.removed or context.resource_type.strategy.returns_deleted:
+        if not result.removed or context.resource_type.strategy.returns_deleted_object:
             response = self._respond_with_result(context, result)
-            if not result.removed and opts.orphan is False:
+            if not result.removed and opts.orphan_dependents is False:
                 response.set_status(202)
             return response
         return self._respond_with_object(

@@ -235,7 +235,7 @@ class WatchStream:
             try:
                 event = await self._converter.convert(*self._unconverted[0])
             except errors.ApiError as error:
-                self._deliver_unless_done(self._encoder.frame("ERROR", orjson.dumps(error.status())))
+                self._deliver_unless_done(self._encoder.frame("ERROR", orjson.dumps(error.to_status())))
                 self.end()
             else:
                 if event is not None:
@@ -260,7 +260,7 @@ class WatchStream:
     def encode_expired_event(self, error: CompactedError) -> bytes:
         """Encode the ERROR event for a watch whose starting revision has been compacted."""
         return self._encoder.frame(
-            "ERROR", orjson.dumps(errors.resource_version_too_old(error.requested, error.oldest).status())
+            "ERROR", orjson.dumps(errors.resource_version_too_old(error.requested, error.oldest).to_status())
         )
 
     def _list_initial_events(self) -> list[tuple[str, StoredObject]]:
@@ -273,8 +273,8 @@ class WatchStream:
                 and list_page(self._store, self._resource_type, self._selection, revision=revision).items
             )
             return [("ADDED", stored) for stored in existing or ()]
-        events = self._store.events_since(self.group_resource, since)
-        transitions = (self._selection.transition(event) for event in events if event.revision <= revision)
+        events = self._store.list_events_since(self.group_resource, since)
+        transitions = (self._selection.translate_event(event) for event in events if event.revision <= revision)
         return [step for step in transitions if step is not None]
 
     async def _send_initial_events(

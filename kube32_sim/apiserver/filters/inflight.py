@@ -224,7 +224,7 @@ class InflightLimiter:
             seated = True
             if seats is self.reads:
                 return await handler(context, accept)
-            await self.write_throttle.take()
+            await self.write_throttle.acquire()
             response = await handler(context, accept)
         except asyncio.CancelledError:
             if deadline.expired:
@@ -257,7 +257,9 @@ def parse_timeout(query: Query) -> float:
             reason = "invalid duration"
     else:
         reason = "missing unit in duration"
-    raise errors.bad_request(f"invalid timeout specified in the request URL - time: {reason} {errors.go_value(text)}")
+    raise errors.bad_request(
+        f"invalid timeout specified in the request URL - time: {reason} {errors.format_go_value(text)}"
+    )
 
 
 def is_long_running(context: RequestContext) -> bool:

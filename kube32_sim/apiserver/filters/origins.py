@@ -87,7 +87,7 @@ class OriginFilter:
 
 def build_origin_filter(options: ServeOptions) -> OriginFilter:
     """Build the origin filter from the server's options."""
-    any_host = options.authenticated and not is_loopback(options.host)
+    any_host = options.requires_authentication and not is_loopback(options.host)
     return OriginFilter(options.host, options.allowed_hosts, any_host=any_host)
 
 

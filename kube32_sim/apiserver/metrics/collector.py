@@ -91,7 +91,7 @@ class MetricsCollector:
             "Number of in-flight requests by kind, excluding plain single-object GETs.",
             [({"request_kind": kind}, count) for kind, count in self._inflight().items()],
         )
-        watches = [({"verb": "WATCH"}, self._broadcaster.count())]
+        watches = [({"verb": "WATCH"}, self._broadcaster.count_watchers())]
         yield build_family("apiserver_longrunning_requests", "gauge", "Number of open watches.", watches)
         yield build_family(
             "apiserver_watch_events_total",
@@ -125,7 +125,7 @@ class MetricsCollector:
             "Number of stored objects, by resource.",
             [
                 ({"resource": f"{plural}.{group}" if group else plural}, store.count((group, plural)))
-                for group, plural in sorted(store.group_resources())
+                for group, plural in sorted(store.list_group_resources())
             ],
         )
         help_text = "Newest resourceVersion."

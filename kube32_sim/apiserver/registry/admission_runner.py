@@ -92,7 +92,7 @@ class DynamicAdmissionRunner:
         """Compute and admit an update of the current object. Raise KeyNotFoundError or ApiError on failure."""
         current, pipeline = self._get_current(request), self._pipeline
         converter = request.resource_type.converter
-        old = current.object() if converter is None else await converter.convert(current.object())
+        old = current.get_object() if converter is None else await converter.convert(current.get_object())
 
         def begin() -> tuple[JsonObject, list[str]]:
             obj = transform(old) if update.patch else orjson.loads(orjson.dumps(transform({})))  # copied for retries
@@ -114,8 +114,8 @@ class DynamicAdmissionRunner:
         """Admit the deletion of the current object. Raise KeyNotFoundError or ApiError on failure."""
         current = self._get_current(request)
         converter = request.resource_type.converter
-        converted = None if converter is None else await converter.convert(current.object())
-        old = converted or current.object()
+        converted = None if converter is None else await converter.convert(current.get_object())
+        old = converted or current.get_object()
         check_preconditions(request.resource_type, request.name, old["metadata"], options)
         self._pipeline.admit_deletion(request, old)
         request = request._replace(dry_run=options.dry_run)

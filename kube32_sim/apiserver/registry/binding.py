@@ -21,7 +21,7 @@ async def create_binding(registry: Registry, request: WriteRequest, binding: Jso
     ensure_namespace_matches(request, metadata)
     request = request._replace(name=metadata.get("name", ""))
     binding = await registry.admit(request, CREATE, binding, request.resource_type)
-    resource_type = registry.table.by_group_resource(("", "pods"))
+    resource_type = registry.table.get_by_group_resource(("", "pods"))
     return await bind(registry, request._replace(resource_type=resource_type, subresource="binding"), binding)
 
 
@@ -52,7 +52,7 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
             pod["metadata"]["labels"] = added | (pod["metadata"].get("labels") or {})
         status = pod.setdefault("status", {})
         status.pop("nominatedNodeName", None)
-        times = {"lastProbeTime": None, "lastTransitionTime": registry.clock.timestamp()}
+        times = {"lastProbeTime": None, "lastTransitionTime": registry.clock.now_rfc3339()}
         set_condition(status, {"type": "PodScheduled", "status": "True", **times})
         return pod
 

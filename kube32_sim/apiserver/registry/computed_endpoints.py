@@ -12,7 +12,7 @@ import logging
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 
-from kube32_sim.apimachinery.selectors import selector_from_set
+from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -22,7 +22,7 @@ from kube32_sim.apis.discovery.endpoint_slices import (
     SERVICE_LABEL,
     build_numbered_slices,
 )
-from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, pod_endpoints, selects_pods
+from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, resolve_active_pod_endpoints, selects_pods
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -44,14 +44,14 @@ class ServiceState:
     def __init__(self, stored: StoredObject) -> None:
         self.key = stored.key
         self.namespace = stored.namespace
-        self.service = stored.object()
+        self.service = stored.get_object()
         selector: Mapping[str, str] = self.service["spec"]["selector"]
-        self.matches = selector_from_set(selector).matches
+        self.matches = compile_map_selector(selector).matches
         self.index_key: LabelIndexKey = (stored.namespace, *min(selector.items()))
         self.entries: dict[str, tuple[PodEndpoint, ...]] | None = None
 
     def build_pod_entries(self, pod: StoredObject) -> tuple[PodEndpoint, ...]:
-        return pod_endpoints(self.service, pod.object()) if self.matches(pod.labels) else ()
+        return resolve_active_pod_endpoints(self.service, pod.get_object()) if self.matches(pod.labels) else ()
 
     def load_entries(self, pods: Iterable[StoredObject]) -> list[PodEndpoint]:
         """Return all of the Service's endpoints. `pods` is scanned only on the first call."""
@@ -120,7 +120,7 @@ class ComputedEndpoints:
                 self._dirty[ENDPOINTS][stored.key] = None
 
     def _track_service(self, stored: StoredObject) -> None:
-        if selects_pods(stored.object()):
+        if selects_pods(stored.get_object()):
             service_state = self._services[stored.key] = ServiceState(stored)
             self._label_index.setdefault(service_state.index_key, {})[stored.key] = service_state
             self._mark_dirty(stored.key)
@@ -237,7 +237,7 @@ class ComputedEndpoints:
     async def _refresh_slices(self, key: str) -> None:
         service_state = self._services.get(key)
         existing = {
-            old_key: stored.object()
+            old_key: stored.get_object()
             for old_key in sorted(self._slices.get(key, ()))
             if (stored := self._store.get(SLICES, old_key)) is not None
             and stored.labels.get(SERVICE_LABEL) == key.partition("/")[2]
@@ -285,11 +285,11 @@ class ComputedEndpoints:
         metadata["creationTimestamp"] = service_state.service["metadata"]["creationTimestamp"]
         stored = self._store.get(group_resource, key)
         if stored is None:
-            metadata["uid"] = self._ids.uid()
+            metadata["uid"] = self._ids.generate_uid()
             with suppress(KeyExistsError), self._mark_own_writes():  # another server created it first
                 await self._store.create(group_resource, key, obj)
             return
-        old = stored.object()
+        old = stored.get_object()
         preserved = ("uid", "generation", "resourceVersion")
         metadata.update({name: old["metadata"][name] for name in preserved if name in old["metadata"]})
         if obj == old:

@@ -19,7 +19,7 @@ _FLAGS = ("stdin", "stdout", "stderr", "tty")
 
 async def admit(registry: Registry, request: WriteRequest, query: Query) -> None:
     """Run admission for a CONNECT request. Raise ApiError if it is denied."""
-    sub = request.resource_type.subresource(request.subresource)
+    sub = request.resource_type.get_subresource(request.subresource)
     if sub is not None:
         kind = build_body_type(request.resource_type.group, request.resource_type.version, sub.kind)
         await registry.admit(request, CONNECT, _build_connect_options(sub.kind, query), kind)
@@ -45,7 +45,9 @@ def _parse_port(text: str) -> int:
     if is_number and (port := parse_clamped(text)) < 1 << 16:
         return port
     reason = "value out of range" if is_number else "invalid syntax"
-    raise errors.bad_request(f"cannot convert to []int32: strconv.ParseUint: parsing {errors.go_value(text)}: {reason}")
+    raise errors.bad_request(
+        f"cannot convert to []int32: strconv.ParseUint: parsing {errors.format_go_value(text)}: {reason}"
+    )
 
 
 async def build_connect_error(registry: Registry, request: WriteRequest, container: str = "") -> errors.ApiError:
@@ -61,7 +63,7 @@ async def build_connect_error(registry: Registry, request: WriteRequest, contain
     if request.resource_type.kind == "Service":
         await _check_service(registry, request, port)
     else:
-        obj = registry.get(request).object()
+        obj = registry.get(request).get_object()
         if request.resource_type.kind == "Pod":
             _check_pod(registry, obj, request, container)
     message = (
@@ -101,7 +103,7 @@ async def _check_service(registry: Registry, request: WriteRequest, port: str) -
     """
     if port.isdecimal():
         registry.get(request)
-    resource_type = registry.table.by_group_resource(("", "endpoints"))
+    resource_type = registry.table.get_by_group_resource(("", "endpoints"))
     await registry.ensure_fresh(resource_type)
     registry.get(request._replace(resource_type=resource_type, subresource=""))
 
@@ -112,5 +114,5 @@ def _split_proxy_target(request: WriteRequest) -> tuple[str, str]:
     scheme, name = (parts[0], parts[1]) if len(parts) == 3 else ("", parts[0])
     if len(parts) > 3 or not name or scheme not in ("", "http", "https"):
         kind = request.resource_type.kind.lower()
-        raise errors.bad_request(f"invalid {kind} request {errors.go_value(request.name)}")
+        raise errors.bad_request(f"invalid {kind} request {errors.format_go_value(request.name)}")
     return name, parts[-1] if len(parts) > 1 else ""

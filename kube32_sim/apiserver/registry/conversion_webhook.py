@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import orjson
 
-from kube32_sim.apimachinery.errors import go_value
+from kube32_sim.apimachinery.errors import format_go_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode import DecodeError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_annotations, validate_labels
-from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion
+from kube32_sim.apis.apiextensions.version import CrdState, CustomVersion
 from kube32_sim.apis.conversion import ConversionFailedError
 from kube32_sim.apiserver.admission.webhook.client import WebhookUnreachableError
 from kube32_sim.apiserver.admission.webhook.configuration import REVIEW_VERSIONS
@@ -35,12 +35,12 @@ class ConversionWebhook:
     """
 
     def __init__(
-        self, registry: Registry, config: JsonObject, custom_type: CustomType, resource_type: ResourceType
+        self, registry: Registry, config: JsonObject, custom_type: CrdState, resource_type: ResourceType
     ) -> None:
         self._registry = registry
         self._config = config
         self._kind = resource_type.kind
-        self._versions, self._first_stored = custom_type.versions, custom_type.first_stored
+        self._versions, self._first_stored = custom_type.versions, custom_type.first_stored_version
         self._version = self._versions[resource_type.api_version]
         self._calls = 0
 
@@ -80,7 +80,7 @@ class ConversionWebhook:
         uid = f"00000000-0000-4000-8000-{self._calls:012x}"
         request = {"uid": uid, "desiredAPIVersion": target, "objects": [obj]}
         body = {"kind": KIND, "apiVersion": f"{GROUP}/{version}", "request": request}
-        with self._registry.clock.external_wait():
+        with self._registry.clock.track_external_wait():
             code, data = await client.call(self._config["clientConfig"], body, TIMEOUT)
         return _extract_object(decode_review(code, data, GROUP, KIND), version, uid)
 
@@ -94,7 +94,9 @@ def _extract_object(review: JsonObject, version: str, uid: str) -> object:
     if not isinstance(response, dict):
         raise InvalidResponseError("no response provided")
     if version == "v1" and response.get("uid") != uid:
-        raise InvalidResponseError(f"expected response.uid={go_value(uid)}, got {go_value(response.get('uid', ''))}")
+        raise InvalidResponseError(
+            f"expected response.uid={format_go_value(uid)}, got {format_go_value(response.get('uid', ''))}"
+        )
     result = response["result"] if isinstance(response.get("result"), dict) else {}
     if (status := result.get("status", "")) != "Success":
         raise InvalidResponseError(result.get("message") or f"response.result.status was '{status}', not 'Success'")

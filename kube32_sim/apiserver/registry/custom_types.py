@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.util.offload import on_event_loop
+from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.apiextensions.naming import (
     CRD_RESOURCE,
     FINALIZER,
@@ -38,7 +38,7 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:
-    from kube32_sim.apis.apiextensions.version import CustomType
+    from kube32_sim.apis.apiextensions.version import CrdState
 
 log = logging.getLogger(__name__)
 
@@ -54,7 +54,7 @@ _SORT_KEYS = orjson.OPT_SORT_KEYS
 class _CRDInfo:
     """The resource types registered for one CRD, and a fingerprint of the spec they were built from."""
 
-    type: CustomType
+    type: CrdState
     fingerprint: bytes = b""
     synced_fingerprint: bytes = b""  # the fingerprint at the last APIService sync
     resource_types: list[ResourceType] = field(default_factory=list)
@@ -92,11 +92,11 @@ class CRDController:
         """Serve the stored CRDs and delete stale APIServices."""
         crds = self._store.list(CRD_RESOURCE)
         for stored in crds:
-            crd = stored.object()
+            crd = stored.get_object()
             self._record_names(crd, self._collect_names_used_by_others(crd["spec"]["group"], stored.name))
         for stored in crds:
             await self.resume(stored)
-        for group in {stored.object()["spec"].get("group", "") for stored in self._store.list(API_SERVICES)}:
+        for group in {stored.get_object()["spec"].get("group", "") for stored in self._store.list(API_SERVICES)}:
             try:
                 await self._prune_api_services(group)
             except errors.ApiError as error:
@@ -108,7 +108,7 @@ class CRDController:
         API errors are logged rather than raised, so that an admission webhook cannot prevent startup.
         """
         try:
-            if stored.deleting and is_condition_true(stored.object(), "Established"):
+            if stored.deleting and is_condition_true(stored.get_object(), "Established"):
                 await self._serve(stored)  # needed to delete its custom resources
             await self.sync(stored)
         except errors.ApiError as error:
@@ -118,8 +118,8 @@ class CRDController:
         """Delete a group's auto-managed APIServices whose version is no longer served."""
         for stored in self._store.list(API_SERVICES):
             if stored.name.endswith(f".{group}") and stored.labels.get(AUTOMANAGED_LABEL) == "true":
-                spec = stored.object()["spec"]
-                if spec.get("group", "") == group and not self._table.resource_types(group, spec["version"]):
+                spec = stored.get_object()["spec"]
+                if spec.get("group", "") == group and not self._table.list_resource_types(group, spec["version"]):
                     await self._drop_api_service(group, spec["version"])
 
     def handle_event(self, event: Event) -> None:
@@ -130,7 +130,7 @@ class CRDController:
         """
         stored = event.stored
         current = self._store.get(CRD_RESOURCE, stored.key)
-        group, name = stored.object()["spec"]["group"], stored.name
+        group, name = stored.get_object()["spec"]["group"], stored.name
         used_names = self._collect_names_used_by_others(group, name)
         if current is None or (event.previous is not None and event.previous.uid != current.uid):
             self._unregister_types(name)
@@ -138,7 +138,7 @@ class CRDController:
             if not used_names:
                 del self._used_names[group]
             return
-        crd = current.object()
+        crd = current.get_object()
         self._record_names(crd, used_names)
         if is_condition_true(crd, "Established"):
             self._register_types(current)
@@ -148,7 +148,7 @@ class CRDController:
         """Reconcile a CRD that was just written or deleted, given its last stored state."""
         current = self._store.get(CRD_RESOURCE, stored.key)
         if current is None or current.uid != stored.uid:
-            group = stored.object()["spec"]["group"]
+            group = stored.get_object()["spec"]["group"]
             if not self._collect_names_used_by_others(group, stored.name):
                 del self._used_names[group]
             self._unregister_types(stored.name)
@@ -162,7 +162,7 @@ class CRDController:
             await self._establish(current)
 
     async def _establish(self, stored: StoredObject) -> None:
-        crd = stored.object()
+        crd = stored.get_object()
         group = crd["spec"]["group"]
         freed = is_condition_true(crd, "NamesAccepted") and crd["status"].get("acceptedNames") != crd["spec"]["names"]
         if self._compute_status(crd) != crd.get("status"):
@@ -178,7 +178,7 @@ class CRDController:
     def _compute_status(self, crd: JsonObject) -> JsonObject:
         """Compute a CRD's desired status, given the names that other CRDs currently use."""
         used_names = self._collect_names_used_by_others(crd["spec"]["group"], crd["metadata"]["name"])
-        status = compute_status(crd, used_names, self._registry.clock.timestamp())
+        status = compute_status(crd, used_names, self._registry.clock.now_rfc3339())
         self._record_names(crd, used_names)
         return status
 
@@ -213,7 +213,7 @@ class CRDController:
     async def _retry_name_conflicts(self, group: str) -> None:
         """Retry the group's CRDs that had a name conflict, after some names were released."""
         for other in self._store.list(CRD_RESOURCE):
-            crd = other.object()
+            crd = other.get_object()
             if crd["spec"]["group"] == group and not other.deleting and not is_condition_true(crd, "NamesAccepted"):
                 await self._establish(other)
 
@@ -222,7 +222,7 @@ class CRDController:
         request = self._build_request(CRD_RESOURCE, "", stored.name)._replace(subresource="status")
         accepted_names: JsonObject | None = None
 
-        @on_event_loop
+        @run_on_event_loop
         def set_status(current: JsonObject) -> JsonObject:
             nonlocal accepted_names
             status = build_status(current)
@@ -241,7 +241,7 @@ class CRDController:
                 del self._status_writes[stored.name]
 
     def _build_request(self, group_resource: GroupResource, namespace: str, name: str) -> WriteRequest:
-        return WriteRequest(self._table.by_group_resource(group_resource), namespace, name, manager=MANAGER)
+        return WriteRequest(self._table.get_by_group_resource(group_resource), namespace, name, manager=MANAGER)
 
     async def _serve(self, stored: StoredObject) -> None:
         self._register_types(stored)
@@ -250,16 +250,16 @@ class CRDController:
             return
         for group, version in sorted({(item.group, item.version) for item in served.resource_types if item.verbs}):
             await self._ensure_api_service(group, version)
-        await self._prune_api_services(stored.object()["spec"]["group"])
+        await self._prune_api_services(stored.get_object()["spec"]["group"])
         served.synced_fingerprint = served.fingerprint
 
     def _register_types(self, stored: StoredObject) -> None:
         """Replace a CRD's resource types in the table and migrate its stored objects, if the CRD has changed."""
-        crd = stored.object()
+        crd = stored.get_object()
         from kube32_sim.apis.apiextensions.resource_types import build_resource_types  # slow to import
-        from kube32_sim.apis.apiextensions.version import CustomType
+        from kube32_sim.apis.apiextensions.version import CrdState
 
-        served = self._served.setdefault(stored.name, _CRDInfo(CustomType(stored.name)))
+        served = self._served.setdefault(stored.name, _CRDInfo(CrdState(stored.name)))
         fingerprint = orjson.dumps([crd["spec"], crd["status"]["acceptedNames"]], option=_SORT_KEYS)
         if fingerprint == served.fingerprint:
             return
@@ -291,7 +291,7 @@ class CRDController:
 
         As in upstream, the built-in type takes precedence.
         """
-        built_in = (other for other in self._table.resource_types(custom_type.group) if other.custom is None)
+        built_in = (other for other in self._table.list_resource_types(custom_type.group) if other.custom is None)
         return any(other.plural == custom_type.plural or other.kind == custom_type.kind for other in built_in)
 
     async def _ensure_api_service(self, group: str, version: str) -> None:
@@ -320,13 +320,13 @@ class CRDController:
             self._table.remove(resource_type)
         if served.resource_types:
             group_resource = served.resource_types[0].group_resource
-            self._store.update_type(group_resource, self._table.by_group_resource(group_resource), lambda obj: obj)
+            self._store.update_type(group_resource, self._table.get_by_group_resource(group_resource), lambda obj: obj)
             self._on_type_changed(group_resource, True)
 
     async def _finalize(self, stored: StoredObject) -> None:
         """Delete a terminating CRD's custom resources, and remove its cleanup finalizer once none remain."""
         served = self._served.get(stored.name)
-        if FINALIZER not in stored.object()["metadata"].get("finalizers", ()):
+        if FINALIZER not in stored.get_object()["metadata"].get("finalizers", ()):
             return
         if served is not None and served.resource_types:
             served.type.terminating = True
@@ -354,7 +354,7 @@ class CRDController:
 
     async def _defer_finalizer_removal(self, stored: StoredObject, served: _CRDInfo) -> None:
         condition = "True", "InstanceDeletionInProgress", "CustomResource deletion is in progress"
-        now = self._registry.clock.timestamp()
+        now = self._registry.clock.now_rfc3339()
         if served.unwatch is None:
             name, group_resource = stored.name, served.resource_types[0].group_resource
 
@@ -363,7 +363,7 @@ class CRDController:
                     self._registry.clock.spawn(self._try_remove_finalizer(name), f"finalize CRD {name}")
 
             served.unwatch = self._store.subscribe(on_event, [group_resource])
-        if build_terminating_status(stored.object(), *condition, now) != stored.object().get("status"):
+        if build_terminating_status(stored.get_object(), *condition, now) != stored.get_object().get("status"):
             await self._write_status(stored, lambda current: build_terminating_status(current, *condition, now))
 
     async def _try_remove_finalizer(self, name: str) -> None:
@@ -404,7 +404,7 @@ class CRDController:
         if served is not None:
             served.type.terminating = False
         condition = "False", "InstanceDeletionCompleted", "removed all instances"
-        now = self._registry.clock.timestamp()
+        now = self._registry.clock.now_rfc3339()
         await self._write_status(stored, lambda current: build_terminating_status(current, *condition, now))
 
 
@@ -413,7 +413,7 @@ CHECK_INTERVAL = 5.0  # seconds
 
 def is_unfinished(stored: StoredObject) -> bool:
     """Return whether a CRD is terminating, is not established, or has names that are not accepted."""
-    crd = stored.object()
+    crd = stored.get_object()
     accepted = (crd.get("status") or {}).get("acceptedNames") == crd["spec"]["names"]
     return stored.deleting or not accepted or not is_condition_true(crd, "Established")
 

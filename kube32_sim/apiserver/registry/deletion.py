@@ -42,7 +42,7 @@ def check_preconditions(resource_type: ResourceType, name: str, metadata: JsonOb
 
 def _compute_gc_finalizers(finalizers: list[str], resource_type: ResourceType, options: DeleteOptions) -> list[str]:
     """Return the finalizers with the garbage collector's entries set according to the propagation policy."""
-    propagation = options.propagation if resource_type.strategy.propagates_deletion else "Background"
+    propagation = options.propagation_policy if resource_type.strategy.propagates_deletion else "Background"
     if not propagation:
         if ORPHAN in finalizers or FOREGROUND in finalizers:
             return finalizers
@@ -69,11 +69,11 @@ def plan_deletion(
     obj = {**current, "metadata": metadata}
     finalizers = _compute_gc_finalizers(list(metadata.get("finalizers", [])), resource_type, options)
     if not deleting:
-        finalizers += [name for name in strategy.deletion_finalizers(current) if name not in finalizers]
+        finalizers += [name for name in strategy.get_deletion_finalizers(current) if name not in finalizers]
     metadata.pop("finalizers", None)
     if finalizers and finalize:
         metadata["finalizers"] = finalizers
-    grace = strategy.grace_period(current, options.grace)
+    grace = strategy.get_grace_period(current, options.grace_period_seconds)
     graceful = grace is not None
     blocked = bool(finalizers) or not strategy.can_delete(current) or (strategy.deleted_in_two_steps and not deleting)
     blocked = blocked and finalize
@@ -81,7 +81,10 @@ def plan_deletion(
         return current, True
     seconds = grace or 0
     if deleting and strategy.waits_for_grace_period and (old_seconds := old.get("deletionGracePeriodSeconds")):
-        if options.grace is None or (seconds := 1 if options.grace < 0 else options.grace) >= old_seconds:
+        if (
+            options.grace_period_seconds is None
+            or (seconds := 1 if options.grace_period_seconds < 0 else options.grace_period_seconds) >= old_seconds
+        ):
             return current, False
         old_deadline = parse_time(old["deletionTimestamp"])
         deadline = (old_deadline - old_seconds if old_deadline < MAX_TIMESTAMP else now) + seconds
@@ -110,4 +113,4 @@ def build_success_status(resource_type: ResourceType, name: str, obj: JsonObject
 
 def default_to_background(options: DeleteOptions) -> DeleteOptions:
     """Default the propagation policy to Background, as kube32 does."""
-    return options if options.propagation else replace(options, propagation="Background")
+    return options if options.propagation_policy else replace(options, propagation_policy="Background")

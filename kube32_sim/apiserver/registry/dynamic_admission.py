@@ -242,14 +242,14 @@ def encode_write_options(kind: str, options: WriteOptions) -> JsonObject:
 def encode_delete_options(options: DeleteOptions) -> JsonObject:
     """Encode a request's options as a DeleteOptions object."""
     encoded: JsonObject = {"kind": "DeleteOptions", "apiVersion": _OPTIONS_API_VERSION}
-    if options.grace is not None:
-        encoded["gracePeriodSeconds"] = options.grace
+    if options.grace_period_seconds is not None:
+        encoded["gracePeriodSeconds"] = options.grace_period_seconds
     fields = {"uid": options.uid, "resourceVersion": options.resource_version}
     preconditions = {name: value for name, value in fields.items() if value is not None}
     if preconditions:
         encoded["preconditions"] = preconditions
-    if options.propagation:
-        encoded["propagationPolicy"] = options.propagation
+    if options.propagation_policy:
+        encoded["propagationPolicy"] = options.propagation_policy
     if options.dry_run:
         encoded["dryRun"] = ["All"]
     return encoded

@@ -11,7 +11,7 @@ from dataclasses import replace
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.meta import get_annotations, set_condition
 from kube32_sim.apimachinery.options import DeleteOptions, parse_delete_options
-from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.pod.state import is_ready
@@ -44,7 +44,7 @@ async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject)
         raise errors.bad_request("name in URL does not match name in Eviction object")
     options = parse_delete_options({}, eviction.get("deleteOptions") or {})
     options = replace(options, dry_run=options.dry_run or request.dry_run)
-    pod = registry.get(request).object()
+    pod = registry.get(request).get_object()
     check_preconditions(request.resource_type, request.name, pod["metadata"], options)
     if _counts_as_disruption(pod):
         await _consume_budget(registry, request, pod, options.dry_run)
@@ -73,7 +73,7 @@ async def _request_migration(registry: Registry, request: WriteRequest, pod: Jso
     name = f"{request.name[:40].rstrip('.')}-evict-{pod['metadata']['uid'][:8]}"  # A repeated eviction has no effect.
     metadata = {"name": name, "labels": {migration.TRIGGER_LABEL: migration.EVICTION}}
     checkpoint = {"metadata": metadata, "spec": {"podName": request.name, "action": "Move"}}
-    resource_type = registry.table.by_group_resource((kube32.GROUP, "checkpoints"))
+    resource_type = registry.table.get_by_group_resource((kube32.GROUP, "checkpoints"))
     try:
         await registry.create(request._replace(resource_type=resource_type, name="", subresource=""), checkpoint)
     except errors.ApiError as error:
@@ -92,7 +92,7 @@ async def _mark_disruption_target(registry: Registry, request: WriteRequest, opt
         "type": "DisruptionTarget",
         "status": "True",
         "lastProbeTime": None,
-        "lastTransitionTime": registry.clock.timestamp(),
+        "lastTransitionTime": registry.clock.now_rfc3339(),
         "reason": "EvictionByEvictionAPI",
         "message": "Eviction API: evicting",
     }
@@ -114,7 +114,7 @@ async def _consume_budget(registry: Registry, request: WriteRequest, pod: JsonOb
     budgets = [
         budget
         for budget in registry.lookup.list(BUDGETS, request.namespace)
-        if label_selector(budget.get("spec", {}).get("selector")).matches(labels)
+        if compile_label_selector(budget.get("spec", {}).get("selector")).matches(labels)
     ]
     if len(budgets) > 1:
         raise errors.bad_request(MULTIPLE_BUDGETS_MESSAGE)
@@ -122,9 +122,9 @@ async def _consume_budget(registry: Registry, request: WriteRequest, pod: JsonOb
         return
 
     def decrement(budget: JsonObject) -> JsonObject:
-        return _check_and_decrement(budget, request.name, registry.clock.timestamp())
+        return _check_and_decrement(budget, request.name, registry.clock.now_rfc3339())
 
-    resource_type = registry.table.by_group_resource(BUDGETS)
+    resource_type = registry.table.get_by_group_resource(BUDGETS)
     name = budgets[0]["metadata"]["name"]
     await registry.update_without_strategy(
         WriteRequest(resource_type, request.namespace, name, "status", dry_run), decrement

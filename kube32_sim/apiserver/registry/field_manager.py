@@ -38,8 +38,8 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     FieldSet,
     Path,
     build_field_element,
+    build_set_from_path,
     difference,
-    from_path,
     has_path,
     sort_field_set,
 )
@@ -51,7 +51,7 @@ from kube32_sim.apimachinery.managedfields.shapes import (
 )
 from kube32_sim.apimachinery.managedfields.update import ManagedWrite, reconcile_with_schema, track_create, track_update
 from kube32_sim.apimachinery.managedfields.validation import validate_value
-from kube32_sim.apimachinery.meta import get_managed_fields, without_managed_fields
+from kube32_sim.apimachinery.meta import get_managed_fields, strip_managed_fields
 from kube32_sim.apimachinery.redaction import SENSITIVE_KINDS, redact_message
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
@@ -78,7 +78,7 @@ _SCALE_REPLICAS = to_field_path(("spec", "replicas"))
 class ScaleVersionConverter:
     """No-op version converter for Scale, which has only one version."""
 
-    def shape(self, version: str) -> Shape | None:
+    def get_shape(self, version: str) -> Shape | None:
         return get_scale_shape() if version == SCALE_VERSION else None
 
     def convert(self, obj: JsonObject, source: str, target: str) -> JsonObject:
@@ -91,7 +91,7 @@ def get_scale_shape() -> Shape:
 
 def to_scale_owners(owners: ManagedFields, path: Path) -> ManagedFields:
     """Map the owners of the parent's replicas field at `path` to owners of the Scale's replicas field."""
-    replicas = from_path(_SCALE_REPLICAS)
+    replicas = build_set_from_path(_SCALE_REPLICAS)
     return {
         _to_scale_manager(manager): VersionedSet(replicas, SCALE_VERSION, ownership.time)
         for manager, ownership in owners.items()
@@ -105,7 +105,7 @@ def _to_scale_manager(manager: Manager) -> Manager:
 
 def to_parent_owners(owners: ManagedFields, scale_owners: ManagedFields, version: str, path: Path) -> ManagedFields:
     """Merge a Scale's owners back into those of its parent, whose replicas field is at `path`."""
-    replicas = from_path(path)
+    replicas = build_set_from_path(path)
     merged: ManagedFields = {}
     # As upstream, an applier keeps the replicas while it owns any field of the Scale. Only updaters have a version.
     new = {
@@ -161,10 +161,10 @@ class TableVersionConverter:
         group, _, name = version.rpartition("/")
         if group != self._resource_type.group:  # As upstream, a write to an Event drops the other group's managers.
             return None
-        other = self._table.by_kind(group, name, self._resource_type.kind)
+        other = self._table.get_by_kind(group, name, self._resource_type.kind)
         return other if other is not None and other.group_resource == self._resource_type.group_resource else None
 
-    def shape(self, version: str) -> Shape | None:
+    def get_shape(self, version: str) -> Shape | None:
         resource_type = self._find_type(version)
         return get_resource_shape(resource_type) if resource_type is not None else None
 
@@ -177,14 +177,14 @@ class TableVersionConverter:
         if target_type.converter is not None:
             return conversion.convert_by_webhook(obj, source_type, target_type)
         if source_type.custom is not None and target_type.custom is not None:
-            same_schema = source_type.custom.as_stored and target_type.custom.as_stored
+            same_schema = source_type.custom.matches_storage_schema and target_type.custom.matches_storage_schema
             return obj if same_schema else target_type.custom.coerce(obj, keep_nulls=True)
         return conversion.from_storage_version(target_type, conversion.to_storage_version(source_type, obj))
 
 
 def get_resource_shape(resource_type: ResourceType) -> Shape:
     if resource_type.custom is not None:
-        return resource_type.custom.shape()
+        return resource_type.custom.get_shape()
     return get_definition_shape(resource_type.schema) if resource_type.schema else get_schemaless_resource_shape()
 
 
@@ -192,7 +192,7 @@ def get_resource_shape(resource_type: ResourceType) -> Shape:
 def _encode_empty_object(key: str) -> bytes:
     obj = decode_value({}, key)[0] if key else {"metadata": {}}
     if key:
-        _add_null_collections(obj, schema.definition(key))
+        _add_null_collections(obj, schema.get_definition(key))
     return orjson.dumps(obj)
 
 
@@ -201,7 +201,7 @@ def _add_null_collections(obj: JsonObject, definition: JsonObject) -> None:
     properties = definition.get("properties", {})
     for name in definition.get("required", ()):
         ref = schema.get_ref_key(properties[name])
-        kind = schema.json_type(properties[name]) if ref is None else None
+        kind = schema.get_json_type(properties[name]) if ref is None else None
         omitempty = name == "validationActions"  # required in OpenAPI, but Go omits it if it is empty
         if not omitempty and (ref == _LABEL_SELECTOR or kind in ("array", "object")):
             obj.setdefault(name, None)
@@ -340,7 +340,7 @@ class FieldManager:
         """
         versions, owners = TableVersionConverter(self._table, resource_type), decode_managed_fields(entries)
         for manager, ownership in owners.items():
-            shape = versions.shape(ownership.version)
+            shape = versions.get_shape(ownership.version)
             if shape is not None:
                 owners[manager] = ownership._replace(fields=reconcile_with_schema(shape, ownership.fields))
         return owners
@@ -379,7 +379,7 @@ class FieldManager:
             )
         if not owners:
             return
-        before = conversion.from_storage_version(resource_type, without_managed_fields(old))
+        before = conversion.from_storage_version(resource_type, strip_managed_fields(old))
         new = conversion.from_storage_version(resource_type, obj)
         try:
             _set_managed_fields(obj, track_update(self._build_write(writer), owners, before, new))
@@ -400,7 +400,7 @@ class FieldManager:
         live = (
             build_empty_object(resource_type)
             if old is None
-            else conversion.from_storage_version(resource_type, without_managed_fields(old))
+            else conversion.from_storage_version(resource_type, strip_managed_fields(old))
         )
         owners = self._decode_owners(resource_type, get_managed_fields(old))
         if not owners:

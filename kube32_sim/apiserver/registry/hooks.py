@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apimachinery.util.offload import on_event_loop
+from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.core.service.validation import validate_cluster_ips
 from kube32_sim.apiserver.admission.plugins import pod_topology, quota
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -24,7 +24,7 @@ from kube32_sim.apiserver.registry.service_addresses import (
     is_allocator_managed,
 )
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
-from kube32_sim.storage.interface import Change, KeyNotFoundError, Store
+from kube32_sim.storage.interface import KeyNotFoundError, Store, StoreWriteResult
 from kube32_sim.storage.objects import Event, StoredObject
 
 PODS = ("", "pods")
@@ -50,7 +50,7 @@ class WriteObserver(Protocol):
     def after_create(self, request: WriteRequest, stored: StoredObject) -> None:
         """Handle the creation of an object."""
 
-    def after_change(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
+    def after_change(self, request: WriteRequest, change: StoreWriteResult, *, removed: bool) -> None:
         """Handle an update or deletion. `removed` is true if the object is no longer stored."""
 
 
@@ -103,18 +103,18 @@ class WriteHooks:
             self._sync_range(stored, deleted=stored.deleting)
         store.subscribe(self._on_range_changed, [SERVICE_CIDRS])
         for stored in store.list(SERVICES):
-            self._allocators.observe(stored.object(), None)
+            self._allocators.observe(stored.get_object(), None)
         store.subscribe(self._on_service_changed, [SERVICES])
 
     async def repair(self, now: str) -> None:
         """Repair IPAddress objects that an earlier run left inconsistent with the Services."""
         if self._store is not None and self._addresses is not None:
             async with self._store.guard(SERVICES[1]):  # an IPAddress is stored before its Service
-                await self._addresses.repair([service.object() for service in self._store.list(SERVICES)], now)
+                await self._addresses.repair([service.get_object() for service in self._store.list(SERVICES)], now)
 
     def _on_service_changed(self, event: Event) -> None:
-        new = None if event.type == "DELETED" else event.stored.object()
-        before = event.previous.object() if event.previous is not None else None
+        new = None if event.type == "DELETED" else event.stored.get_object()
+        before = event.previous.get_object() if event.previous is not None else None
         self._allocators.observe(new, before)
         released = get_cluster_ips(before) - get_cluster_ips(new)
         if released and self._addresses is not None:
@@ -129,15 +129,15 @@ class WriteHooks:
 
     def _sync_range(self, stored: StoredObject, *, deleted: bool) -> None:
         """Add a ServiceCIDR's ranges to the allocator, or remove them if `deleted` is true."""
-        for cidr in stored.object()["spec"].get("cidrs") or ():
+        for cidr in stored.get_object()["spec"].get("cidrs") or ():
             (self._allocators.drop_range if deleted else self._allocators.add_range)(stored.name, cidr)
 
     def _sync_address(self, stored: StoredObject, *, taken: bool) -> None:
         """Reserve or release the address of a user-created IPAddress object."""
-        if not is_allocator_managed(stored.object()):
+        if not is_allocator_managed(stored.get_object()):
             self._allocators.set_allocated(stored.name, taken=taken)
 
-    @on_event_loop
+    @run_on_event_loop
     def before_rejection(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
         """Raise the allocation error of an invalid Service, if any. Upstream allocates before it validates."""
         if context.resource_type.group_resource == SERVICES and not context.subresource and self._allocates_addresses:
@@ -165,7 +165,11 @@ class WriteHooks:
     def get_guard_keys(self, resource_type: ResourceType, namespace: str) -> Sequence[str]:
         binds_pod = resource_type.group_resource == PODS and self._binder is not None
         keys = [resource_type.plural] if binds_pod or resource_type.group_resource == SERVICES else []
-        if resource_type.namespaced and self._store is not None and self._store.count_in(quota.QUOTAS, namespace):
+        if (
+            resource_type.namespaced
+            and self._store is not None
+            and self._store.count_in_namespace(quota.QUOTAS, namespace)
+        ):
             keys.append(f"resourcequotas/{namespace}")
         return keys
 
@@ -185,26 +189,31 @@ class WriteHooks:
         for observer in self._observers:
             observer.after_create(request, stored)
         if self._on_pod_created is not None and resource_type.group_resource == PODS:
-            self._on_pod_created(stored.object())
+            self._on_pod_created(stored.get_object())
         await self.charge_quotas(request, stored, None)
 
     async def charge_quotas(self, request: WriteRequest, stored: StoredObject, previous: StoredObject | None) -> None:
         store, namespace = self._store, stored.namespace
-        if not (self._charges_quotas and namespace and store is not None and store.count_in(quota.QUOTAS, namespace)):
+        if not (
+            self._charges_quotas
+            and namespace
+            and store is not None
+            and store.count_in_namespace(quota.QUOTAS, namespace)
+        ):
             return
-        obj, old = stored.object(), None if previous is None else previous.object()
+        obj, old = stored.get_object(), None if previous is None else previous.get_object()
         if old is not None and not quota.is_charged_update(stored.group_resource, request.subresource, obj, old):
             return
 
         def add_usage(current: StoredObject) -> JsonObject | None:
-            status = quota.add_usage(current.object(), stored.group_resource, obj, old)
+            status = quota.add_usage(current.get_object(), stored.group_resource, obj, old)
             return None if status is None else {**current.copy(), "status": status}
 
         for resource_quota in store.list(quota.QUOTAS, namespace):
             with suppress(KeyNotFoundError):
                 await store.update(quota.QUOTAS, resource_quota.key, add_usage)
 
-    def after_change(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
+    def after_change(self, request: WriteRequest, change: StoreWriteResult, *, removed: bool) -> None:
         for observer in self._observers:
             observer.after_change(request, change, removed=removed)
 

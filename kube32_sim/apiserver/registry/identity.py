@@ -17,7 +17,7 @@ def generate_name(base: str, ids: IdGenerator, alphabet: str = ALPHABET) -> str:
 
     If `alphabet` is empty, no suffix is added.
     """
-    return base[: 63 - 5] + (ids.suffix(5, alphabet) if alphabet else "")
+    return base[: 63 - 5] + (ids.generate_suffix(5, alphabet) if alphabet else "")
 
 
 def generate_unique_name(request: WriteRequest, obj: JsonObject, ids: IdGenerator, store: Store) -> str:
@@ -26,7 +26,7 @@ def generate_unique_name(request: WriteRequest, obj: JsonObject, ids: IdGenerato
     if name and store.get(request.resource_type.group_resource, request._replace(name=name).key) is None:
         return name
     for _ in range(MAX_NAME_ATTEMPTS):
-        name = generate_name(prefix, ids, request.resource_type.strategy.name_alphabet(obj))
+        name = generate_name(prefix, ids, request.resource_type.strategy.get_name_alphabet(obj))
         if store.get(request.resource_type.group_resource, request._replace(name=name).key) is None:
             break
     return name
@@ -125,7 +125,7 @@ def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old:
     elif (revision := parse_revision(version)) != 0:
         if str(revision) != old["resourceVersion"]:
             raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
-    elif not resource_type.strategy.unconditional_update and not is_board_lease(request):
+    elif not resource_type.strategy.allow_unconditional_update and not is_board_lease(request):
         error = errors.invalid_value("metadata.resourceVersion", 0, "must be specified for an update")
         raise errors.invalid(resource_type.group, resource_type.plural, request.name, [error])
 

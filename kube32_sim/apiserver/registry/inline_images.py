@@ -14,13 +14,13 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apimachinery.util.offload import on_event_loop
+from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis import sim
 from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.options import format_flag_name
-from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Remove, Store, Updater
+from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, RemoveMarker, Store, Updater
 from kube32_sim.storage.objects import StoredObject
 
 BLOBS = (sim.GROUP, "blobs")
@@ -53,7 +53,7 @@ class BlobStore:
     def __init__(self, store: Store, clock: Clock, ids: IdGenerator) -> None:
         self._store, self._clock, self._ids = store, clock, ids
 
-    @on_event_loop
+    @run_on_event_loop
     def read(self, name: str) -> bytes:
         """Return a Blob's data, which is empty if the Blob does not exist."""
         stored = self._store.get(BLOBS, name)
@@ -62,7 +62,7 @@ class BlobStore:
     async def write(self, name: str, data: bytes = b"", **status: str | int) -> None:
         """Create a Blob, or replace its data and status. If `data` is empty, an existing Blob retains its data."""
         content = {**({"data": b64encode(data).decode()} if data else {}), "status": status}
-        metadata = {"name": name, "uid": self._ids.uid(), "creationTimestamp": self._clock.timestamp()}
+        metadata = {"name": name, "uid": self._ids.generate_uid(), "creationTimestamp": self._clock.now_rfc3339()}
         try:
             await self._store.update(BLOBS, name, lambda current: current.copy() | content)
         except KeyNotFoundError:
@@ -120,12 +120,12 @@ class InlineImageExtractor:
         if len(module) > self._max_bytes:
             option = format_flag_name("max_object_bytes")
             reason = f"the module in {field} has {len(module)} bytes, limit is {self._max_bytes} ({option})"
-            raise errors.too_large(f"Request entity too large: {reason}", option)
+            raise errors.request_entity_too_large(f"Request entity too large: {reason}", option)
         return module
 
     def update_if_modules_stored(
         self, modules: Modules, updater: Updater, current: StoredObject
-    ) -> JsonObject | Remove | None:
+    ) -> JsonObject | RemoveMarker | None:
         """Run an updater, and raise `ModuleNotStoredError` if its result needs a module that is not stored yet.
 
         etcd commits each write separately, so a crash would lose a module that is written after its object.

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.storage.interface import Change
+from kube32_sim.storage.interface import StoreWriteResult
 from kube32_sim.storage.objects import StoredObject
 
 
@@ -54,7 +54,7 @@ class WriteResult:
     def get_object(self) -> JsonObject:
         """Return the object without apiVersion and kind. It is shared, so callers must not modify it."""
         if self.stored is not None:
-            return self.stored.object()
+            return self.stored.get_object()
         return self.obj or {}
 
     def with_content(self, converted: JsonObject) -> WriteResult:
@@ -105,7 +105,7 @@ class RegistryHooks(Protocol):
     async def charge_quotas(self, request: WriteRequest, stored: StoredObject, previous: StoredObject | None) -> None:
         """Add a write's increase in usage to the status of the ResourceQuotas that count the object."""
 
-    def after_change(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
+    def after_change(self, request: WriteRequest, change: StoreWriteResult, *, removed: bool) -> None:
         """Handle an update or deletion. `removed` is true if the object is no longer stored."""
 
     async def after_write(self, resource_type: ResourceType, stored: StoredObject) -> None:

@@ -43,10 +43,10 @@ def build_selection(
         equalities = _find_exact_match_fields(fields)
         name = equalities.get("metadata.name", "")
         if name:
-            fields = fields.without("metadata.name")
+            fields = fields.drop_requirement("metadata.name")
         for path in resource_type.indexed:
             if path in equalities:
-                exact, fields = (path, equalities[path]), fields.without(path)
+                exact, fields = (path, equalities[path]), fields.drop_requirement(path)
                 break
     fields = None if fields is None or fields.matches_all else fields
     converts = resource_type.converter is not None
@@ -87,7 +87,7 @@ async def convert_stored(resource_type: ResourceType, stored: StoredObject) -> S
     """
     if resource_type.converter is None:
         return stored
-    obj = await resource_type.converter.convert(stored.object())
+    obj = await resource_type.converter.convert(stored.get_object())
     paths, values = resource_type.fields, build_field_reader(resource_type)(obj)
     return StoredObject(stored.group_resource, stored.key, obj, stored.revision, paths, values, DecodeCache())
 
@@ -131,7 +131,7 @@ class WatchConverter:
             self._previous[stored.key] = stored
             if self._fields.matches(converted.fields):
                 return "ADDED" if before is None else "MODIFIED", converted
-        return None if before is None else ("DELETED", before.at_revision(stored.revision))
+        return None if before is None else ("DELETED", before.with_revision(stored.revision))
 
 
 def encode_continue_token(revision: int, key: str) -> str:
@@ -185,8 +185,8 @@ def _find_candidates(
 ) -> Iterator[StoredObject]:
     """Return a superset of the selected objects in key order, using an index if the revision is current."""
     is_current = revision >= store.revision
-    if is_current and selection.exact is not None:
-        candidates = store.by_field(resource_type.group_resource, *selection.exact)
+    if is_current and selection.indexed_match is not None:
+        candidates = store.list_by_field(resource_type.group_resource, *selection.indexed_match)
         prefix = selection.namespace and f"{selection.namespace}/"
         return (
             stored for stored in candidates if stored.key.startswith(prefix) and (after is None or stored.key > after)
@@ -195,7 +195,7 @@ def _find_candidates(
         key = f"{selection.namespace}/{selection.name}" if resource_type.namespaced else selection.name
         match = store.get(resource_type.group_resource, key)
         return iter([match] if match is not None and (after is None or key > after) else [])
-    return store.page(resource_type.group_resource, selection.namespace, revision, after)
+    return store.iter_at_revision(resource_type.group_resource, selection.namespace, revision, after)
 
 
 def _find_exact_match_label(selection: Selection) -> tuple[str, str] | None:
@@ -227,9 +227,9 @@ def _scan_by_label(store: Store, resource_type: ResourceType, selection: Selecti
     the objects.
     """
     label = _find_exact_match_label(selection)
-    if label is None or selection.name or selection.exact is not None:
+    if label is None or selection.name or selection.indexed_match is not None:
         return None
-    in_namespace = store.count_in(resource_type.group_resource, selection.namespace)
+    in_namespace = store.count_in_namespace(resource_type.group_resource, selection.namespace)
     if 2 * in_namespace < store.count(resource_type.group_resource):
         return None
     candidates = _filter_by_label(store.list_unordered(resource_type.group_resource), *label)
@@ -268,9 +268,9 @@ def list_page(
         candidates = _find_candidates(store, resource_type, selection, list_revision, after)
     except CompactedError as error:
         if after is None:
-            raise errors.expired(LIST_TOO_OLD) from error
-        raise errors.expired(CONTINUE_TOO_OLD, encode_continue_token(-1, after)) from error
-    filtered = bool(selection.name or selection.labels or selection.fields or selection.exact)
+            raise errors.resource_expired(LIST_TOO_OLD) from error
+        raise errors.resource_expired(CONTINUE_TOO_OLD, encode_continue_token(-1, after)) from error
+    filtered = bool(selection.name or selection.labels or selection.fields or selection.indexed_match)
     matching = _filter_by_selection(candidates, selection) if filtered else candidates
     if limit <= 0:
         return Page(list(matching), list_revision)

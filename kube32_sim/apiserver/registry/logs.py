@@ -49,7 +49,7 @@ class ContainerLog:
 
 def read(registry: Registry, request: WriteRequest, options: LogOptions) -> ContainerLog | None:
     """Return a container's log, or None if the pod is not bound to a node and has no uploaded log."""
-    pod = registry.get(request).object()
+    pod = registry.get(request).get_object()
     container = resolve_container(pod, request.name, options.container)
     if uploaded := registry.logs.get(pod, container):
         lines = list((uploaded.previous if options.previous else uploaded.current).lines)
@@ -76,7 +76,7 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> Cont
 def check_node_exists(registry: Registry, pod: JsonObject) -> None:
     """Raise a 404 if the pod's node does not exist, as a real API server does when it looks up the kubelet."""
     if registry.store.get(("", "nodes"), node := pod["spec"]["nodeName"]) is None:
-        lenient = registry.table.by_group_resource(("", "pods")).lenient
+        lenient = registry.table.get_by_group_resource(("", "pods")).lenient
         raise errors.not_found("", "nodes" if lenient else "pods", node)  # Upstream names the requested resource.
 
 

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.offload import on_event_loop, run_step
+from kube32_sim.apimachinery.util.offload import run_on_event_loop, run_step
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper, RequestMatcher, build_policy_matcher
 from kube32_sim.apiserver.admission.request import DELETE, AdmissionRequest
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -73,7 +73,7 @@ class _PolicySource:
         self._bound = None
         self._match_cache.clear()
 
-    @on_event_loop
+    @run_on_event_loop
     def find_matching(
         self,
         resource_type: ResourceType,
@@ -129,7 +129,7 @@ class _PolicySource:
         key = (stored.group_resource, stored.uid)
         revision, compiled = old_cache.get(key, (0, None))
         if compiled is None or revision != stored.revision:
-            compiled = compile_object(stored.object())
+            compiled = compile_object(stored.get_object())
         self._compiled[key] = (stored.revision, compiled)
         return compiled
 
@@ -220,16 +220,16 @@ def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaita
         current = registry.store.get(POLICIES, stored.key)
         if current is None or current.deleting:
             return
-        generation = current.object()["metadata"].get("generation")
-        if (current.object().get("status") or {}).get("observedGeneration") == generation:
+        generation = current.get_object()["metadata"].get("generation")
+        if (current.get_object().get("status") or {}).get("observedGeneration") == generation:
             return
         from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings  # slow to import
 
         request = WriteRequest(
-            registry.table.by_group_resource(POLICIES), "", stored.name, subresource="status", manager=MANAGER
+            registry.table.get_by_group_resource(POLICIES), "", stored.name, subresource="status", manager=MANAGER
         )
 
-        warnings = await run_step(collect_type_warnings, current.object(), registry.table)
+        warnings = await run_step(collect_type_warnings, current.get_object(), registry.table)
         type_checking = {"expressionWarnings": warnings} if warnings else {}
 
         def set_status(obj: JsonObject) -> JsonObject:
@@ -237,7 +237,7 @@ def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaita
             return {**obj, "metadata": dict(obj["metadata"]), "status": {**(obj.get("status") or {}), **status}}
 
         latest = registry.store.get(POLICIES, stored.key)  # The policy can change while type checking is offloaded.
-        if latest and latest.uid == current.uid and latest.object()["metadata"].get("generation") == generation:
+        if latest and latest.uid == current.uid and latest.get_object()["metadata"].get("generation") == generation:
             await registry.patch(request, set_status)
 
     return update_status

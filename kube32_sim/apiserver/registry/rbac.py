@@ -65,7 +65,7 @@ def build_rbac_authorizer(store: Store) -> RbacAuthorizer:
 
 
 def _load_object(authorizer: RbacAuthorizer, stored: StoredObject) -> None:
-    obj = stored.object()
+    obj = stored.get_object()
     if stored.group_resource in ROLES:
         authorizer.put_role(stored.namespace, stored.name, obj.get("rules") or ())
     else:
@@ -115,7 +115,7 @@ class ClusterRoleAggregator:
             await self.sync(stored)
 
     def _list_roles(self) -> list[JsonObject]:
-        return [stored.object() for stored in self._store.list(CLUSTER_ROLES)]
+        return [stored.get_object() for stored in self._store.list(CLUSTER_ROLES)]
 
     async def _sync_once(self) -> bool:
         """Run one round of aggregation and return whether any role was written."""

@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, on_event_loop, run_step
+from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_on_event_loop, run_step
 from kube32_sim.apis import conversion
 from kube32_sim.apis.core import service_account_tokens
 from kube32_sim.apiserver.admission import plugins
@@ -57,11 +57,11 @@ from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.apiserver.registry.steps import TransformFunc, UpdateMode, WritePipeline
 from kube32_sim.apiserver.registry.virtual_resources import VirtualRegistry
 from kube32_sim.storage.interface import (
-    Change,
     KeyExistsError,
     KeyNotFoundError,
-    Remove,
+    RemoveMarker,
     Store,
+    StoreWriteResult,
     TransactionConflictError,
     Updater,
 )
@@ -99,14 +99,14 @@ class StoreLookup:
     def __init__(self, store: Store) -> None:
         self._store = store
 
-    @on_event_loop
+    @run_on_event_loop
     def get(self, group_resource: GroupResource, namespace: str, name: str) -> JsonObject | None:
         stored = self._store.get(group_resource, f"{namespace}/{name}" if namespace else name)
-        return stored.object() if stored is not None else None
+        return stored.get_object() if stored is not None else None
 
-    @on_event_loop
+    @run_on_event_loop
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
-        return [stored.object() for stored in self._store.list(group_resource, namespace)]
+        return [stored.get_object() for stored in self._store.list(group_resource, namespace)]
 
 
 def _may_offload(request: WriteRequest) -> bool:
@@ -237,7 +237,7 @@ class Registry:
         if not obj["metadata"].get("name") and obj["metadata"].get("generateName"):
             request = request._replace(name=identity.generate_unique_name(request, obj, self.ids, self.store))
             obj["metadata"]["name"] = request.name
-        obj["metadata"]["uid"] = self.ids.uid()
+        obj["metadata"]["uid"] = self.ids.generate_uid()
         may_yield = attempt is not None or _may_offload(request)
         await run_step(self.pipeline.validate_create, request, obj, may_yield, size=request.size)
         if attempt is not None:
@@ -254,7 +254,7 @@ class Registry:
         except errors.ApiError as error:
             if error.reason == "AlreadyExists":
                 request.warn(
-                    [*resource_type.strategy.warnings(obj, None, self.build_write_context(request)), *warnings]
+                    [*resource_type.strategy.get_warnings(obj, None, self.build_write_context(request)), *warnings]
                 )
             raise
         warnings[:0] = new_warnings
@@ -293,7 +293,7 @@ class Registry:
                 try:
                     if modules:
                         await self._images.persist(modules)
-                    await self._hooks.reserve(resource_type, obj, None, self.clock.timestamp())
+                    await self._hooks.reserve(resource_type, obj, None, self.clock.now_rfc3339())
                     return (await store.create(resource_type.group_resource, request.key, obj)).stored, obj, warnings
                 except (KeyExistsError, TransactionConflictError) as error:
                     self._hooks.release(resource_type, obj)
@@ -391,16 +391,16 @@ class Registry:
             self._images.extract(request, obj, modules)
             return obj
 
-        def compute_update(current: StoredObject) -> JsonObject | Remove | None:
-            old = current.object()
+        def compute_update(current: StoredObject) -> JsonObject | RemoveMarker | None:
+            old = current.get_object()
             obj = transform(old) if mode.patch else transform({})
             outcome.warnings = self.pipeline.begin_update(request, obj, old, mode)
             self.pipeline.validate_update(request, obj, old, defer_quota=False)
             return self._finish_update(request, obj, current, outcome)
 
-        def apply_admitted_update(admitted: AdmissionResult, current: StoredObject) -> JsonObject | Remove | None:
+        def apply_admitted_update(admitted: AdmissionResult, current: StoredObject) -> JsonObject | RemoveMarker | None:
             admitted.check(request, current, self.pipeline)
-            if mode.is_stale is not None and mode.is_stale(current.object()):
+            if mode.is_stale is not None and mode.is_stale(current.get_object()):
                 raise ObjectChangedError
             outcome.warnings, outcome.converted = list(admitted.warnings), admitted.converted
             return self._finish_update(request, admitted.obj, current, outcome)
@@ -435,7 +435,7 @@ class Registry:
     async def _create_on_update(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
         """Handle a PUT to a missing object: create it if its kind allows that, or else raise a 404 or 409."""
         resource_type = request.resource_type
-        if resource_type.strategy.create_on_update:
+        if resource_type.strategy.allow_create_on_update:
             if uid := obj["metadata"].get("uid"):
                 raise identity.build_precondition_error(request, "UID", uid, "")
             if not request.subresource:
@@ -457,7 +457,9 @@ class Registry:
             await self._images.persist(modules)
             return await self._persist_update(request, updater, outcome, modules)
         if change.changed and change.previous is not None and not outcome.removed:
-            await self._hooks.reserve(resource_type, outcome.obj, change.previous.object(), self.clock.timestamp())
+            await self._hooks.reserve(
+                resource_type, outcome.obj, change.previous.get_object(), self.clock.now_rfc3339()
+            )
         self._hooks.after_change(request, change, removed=outcome.removed)
         if change.changed and not outcome.removed:
             await self._hooks.charge_quotas(request, change.stored, change.previous)
@@ -467,14 +469,14 @@ class Registry:
 
     def _finish_update(
         self, request: WriteRequest, obj: JsonObject, current: StoredObject, outcome: _UpdateOutcome
-    ) -> JsonObject | Remove | None:
+    ) -> JsonObject | RemoveMarker | None:
         """Run the last update steps, fill in `outcome` and return the updater's result for the store."""
-        outcome.warnings[:0] = self.pipeline.complete_update(request, obj, current.object())
+        outcome.warnings[:0] = self.pipeline.complete_update(request, obj, current.get_object())
         outcome.obj, outcome.revision = obj, str(current.revision)
         outcome.removed = current.deleting and self._should_delete(request.resource_type, obj)
         if request.dry_run:
             return None
-        return Remove() if outcome.removed else obj
+        return RemoveMarker() if outcome.removed else obj
 
     def _is_status_report(self, request: WriteRequest) -> bool:
         """Return whether a write is a status report that must create a revision even if nothing changed.
@@ -505,12 +507,14 @@ class Registry:
         resource_type = request.resource_type
         outcome = _UpdateOutcome()
 
-        def compute_update(current: StoredObject) -> JsonObject | Remove | None:
+        def compute_update(current: StoredObject) -> JsonObject | RemoveMarker | None:
             outcome.obj = transform(current.copy())
-            self.pipeline.check_size(outcome.obj, current.object())
+            self.pipeline.check_size(outcome.obj, current.get_object())
             if request.dry_run:
                 return None
-            return Remove() if current.deleting and self._should_delete(resource_type, outcome.obj) else outcome.obj
+            return (
+                RemoveMarker() if current.deleting and self._should_delete(resource_type, outcome.obj) else outcome.obj
+            )
 
         try:
             async with self._guard(resource_type, request.namespace) if guarded else self.store.guard():
@@ -532,7 +536,7 @@ class Registry:
         resource_type = request.resource_type
         new = orjson.loads(orjson.dumps(obj))
         del new["metadata"]["resourceVersion"]
-        new["metadata"].update(uid=self.ids.uid(), creationTimestamp=self.clock.timestamp())
+        new["metadata"].update(uid=self.ids.generate_uid(), creationTimestamp=self.clock.now_rfc3339())
 
         def check(current: StoredObject) -> None:
             if current.deleting or current.uid != obj["metadata"]["uid"]:
@@ -545,7 +549,7 @@ class Registry:
                 resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG
             ) from None
         assert change.previous is not None
-        deleted = Change(change.previous.at_revision(change.stored.revision), change.previous, True)
+        deleted = StoreWriteResult(change.previous.with_revision(change.stored.revision), change.previous, True)
         self._hooks.after_change(request, deleted, removed=True)
         await self._hooks.after_create(request, change.stored)
         return change.stored
@@ -566,7 +570,7 @@ class Registry:
 
         The warning applies only if the request has no propagation policy and deletions do not cascade by default.
         """
-        suppressed = options.propagation or self._cascade_by_default or not resource_type.strategy.orphan_warning
+        suppressed = options.propagation_policy or self._cascade_by_default or not resource_type.strategy.orphan_warning
         return () if suppressed else (resource_type.strategy.orphan_warning,)
 
     async def delete(self, request: WriteRequest, options: DeleteOptions) -> WriteResult:
@@ -579,8 +583,8 @@ class Registry:
         now, outcome = self.clock.now(), _UpdateOutcome()
         admitted: AdmissionResult | None = None
 
-        def compute_deletion(current: StoredObject) -> JsonObject | Remove | None:
-            old = current.object()
+        def compute_deletion(current: StoredObject) -> JsonObject | RemoveMarker | None:
+            old = current.get_object()
             if admitted is not None:
                 admitted.check(request, current, self.pipeline)
             check_preconditions(resource_type, request.name, old["metadata"], options)
@@ -591,7 +595,7 @@ class Registry:
             outcome.immediate = outcome.removed and outcome.obj is old
             if options.dry_run:
                 return None
-            return Remove() if outcome.immediate else outcome.obj
+            return RemoveMarker() if outcome.immediate else outcome.obj
 
         async def write() -> StoredObject:
             change = await self.store.update(resource_type.group_resource, request.key, compute_deletion)

@@ -47,8 +47,8 @@ class ResourceMetrics:
         if reader.read_name("node") != node:
             raise reader.build_field_error("node", f"must match the name in the URL ({node})")
         try:
-            timestamp = gotime.canonicalize(reader.read_string("timestamp", "") or self._clock.timestamp())
-        except gotime.TimeError:
+            timestamp = gotime.canonicalize(reader.read_string("timestamp", "") or self._clock.now_rfc3339())
+        except gotime.TimeParseError:
             raise reader.build_field_error("timestamp", "must be an RFC 3339 time in the years 1 to 9999") from None
         period = {
             "timestamp": timestamp,
@@ -61,7 +61,7 @@ class ResourceMetrics:
             samples.append((PODS, f"{pod.read_name('namespace', 'default')}/{name}", containers))
         for resource, key, usage in samples:
             stored = self._store.get(resource, key)
-            if stored is None or stored.object()["spec"].get("nodeName", node) == node:  # not another node's pod
+            if stored is None or stored.get_object()["spec"].get("nodeName", node) == node:  # not another node's pod
                 fields = period | _build_usage_fields(resource, usage)
                 sample = _Sample(stored.uid if stored else "", self._clock.monotonic() + SAMPLE_TTL, fields)
                 put_and_evict_oldest(self._samples[resource], key, sample, MAX_SAMPLES[resource])
@@ -72,13 +72,13 @@ class ResourceMetrics:
         Objects with uploaded samples are included regardless of `namespace` and `name`, so the caller must still filter
         the result.
         """
-        samples, now = self._samples[resource], self._clock.timestamp()
+        samples, now = self._samples[resource], self._clock.now_rfc3339()
         existing = (stored.key for stored in self._store.list(resource, namespace) if name in ("", stored.name))
         for key in sorted({*samples, *existing}):
             stored, sample = self._store.get(resource, key), samples.get(key)
             if sample and sample.expires >= self._clock.monotonic() and sample.uid in ("", stored and stored.uid):
                 fields = sample.fields
-            elif stored and (usage := self._simulate(self._store, resource, stored.object())):
+            elif stored and (usage := self._simulate(self._store, resource, stored.get_object())):
                 fields = {"timestamp": now, "window": _SIMULATED_WINDOW, **_build_usage_fields(resource, usage)}
             else:
                 continue

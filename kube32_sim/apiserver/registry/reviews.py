@@ -6,7 +6,7 @@ import base64
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
-from kube32_sim.apimachinery.authorization import Attributes, Authorizer
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
 from kube32_sim.apimachinery.errors import FieldError, bad_request, invalid, invalid_value, method_not_allowed
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
@@ -65,7 +65,7 @@ def review(resource_type: ResourceType, obj: JsonObject, context: ReviewContext)
 
 def _review_self_subject(obj: JsonObject, context: ReviewContext) -> JsonObject:
     obj["metadata"] = {"creationTimestamp": context.now}
-    return {"userInfo": context.user.info()}
+    return {"userInfo": context.user.to_user_info()}
 
 
 def _review_self_access(obj: JsonObject, context: ReviewContext) -> JsonObject:
@@ -92,13 +92,13 @@ def _parse_user(spec: JsonObject) -> User:
     return User(spec.get("user", ""), spec.get("uid", ""), tuple(spec.get("groups") or ()), spec.get("extra") or {})
 
 
-def _parse_attributes(spec: JsonObject) -> Attributes:
+def _parse_attributes(spec: JsonObject) -> AuthorizationAttributes:
     path = spec.get("nonResourceAttributes")
     if path is not None:
-        return Attributes(path.get("verb", ""), path=path.get("path", ""))
+        return AuthorizationAttributes(path.get("verb", ""), path=path.get("path", ""))
     attributes = spec["resourceAttributes"]
     names = ("verb", "group", "version", "resource", "subresource", "namespace", "name")
-    return Attributes(**{name: attributes.get(name, "") for name in names})
+    return AuthorizationAttributes(**{name: attributes.get(name, "") for name in names})
 
 
 def _authorize(spec: JsonObject, user: User, context: ReviewContext) -> JsonObject:
@@ -113,10 +113,10 @@ def _review_self_rules(obj: JsonObject, context: ReviewContext) -> JsonObject:
     namespace = (obj.get("spec") or {}).get("namespace")
     if not namespace:
         raise bad_request("no namespace on request")
-    rules = context.authorizer.rules(context.user, namespace)
+    rules = context.authorizer.list_rules(context.user, namespace)
     status: JsonObject = {
-        "resourceRules": list(rules.resource),
-        "nonResourceRules": list(rules.path),
+        "resourceRules": list(rules.resource_rules),
+        "nonResourceRules": list(rules.non_resource_rules),
         "incomplete": rules.incomplete,
     }
     if rules.error:
@@ -133,7 +133,7 @@ def _review_token(obj: JsonObject, context: ReviewContext) -> JsonObject:
     if result is None or result.user is None:
         reason = result.failure if result is not None else ""
         return {"user": {}, "error": f"[invalid bearer token, {reason}]" if reason else "invalid bearer token"}
-    return {"authenticated": True, "user": result.user.info(), "audiences": list(result.audiences)}
+    return {"authenticated": True, "user": result.user.to_user_info(), "audiences": list(result.audiences)}
 
 
 _HANDLERS: dict[str, Callable[[JsonObject, ReviewContext], JsonObject]] = {
@@ -198,7 +198,7 @@ def _build_claims(
         "exp": issued_at + spec["expirationSeconds"],
         "iat": issued_at,
         "iss": ISSUER,
-        "jti": ids.uid(),
+        "jti": ids.generate_uid(),
         "kubernetes.io": {**account_claims, **binding},
         "nbf": issued_at,
         "sub": f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}",

@@ -83,16 +83,18 @@ class IPAddressManager:
         spec = _build_spec(service)
 
         def reassign(current: StoredObject) -> JsonObject | None:
-            if not is_allocator_managed(current.object()):
+            if not is_allocator_managed(current.get_object()):
                 return None
-            if is_new and current.object()["spec"] != spec and self._is_in_use(current):
+            if is_new and current.get_object()["spec"] != spec and self._is_in_use(current):
                 raise TransactionConflictError  # Another replica has since given the address to a Service.
             return {**current.copy(), "spec": spec}
 
         while True:
             if self._store.get(IP_ADDRESSES, name) is None:
                 with suppress(KeyExistsError):  # created concurrently
-                    await self._store.create(IP_ADDRESSES, name, build_ip_address(name, service, self._ids.uid(), now))
+                    await self._store.create(
+                        IP_ADDRESSES, name, build_ip_address(name, service, self._ids.generate_uid(), now)
+                    )
                     return
             else:
                 with suppress(KeyNotFoundError):
@@ -127,10 +129,10 @@ class IPAddressManager:
             raise KeyNotFoundError(stored.key)
 
     def _is_orphaned(self, stored: StoredObject) -> bool:
-        return is_allocator_managed(stored.object()) and not self._is_in_use(stored)
+        return is_allocator_managed(stored.get_object()) and not self._is_in_use(stored)
 
     def _is_in_use(self, stored: StoredObject) -> bool:
         """Return whether the parent Service exists and has this address."""
-        parent = stored.object()["spec"]["parentRef"]
+        parent = stored.get_object()["spec"]["parentRef"]
         service = self._store.get(SERVICES, f"{parent['namespace']}/{parent['name']}")
-        return service is not None and stored.name in get_cluster_ips(service.object())
+        return service is not None and stored.name in get_cluster_ips(service.get_object())

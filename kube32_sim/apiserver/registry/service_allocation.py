@@ -74,7 +74,7 @@ class RangeAllocator:
     def _iter_random_candidates(self) -> Iterator[int]:
         if self._ids is not None:
             for _ in range(8):
-                yield self._reserved + self._ids.integer(self.size - self._reserved)
+                yield self._reserved + self._ids.generate_integer(self.size - self._reserved)
 
     def _iter_sequential_candidates(self) -> Iterator[int]:
         span, start = self.size - self._reserved, self._next - self._reserved

@@ -78,14 +78,14 @@ class WritePipeline:
         self.check_capacity: Callable[[WriteRequest, JsonObject], None] | None = None
 
     def build_manager_info(self, request: WriteRequest) -> ManagerInfo:
-        return ManagerInfo(request.resource_type, request.manager, request.subresource, self._clock.timestamp())
+        return ManagerInfo(request.resource_type, request.manager, request.subresource, self._clock.now_rfc3339())
 
     def build_write_context(self, request: WriteRequest) -> WriteContext:
         return WriteContext(
             request.resource_type,
             request.namespace,
             request.name,
-            self._clock.timestamp(),
+            self._clock.now_rfc3339(),
             self._lookup,
             request.dry_run,
             request.user,
@@ -96,7 +96,7 @@ class WritePipeline:
 
     def build_invalid_error(self, request: WriteRequest, field_errors: Sequence[errors.FieldError]) -> errors.ApiError:
         """Build a 422 that names the storage group and kind, regardless of the requested version."""
-        stored = self._table.by_group_resource(request.resource_type.group_resource)
+        stored = self._table.get_by_group_resource(request.resource_type.group_resource)
         error = errors.invalid(stored.group, stored.kind, request.name, field_errors)
         if {entry.field for entry in field_errors} == {stored.strategy.message_only_field}:
             return errors.ApiError(error.code, error.reason, error.message)
@@ -104,7 +104,7 @@ class WritePipeline:
 
     def begin_create(self, request: WriteRequest, obj: JsonObject, managed: bool) -> list[str]:
         """Apply defaults, set managedFields and run the built-in mutating plugins."""
-        request.resource_type.strategy.default(obj)
+        request.resource_type.strategy.set_defaults(obj)
         if warnings := drop_duplicate_owners(obj["metadata"]):
             request.warn(warnings)
         if not managed:
@@ -134,7 +134,7 @@ class WritePipeline:
         try:
             plugins.validate("create", obj, None, context, self._config_without_quota if defer_quota else self._config)
         except errors.ApiError:
-            request.warn(resource_type.strategy.warnings(obj, None, context))
+            request.warn(resource_type.strategy.get_warnings(obj, None, context))
             raise
 
     def complete_create(self, request: WriteRequest, obj: JsonObject, *, recheck_quota: bool) -> list[str]:
@@ -149,7 +149,7 @@ class WritePipeline:
             self.check_capacity(request, obj)
         self.check_size(obj)
         warnings = [*plugins.collect_warnings(obj, None, context, self._config)]
-        warnings += request.resource_type.strategy.warnings(obj, None, context)
+        warnings += request.resource_type.strategy.get_warnings(obj, None, context)
         warnings += self._hooks.before_create(request.resource_type, obj, context)
         return warnings
 
@@ -161,9 +161,9 @@ class WritePipeline:
             check_name(metadata, request.name)
         check_update_preconditions(request, metadata, old["metadata"], mode.patch)
         if request.subresource == "status" and _is_status_only_update(obj, old):
-            request.resource_type.strategy.default_status(obj)
+            request.resource_type.strategy.set_status_defaults(obj)
         else:
-            request.resource_type.strategy.default(obj)
+            request.resource_type.strategy.set_defaults(obj)
         if warnings := drop_duplicate_owners(metadata):
             request.warn(warnings)
         if not mode.managed:
@@ -202,7 +202,7 @@ class WritePipeline:
             self.check_capacity(request, obj)
         self.check_size(obj, old)
         warnings = [*plugins.collect_warnings(obj, old, context, self._config)]
-        warnings += request.resource_type.strategy.warnings(obj, old, context)
+        warnings += request.resource_type.strategy.get_warnings(obj, old, context)
         warnings += self._hooks.before_update(request.resource_type, obj, old, context)
         preserve_timestamps(obj, old)
         return warnings
@@ -213,17 +213,18 @@ class WritePipeline:
         if size > maximum and (old is None or size > len(orjson.dumps(old))):
             option = format_flag_name("max_object_bytes")
             reason = f"Request entity too large: the object has {size} bytes, limit is {maximum} ({option})"
-            raise errors.too_large(reason, option)
+            raise errors.request_entity_too_large(reason, option)
 
     def _conform_to_current_type(self, request: WriteRequest, obj: JsonObject) -> None:
         """Migrate a custom resource if its CRD has changed since the request started."""
         resource_type = request.resource_type
         if (
             resource_type.custom is None
-            or self._table.by_path(resource_type.group, resource_type.version, resource_type.plural) is resource_type
+            or self._table.get_by_path(resource_type.group, resource_type.version, resource_type.plural)
+            is resource_type
         ):
             return
-        current_type = self._table.by_group_resource(resource_type.group_resource)
+        current_type = self._table.get_by_group_resource(resource_type.group_resource)
         if current_type is not resource_type and current_type.custom is not None:
             migrated = current_type.custom.migrate(obj)
             obj.clear()

@@ -60,7 +60,7 @@ async def activate(registry: Registry, request: WriteRequest) -> JsonObject:
 
 
 async def _admit(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
-    sub = request.resource_type.subresource(request.subresource)
+    sub = request.resource_type.get_subresource(request.subresource)
     if sub is None:
         return body
     body_type = build_body_type(
@@ -88,7 +88,7 @@ async def update(registry: Registry, request: WriteRequest, body: JsonObject) ->
 
 async def get_scale(registry: Registry, request: WriteRequest) -> JsonObject:
     stored = await convert_stored(request.resource_type, registry.get(request))
-    return scale.to_scale(request.resource_type, stored.object())
+    return scale.to_scale(request.resource_type, stored.get_object())
 
 
 async def put_scale(

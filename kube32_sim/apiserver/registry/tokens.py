@@ -126,7 +126,8 @@ def _check_audiences(user: User, audiences: Sequence[str], targets: Sequence[str
     if common:
         return AuthenticationResult(user, common)
     message = (
-        f"token audiences {errors.go_list(audiences)} is invalid for the target audiences {errors.go_list(targets)}"
+        f"token audiences {errors.format_go_list(audiences)} is invalid "
+        f"for the target audiences {errors.format_go_list(targets)}"
     )
     return AuthenticationResult(None, failure=message)
 
@@ -138,7 +139,7 @@ def create_token(registry: Registry, request: WriteRequest, token_request: JsonO
         reason = "must match the service account name if specified"
         error = errors.invalid_value("metadata.name", name, reason)
         raise errors.invalid(GROUP, "TokenRequest", request.name, [error])
-    account = registry.get(request).object()
+    account = registry.get(request).get_object()
     reviews.check_token_request(token_request)
     bound = (token_request.get("spec") or {}).get("boundObjectRef")
     claims = _build_bound_object_claims(registry, request, bound) if bound is not None else {}
@@ -159,8 +160,8 @@ def _build_bound_object_claims(registry: Registry, request: WriteRequest, refere
         raise errors.not_found("", plural, name)
     if kind == "Pod" and obj["spec"].get("serviceAccountName", "") != request.name:
         raise errors.bad_request(
-            f"cannot bind token for serviceaccount {errors.go_value(request.name)} to pod running with different "
-            "serviceaccount name."
+            f"cannot bind token for serviceaccount {errors.format_go_value(request.name)} to pod running with "
+            "different serviceaccount name."
         )
     uid: str = obj["metadata"]["uid"]
     if reference.get("uid") and reference["uid"] != uid:

@@ -11,8 +11,8 @@ from itertools import count
 from typing import Protocol, cast, runtime_checkable
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import Attributes, Authorizer, format_forbidden_message
-from kube32_sim.apimachinery.meta import object_key
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer, format_forbidden_message
+from kube32_sim.apimachinery.meta import get_object_key
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
@@ -77,7 +77,9 @@ PostHandler = Callable[[WriteRequest, JsonObject], Awaitable[JsonObject]]
 """Takes a POST request and its body. Returns the response with apiVersion and kind, or raises ApiError."""
 
 
-def authorize_read(authorizer: Authorizer, request: WriteRequest, attributes: Attributes, feature: str) -> None:
+def authorize_read(
+    authorizer: Authorizer, request: WriteRequest, attributes: AuthorizationAttributes, feature: str
+) -> None:
     """Raise a 403 if the user may not read the data that `feature`, such as "a preview", would reveal."""
     if not authorizer.decide(request.user, attributes).allowed:
         reason = f"{format_forbidden_message(request.user, attributes)}, which {feature} would reveal"
@@ -155,7 +157,7 @@ class VirtualRegistry:
         resource_type = request.resource_type
         resource = self._require_creatable(resource_type, "delete")
         last = self.get(request)
-        check_preconditions(resource_type, request.name, last.object()["metadata"], options)
+        check_preconditions(resource_type, request.name, last.get_object()["metadata"], options)
         if not options.dry_run:
             await resource.delete(request)
         return WriteResult(None, last.copy(), removed=True)
@@ -188,5 +190,5 @@ class VirtualRegistry:
         source = self._sources.get((resource_type.group, resource_type.plural))
         for obj in source(namespace, name) if source is not None else ():
             metadata = obj["metadata"]
-            key = object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
+            key = get_object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
             yield StoredObject(resource_type.group_resource, key, obj, self._store.revision, (), (), self._cache)

@@ -22,7 +22,7 @@ def check_exposure(options: ServeOptions, addresses: Iterable[str]) -> None:
     external = [address for address in addresses if not is_loopback(address)]
     if not external:
         return
-    if options.authenticated:
+    if options.requires_authentication:
         if not options.tls:
             log.warning("remote clients will send their tokens in the clear; enable TLS with --tls-self-signed")
         return

@@ -14,7 +14,7 @@ from typing import Protocol
 from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors, paths
-from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.redaction import is_sensitive_path
@@ -104,7 +104,7 @@ class _RequestInfoHolder:
 
 
 @memoize_short_strings
-def _parse_request_line(line: str) -> tuple[str, Query, RequestInfo, Attributes]:
+def _parse_request_line(line: str) -> tuple[str, Query, RequestInfo, AuthorizationAttributes]:
     """Parse `METHOD TARGET` into the raw path, the query, the request info and the authorization attributes."""
     method, _, target = line.partition(" ")
     path, _, raw_query = target.partition("?")
@@ -117,7 +117,7 @@ def build_body_too_large_error(maximum: int) -> ApiError:
     """Build upstream's 413 for an oversized body, naming the option if the limit is not the default."""
     option = format_flag_name("max_request_body_bytes")
     suffix = "" if maximum == DEFAULT_LIMITS.max_request_body_bytes else f" ({option})"
-    return errors.too_large(f"Request entity too large: limit is {maximum}{suffix}", option)
+    return errors.request_entity_too_large(f"Request entity too large: limit is {maximum}{suffix}", option)
 
 
 class ApiHandler:
@@ -267,7 +267,7 @@ class ApiHandler:
         if (
             info.kind == "discovery"
             and info.version
-            and not self._registry.table.resource_types(info.group, info.version)
+            and not self._registry.table.list_resource_types(info.group, info.version)
         ):
             raise errors.path_not_found()
         if request.method != "GET" and has_route(info):

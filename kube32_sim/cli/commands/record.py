@@ -57,7 +57,7 @@ async def _record(access: Access, file: str, duration: float | None) -> Recordin
 
     async with HttpClient(access, timeout=None) as client:
         with files.open_writer(file) as writer:
-            recorder = RecordingClient(client, f"record-{IdGenerator().suffix(10)}", writer.write)
+            recorder = RecordingClient(client, f"record-{IdGenerator().generate_suffix(10)}", writer.write)
             await recorder.start()
             for warning in recorder.stats.warnings:
                 print_stderr(f"kube32-sim: {warning}")

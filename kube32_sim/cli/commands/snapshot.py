@@ -70,7 +70,7 @@ async def _save(access: Access, file: str, excluded: frozenset[Resource]) -> Sav
 async def _load(access: Access, objects: SnapshotContents, options: LoadOptions) -> LoadResult:
     for warning in objects.warnings:
         print_stderr(f"kube32-sim: {warning}")
-    name = f"load-{IdGenerator().suffix(10)}"
+    name = f"load-{IdGenerator().generate_suffix(10)}"
     async with HttpClient(access, timeout=None) as client:
         with show_progress_bar(len(objects.lines), "objects") as progress:
             return await load(client, name, objects, options, progress)

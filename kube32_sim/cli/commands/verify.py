@@ -253,7 +253,9 @@ class PreemptionVerifier:
         """Unbind the victims, let the preemptor bind, reschedule the victims and return their new nodes."""
         await self._cluster.advance(SCHEDULING_INTERVAL)
         victims = [
-            stored.object() for stored in self._cluster.store.list(POD_RESOURCE) if is_terminating(stored.object())
+            stored.get_object()
+            for stored in self._cluster.store.list(POD_RESOURCE)
+            if is_terminating(stored.get_object())
         ]
         order = sorted(
             victims,
@@ -282,7 +284,7 @@ class PreemptionVerifier:
 
     def _get_pod(self, name: str) -> JsonObject | None:
         stored = self._cluster.store.get(POD_RESOURCE, name)
-        return None if stored is None else stored.object()
+        return None if stored is None else stored.get_object()
 
 
 def _gate_victim(pod: JsonObject) -> JsonObject:

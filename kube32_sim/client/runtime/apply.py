@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, caused_by
+from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, attribute_writes_to
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Client, Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Emit, Patch, Update
@@ -34,7 +34,7 @@ async def apply(actions: Iterable[Action], client: Client, recorder: EventSink) 
     Raises:
         ApiError: An action was rejected.
     """
-    with caused_by(None):
+    with attribute_writes_to(None):
         return await _apply(actions, client, recorder)
 
 

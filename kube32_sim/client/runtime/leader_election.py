@@ -126,7 +126,7 @@ class LeaderElector:
         self._observed_record = EMPTY_RECORD
         self._observed_time = clock.monotonic()
         self._reported_leader = ""
-        self._signal = clock.signal()
+        self._signal = clock.new_signal()
         self._task: asyncio.Task[None] | None = None
         self._terms = 0
         self._failures = 0  # consecutive terms that failed to start
@@ -167,7 +167,7 @@ class LeaderElector:
         period = self._config.retry_period
         while True:
             while not await self._try_acquire_or_renew(self._config.renew_deadline):
-                jitter = ELECTION_JITTER * self._ids.integer(_JITTER_STEPS) / _JITTER_STEPS
+                jitter = ELECTION_JITTER * self._ids.generate_integer(_JITTER_STEPS) / _JITTER_STEPS
                 await self._pause(min(period * (1 + jitter), self._compute_seconds_until_expiry()))
             await self._lead()
             if self._failures >= MAX_START_FAILURES:
@@ -258,7 +258,7 @@ class LeaderElector:
             callbacks = await self._callbacks_factory()
             await callbacks.start()
             self._failures = 0
-            await self._clock.signal().wait()
+            await self._clock.new_signal().wait()
         except ApiError as error:
             self._failures += 1
             log.warning("failed to start the leader callbacks for the lease %s: %s", self._config.name, error.message)

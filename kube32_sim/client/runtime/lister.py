@@ -40,8 +40,8 @@ class Store(Protocol):
 
     def get(self, group_resource: GroupResource, key: str) -> Any | None: ...
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[Any]: ...
-    def by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[Any]: ...
-    def by_owner(self, uid: str) -> Sequence[Any]: ...
+    def list_by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[Any]: ...
+    def list_by_owner(self, uid: str) -> Sequence[Any]: ...
     def subscribe(
         self,
         listener: Callable[[Any], None],
@@ -62,21 +62,23 @@ class StoreLister:
 
     def get(self, resource: Resource, namespace: str, name: str) -> JsonObject | None:
         stored = self._store.get(to_group_resource(resource), f"{namespace}/{name}" if namespace else name)
-        return None if stored is None else stored.object()
+        return None if stored is None else stored.get_object()
 
     def exists(self, resource: Resource, namespace: str, name: str) -> bool:
         return self._store.get(to_group_resource(resource), f"{namespace}/{name}" if namespace else name) is not None
 
     def list(self, resource: Resource, namespace: str = "") -> Sequence[JsonObject]:
-        return [stored.object() for stored in self._store.list(to_group_resource(resource), namespace)]
+        return [stored.get_object() for stored in self._store.list(to_group_resource(resource), namespace)]
 
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
         group_resource = to_group_resource(resource)
-        return [stored.object() for stored in self._store.by_owner(uid) if stored.group_resource == group_resource]
+        return [
+            stored.get_object() for stored in self._store.list_by_owner(uid) if stored.group_resource == group_resource
+        ]
 
     def select(self, resource: Resource, namespace: str, selector: LabelSelector) -> Sequence[JsonObject]:
         candidates = self._store.list(to_group_resource(resource), namespace)
-        return [stored.object() for stored in candidates if selector.matches(stored.labels)]
+        return [stored.get_object() for stored in candidates if selector.matches(stored.labels)]
 
     async def prefetch_owned(self, resource: Resource, uid: str) -> StoreLister:
         """Decode the objects of `resource` that `uid` owns, and return a lister whose `list_owned` reuses them.
@@ -85,18 +87,18 @@ class StoreLister:
         `self` is returned. Objects that change later are decoded on demand, so results are never stale.
         """
         group_resource = to_group_resource(resource)
-        owned = [stored for stored in self._store.by_owner(uid) if stored.group_resource == group_resource]
+        owned = [stored for stored in self._store.list_by_owner(uid) if stored.group_resource == group_resource]
         if len(owned) <= YIELD_EVERY:
             return self
         decoded = {}
         for number, stored in enumerate(owned, 1):
-            decoded[stored] = stored.object()
+            decoded[stored] = stored.get_object()
             if number % YIELD_EVERY == 0:
                 await yield_to_loop()
         return _PrefetchedLister(self._store, decoded)
 
     def list_by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
-        return [stored.object() for stored in self._store.by_field(to_group_resource(resource), field, value)]
+        return [stored.get_object() for stored in self._store.list_by_field(to_group_resource(resource), field, value)]
 
     def list_stored(self, resource: Resource) -> Sequence[Any]:
         """Return all objects of a resource without decoding them."""
@@ -122,7 +124,7 @@ class _PrefetchedLister(StoreLister):
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
         group_resource, decoded = to_group_resource(resource), self._decoded
         return [
-            decoded[stored] if stored in decoded else stored.object()
-            for stored in self._store.by_owner(uid)
+            decoded[stored] if stored in decoded else stored.get_object()
+            for stored in self._store.list_by_owner(uid)
             if stored.group_resource == group_resource
         ]

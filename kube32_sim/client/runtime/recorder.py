@@ -97,7 +97,7 @@ class EventRecorder:
         self._host = host
         self._entries: OrderedDict[EventKey, _CachedEvent] = OrderedDict()
         self._queue: OrderedDict[_CachedEvent, Emit] = OrderedDict()
-        self._signal = clock.signal()
+        self._signal = clock.new_signal()
         self._last_suffix = 0
         self._dropped = 0
         self._lost = 0

@@ -121,7 +121,7 @@ class ControllerRunner:
         self._queue = DelayingQueue()
         self._failures: dict[str, int] = {}
         self._logged_errors: dict[str, str] = {}
-        self._signal = clock.signal()
+        self._signal = clock.new_signal()
         self._start = clock.now()
         self._last_pass = -1
         self._last_time = self._start
@@ -176,7 +176,7 @@ class ControllerRunner:
 
     def _map_to_keys(self, resource: Resource, stored: Any) -> tuple[str, ...]:
         try:
-            return tuple(self._controller.map_to_keys(resource, stored.object(), self._informer))
+            return tuple(self._controller.map_to_keys(resource, stored.get_object(), self._informer))
         except Exception:
             name = self._controller.name
             log.exception("%s: failed to compute the keys for %s %s", name, resource.plural, stored.key)

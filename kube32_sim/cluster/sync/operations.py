@@ -156,7 +156,7 @@ class ClusterOperations:
 
     def _resolve_resource_type(self, obj: Mapping[str, Any]) -> ResourceType:
         group, _, version = obj["apiVersion"].rpartition("/")
-        resource_type = self.cluster.registry.table.by_kind(group, version, obj["kind"])
+        resource_type = self.cluster.registry.table.get_by_kind(group, version, obj["kind"])
         if resource_type is None:
             raise ValueError(
                 f"unknown kind {obj['kind']} in version {obj['apiVersion']}; "

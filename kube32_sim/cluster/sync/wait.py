@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
-from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
+from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS, REPLICA_SETS, Resource
@@ -155,7 +155,7 @@ def parse_condition(condition: str | Callable[[JsonObject], object]) -> WaitCond
     if match is not None:
         try:
             return _JsonPathCondition(condition, match[1], None if match[2] is None else _unquote(match[2]))
-        except PathError as error:
+        except JSONPathError as error:
             raise ValueError(f"{condition!r}: {error}") from None
     raise ValueError(f"invalid wait condition {condition!r}: must be {SYNTAX_HINT}")
 

@@ -135,7 +135,7 @@ class FaultyStream(WatchStream):
         if self._fault.ending == "Reset":
             reset_connection(self._request)
         elif self._fault.ending == "Expired":
-            status: JsonObject = errors.expired(WATCH_TOO_OLD).status()
+            status: JsonObject = errors.resource_expired(WATCH_TOO_OLD).to_status()
             self._deliver(self._encoder.join([self._encoder.frame("ERROR", orjson.dumps(status))]))
         self.end()
 
@@ -214,7 +214,7 @@ def _build_error(effect: Effect, context: RequestContext) -> ApiError:
         )
     if code == 500:
         return errors.internal_error(LEADER_CHANGED)
-    return errors.unavailable(UNAVAILABLE_MESSAGE, effect.retry_after) if code == 503 else errors.timeout()
+    return errors.service_unavailable(UNAVAILABLE_MESSAGE, effect.retry_after) if code == 503 else errors.timeout()
 
 
 def _build_expired_error(context: RequestContext) -> ApiError:
@@ -224,8 +224,8 @@ def _build_expired_error(context: RequestContext) -> ApiError:
     """
     token = _get_query_param(context, "continue")
     if not token:
-        return errors.expired(LIST_TOO_OLD)
-    return errors.expired(CONTINUE_TOO_OLD, encode_continue_token(-1, decode_continue_token(token)[1]))
+        return errors.resource_expired(LIST_TOO_OLD)
+    return errors.resource_expired(CONTINUE_TOO_OLD, encode_continue_token(-1, decode_continue_token(token)[1]))
 
 
 def _build_request_attributes(context: RequestContext) -> RequestAttributes:

@@ -65,7 +65,7 @@ class _ActiveRule:
         if rule.every is not None:
             fires = self.matched % rule.every == 0
         else:
-            fires = self.trigger_rng.integer(_RANDOM_RESOLUTION) < rule.probability * _RANDOM_RESOLUTION
+            fires = self.trigger_rng.generate_integer(_RANDOM_RESOLUTION) < rule.probability * _RANDOM_RESOLUTION
         if fires and rule.times is not None and self.injected >= rule.times:
             return False
         self.injected += fires
@@ -74,7 +74,7 @@ class _ActiveRule:
     def sample_latency(self) -> float:
         low, high = self.rule.effect.latency
         return (
-            low + (high - low) * self.latency_rng.integer(_RANDOM_RESOLUTION) / _RANDOM_RESOLUTION
+            low + (high - low) * self.latency_rng.generate_integer(_RANDOM_RESOLUTION) / _RANDOM_RESOLUTION
             if high > low
             else low
         )
@@ -208,8 +208,8 @@ class FaultScenarioResource:
         if field_errors:
             raise errors.invalid(GROUP, KIND, requested.get("name", NAME), field_errors)
         active = ActiveScenario(scenario, self._clock)
-        uid = _create_rule_rng(scenario.seed, "", f"uid {self._generation + 1}").uid()
-        metadata = {"name": NAME, "uid": uid, "creationTimestamp": self._clock.timestamp()}
+        uid = _create_rule_rng(scenario.seed, "", f"uid {self._generation + 1}").generate_uid()
+        metadata = {"name": NAME, "uid": uid, "creationTimestamp": self._clock.now_rfc3339()}
         metadata |= {key: requested[key] for key in ("labels", "annotations") if requested.get(key)}
         created = {"metadata": metadata, "spec": obj["spec"]}
         if not dry_run:

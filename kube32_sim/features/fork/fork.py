@@ -77,7 +77,7 @@ class Fork(Generic[C]):
     """A `resource.ForkHandle` that starts its cluster on demand. Created by `create_fork`."""
 
     def __init__(self, clock: VirtualClock, ids: IdGenerator, revision: int, url: str) -> None:
-        self.url, self.uid, self.revision, self.forked_at = url, ids.uid(), revision, clock.now()
+        self.url, self.uid, self.revision, self.forked_at = url, ids.generate_uid(), revision, clock.now()
         self._cluster: C | None = None
         self._server: ApiServer | None = None
         self._start_task: asyncio.Task[None] | None = None
@@ -89,14 +89,14 @@ class Fork(Generic[C]):
     async def ensure_started(self) -> C:
         """Start the cluster if necessary and return it. Raise ApiError (503) if the fork is stopping."""
         if self._cluster is None or (self._stopping and self._start_task is None):
-            raise errors.unavailable(STOPPING_MESSAGE)
+            raise errors.service_unavailable(STOPPING_MESSAGE)
         if self._start_task is None:
             self._start_task = asyncio.get_running_loop().create_task(self._cluster.start(), name=f"fork at {self.url}")
         try:
             await asyncio.shield(self._start_task)
         except asyncio.CancelledError:
             if self._stopping and self._start_task.cancelled():
-                raise errors.unavailable(STOPPING_MESSAGE) from None
+                raise errors.service_unavailable(STOPPING_MESSAGE) from None
             raise
         return self._cluster
 

@@ -43,9 +43,11 @@ class LazyHandler:
             return _build_error_response(error)
         except Exception:
             log.exception("the fork failed to start")
-            return _build_error_response(errors.unavailable("the fork failed to start; see the server log for details"))
+            return _build_error_response(
+                errors.service_unavailable("the fork failed to start; see the server log for details")
+            )
         if self._handler is None:
-            return _build_error_response(errors.unavailable("the fork is stopping"))
+            return _build_error_response(errors.service_unavailable("the fork is stopping"))
         return await self._handler(request)
 
 

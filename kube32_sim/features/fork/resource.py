@@ -108,7 +108,7 @@ class ForkResource(Generic[HandleT]):
             self._pending_names.discard(name)
         if self._stopped:
             await handle.stop()
-            raise errors.unavailable("the server is stopping; nothing was forked")
+            raise errors.service_unavailable("the server is stopping; nothing was forked")
         obj["metadata"] |= {"uid": handle.uid, "creationTimestamp": format_rfc3339(handle.forked_at)}
         obj["status"] = {
             "server": handle.url,

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.quantity import Quantity, add, parse, sub
+from kube32_sim.apimachinery.quantity import Quantity, add, parse, subtract
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.quota_usage import (
     PODS,
@@ -89,7 +89,7 @@ class QuotaLedger(StateLookup):
         return ""
 
     def release(self, pod: JsonObject) -> None:
-        self._adjust_usage(pod, sub)
+        self._adjust_usage(pod, subtract)
 
     def _adjust_usage(self, pod: JsonObject, combine: Callable[[Quantity, Quantity], Quantity]) -> None:
         for obj in self.list(quota.QUOTAS, _get_namespace(pod)):
@@ -146,7 +146,7 @@ def with_priority_class(state: ClusterState, obj: JsonObject, title: str) -> Clu
     context = build_write_context(obj, PRIORITY_CLASS, cluster)
     if existing is not None:
         old = dict(existing)
-        PRIORITY_CLASS.strategy.default(old)
+        PRIORITY_CLASS.strategy.set_defaults(old)
         if field_errors := PRIORITY_CLASS.strategy.validate_update(obj, old, context):
             raise PreviewError("\n".join(f"{title}: {field_error}" for field_error in field_errors))
     try:
@@ -159,7 +159,7 @@ def with_priority_class(state: ClusterState, obj: JsonObject, title: str) -> Clu
 
 def admit(pod: JsonObject, cluster: StateLookup, title: str, *, lenient: bool = True) -> None:
     """Apply defaults and admission to a pod in place. Raise PreviewError if the pod is rejected."""
-    select_pod_strategy(lenient).default(pod)
+    select_pod_strategy(lenient).set_defaults(pod)
     context = build_write_context(pod, POD, cluster)
     try:
         for mutate in (limit_ranger.mutate, priority.mutate, tolerations.mutate):

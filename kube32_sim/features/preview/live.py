@@ -48,13 +48,13 @@ class StoredObjects(Sequence[JsonObject]):
     def __getitem__(self, index: slice) -> Sequence[JsonObject]: ...
     def __getitem__(self, index: int | slice) -> JsonObject | Sequence[JsonObject]:
         selected = self._store.list(self._group_resource)[index]
-        return [stored.object() for stored in selected] if isinstance(selected, Sequence) else selected.object()
+        return [stored.get_object() for stored in selected] if isinstance(selected, Sequence) else selected.get_object()
 
     def __len__(self) -> int:
         return self._store.count(self._group_resource)
 
     def __iter__(self) -> Iterator[JsonObject]:
-        return (stored.object() for stored in self._store.list(self._group_resource))
+        return (stored.get_object() for stored in self._store.list(self._group_resource))
 
 
 class CapturedState:
@@ -83,7 +83,7 @@ def read_related_state(store: Store, manifests: Iterable[Manifest]) -> ClusterSt
 
     A pod is relevant if the manifests may replace it or if its name may collide with a new pod's name.
     """
-    pods = [stored.object() for stored in _find_related_pods(store, manifests).values()]
+    pods = [stored.get_object() for stored in _find_related_pods(store, manifests).values()]
     return build_state(store, StoredObjects(store, NODES), pods)
 
 
@@ -124,11 +124,11 @@ def _find_related_pods(store: Store, manifests: Iterable[Manifest]) -> dict[str,
 
 
 def _find_owned_pods(store: Store, uid: str) -> Iterator[StoredObject]:
-    for stored in store.by_owner(uid):
+    for stored in store.list_by_owner(uid):
         if stored.group_resource == PODS:
             yield stored
         elif stored.group_resource == REPLICA_SETS:
-            yield from (pod for pod in store.by_owner(stored.uid) if pod.group_resource == PODS)
+            yield from (pod for pod in store.list_by_owner(stored.uid) if pod.group_resource == PODS)
 
 
 @contextmanager
@@ -142,11 +142,11 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
 
     def get_node(name: str) -> JsonObject | None:
         stored = store.get(NODES, name)
-        return added.get(name) if stored is None else stored.object()
+        return added.get(name) if stored is None else stored.get_object()
 
     def iter_pods_on_node(name: str) -> Iterator[JsonObject]:
-        bound = store.by_field(PODS, "spec.nodeName", name)
-        return (stored.object() for stored in bound if stored.key not in replaced)
+        bound = store.list_by_field(PODS, "spec.nodeName", name)
+        return (stored.get_object() for stored in bound if stored.key not in replaced)
 
     cache = framework.cache
     with cache.transaction():

@@ -159,7 +159,7 @@ def prepare_manifest(
         spec.pop("ephemeralContainers", None)
         if stored_uid:
             unmerge_label_keys(obj)
-    (select_pod_strategy(lenient) if resource_type is POD else resource_type.strategy).default(obj)
+    (select_pod_strategy(lenient) if resource_type is POD else resource_type.strategy).set_defaults(obj)
     prepare_and_validate(
         deepcopy(obj) if resource_type is POD else obj, resource_type, cluster, manifest.display_name, lenient=lenient
     )
@@ -189,7 +189,7 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     if field_errors:
         raise _build_preview_error(manifest.display_name, map(str, field_errors))
     # A stored pod already has the requests that its server copied from limits.
-    (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).default(obj)
+    (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).set_defaults(obj)
     return obj, warnings + [
         f"{manifest.display_name}: {field_validation.format_unknown_field(field)}" for field in unknown
     ]

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from kube32_controllers.scheduler import Scheduler
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
@@ -81,7 +81,9 @@ class PreviewResource:
     async def preview(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Compute a preview and return the object with its status. Raise ApiError (403 or 422) on failure."""
         for plural in ("nodes", "pods"):
-            authorize_read(self._registry.authorizer, request, Attributes("list", "", "v1", plural), "a preview")
+            authorize_read(
+                self._registry.authorizer, request, AuthorizationAttributes("list", "", "v1", plural), "a preview"
+            )
         metadata, spec = obj.setdefault("metadata", {}), obj.get("spec") or {}
         ensure_namespace_matches(request, metadata)
         name = metadata.get("name", "")

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import orjson
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import Attributes, Authorizer
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, format_rfc3339_micro
 from kube32_sim.apis.sim import API_VERSION, GROUP
@@ -74,7 +74,7 @@ class RecordingBuffer:
         if self._placements is None or event.revision <= self._start_revision:  # written before the start
             return
         deleted = event.type == "DELETED"
-        step = self._placements.observe(event.stored.object(), event.time, deleted=deleted)
+        step = self._placements.observe(event.stored.get_object(), event.time, deleted=deleted)
         if step is not None:
             self._append({"apiVersion": API_VERSION, "kind": "PlacementStep", "spec": step.to_json()})
 
@@ -93,7 +93,7 @@ class RecordingBuffer:
 
         Raises ApiError (403, 422 or 429) or StoreUnavailableError.
         """
-        authorize_read(self._authorizer, request, Attributes("list", "", "v1", "secrets"), "a recording")
+        authorize_read(self._authorizer, request, AuthorizationAttributes("list", "", "v1", "secrets"), "a recording")
         name = (obj.get("metadata") or {}).get("name") or ""
         spec = obj.get("spec") or {}
         if not name:
@@ -112,7 +112,7 @@ class RecordingBuffer:
         if spec.get("end") and not request.dry_run:
             del self._readers[name]
             self._expire_readers()
-        metadata = {"name": name, "creationTimestamp": self._clock.timestamp()}
+        metadata = {"name": name, "creationTimestamp": self._clock.now_rfc3339()}
         return {"kind": "Recording", "apiVersion": API_VERSION, "metadata": metadata, "spec": spec, "status": status}
 
     def _resolve_cursor(self, name: str, after: int, existing: _Cursor | None) -> int:
@@ -159,7 +159,7 @@ class RecordingBuffer:
         self.is_enabled = True
         self._schedule_expiry()
         self._placements, self._start_revision = PlacementTracker(self._clock.now()), self._store.revision
-        for pod in sorted((stored.object() for stored in self._store.list(PODS)), key=get_creation_sort_key):
+        for pod in sorted((stored.get_object() for stored in self._store.list(PODS)), key=get_creation_sort_key):
             self._placements.add_existing(pod)
         self._unsubscribe = self._store.subscribe(self._on_event, [PODS], durable_only=True)
 

@@ -29,7 +29,7 @@ async def record(
             time=now,
             verb=info.verb,
             uri=context.request.rel_url.raw_path_qs,
-            user=context.user.info(),
+            user=context.user.to_user_info(),
             user_agent=sanitize_text(context.request.headers.get("User-Agent", "")),
             body=body,
             content_type=content_type,
@@ -52,7 +52,7 @@ async def _read_body(context: RequestContext) -> tuple[Any, str]:
         encoding = negotiation.get_body_encoding(content_type)
         if encoding == "protobuf" and context.info.verb in ("create", "update"):
             resource_type = context.resource_type
-            if (subresource := resource_type.subresource(context.info.subresource)) is not None:
+            if (subresource := resource_type.get_subresource(context.info.subresource)) is not None:
                 resource_type = bodies.get_subresource_body_type(resource_type, subresource, data)
             obj, _ = bodies.decode_body(data, encoding, resource_type, field_validation.IGNORE)
             return {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **obj}, negotiation.JSON

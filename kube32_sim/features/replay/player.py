@@ -196,13 +196,13 @@ class _PodWatcher:
         self._cluster = cluster
         self.placements = PlacementTracker(cluster.clock.now())
         self.steps: list[ObservedStep] = []
-        for pod in sorted((stored.object() for stored in cluster.store.list(PODS)), key=get_creation_sort_key):
+        for pod in sorted((stored.get_object() for stored in cluster.store.list(PODS)), key=get_creation_sort_key):
             self.placements.add_existing(pod)
         self.stop = cluster.store.subscribe(self._on_event, [PODS])
 
     def _on_event(self, event: Event) -> None:
         deleted, stored = event.type == "DELETED", event.stored
-        step = self.placements.observe(stored.object(), self._cluster.clock.now(), deleted=deleted)
+        step = self.placements.observe(stored.get_object(), self._cluster.clock.now(), deleted=deleted)
         if step is not None:
             self.steps.append(ObservedStep(step, stored.uid, stored.revision))
 

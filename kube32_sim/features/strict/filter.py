@@ -32,7 +32,7 @@ class StrictFilter:
             return
         if error := surface.check_size_and_framing(request, info):
             raise error
-        if user.anonymous and info.kind not in ("health", "version"):
+        if user.is_anonymous and info.kind not in ("health", "version"):
             raise errors.unauthorized()
         if info.kind in ("index", "other"):
             raise errors.path_not_found()

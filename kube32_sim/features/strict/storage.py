@@ -53,9 +53,9 @@ class FlashUsage:
 
     def _add(self, stored: StoredObject) -> None:
         key = stored.group_resource, stored.key
-        self._sizes[key] = surface.estimate_stored_size(stored.object())
+        self._sizes[key] = surface.estimate_stored_size(stored.get_object())
         self._used += self._sizes[key]
-        if module := _find_module(stored.object()):
+        if module := _find_module(stored.get_object()):
             self._modules[key] = module
 
     def check(self, request: WriteRequest, obj: JsonObject) -> None:

@@ -107,7 +107,7 @@ def check_size_and_framing(request: web.BaseRequest, info: RequestInfo) -> ApiEr
     if hdrs.TRANSFER_ENCODING in request.headers:
         return ApiError(411, "LengthRequired", "kube32 requires Content-Length instead of a chunked body")
     if (request.content_length or 0) > MAX_BODY_BYTES:
-        return errors.too_large(f"kube32 limits a request body to {MAX_BODY_BYTES} bytes")
+        return errors.request_entity_too_large(f"kube32 limits a request body to {MAX_BODY_BYTES} bytes")
     return None
 
 

@@ -66,7 +66,7 @@ class BoardWatchStream(WatchStream):
             return
         self._queued = self._queued + max(1, data.count(b"}\n")) if self.get_backlog_bytes() else 0
         if self._queued > surface.MAX_QUEUED_EVENTS:
-            error = errors.expired(f"kube32 queues at most {surface.MAX_QUEUED_EVENTS} events for a watch")
-            data = self._encoder.join([self._encoder.frame("ERROR", orjson.dumps(error.status()))])
+            error = errors.resource_expired(f"kube32 queues at most {surface.MAX_QUEUED_EVENTS} events for a watch")
+            data = self._encoder.join([self._encoder.frame("ERROR", orjson.dumps(error.to_status()))])
             self.end()
         super()._deliver(data)

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, Cause, Placement,
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.storage.interface import Change
+from kube32_sim.storage.interface import StoreWriteResult
 from kube32_sim.storage.objects import StoredObject
 
 MAX_ENTRIES = 20_000  # 5 to 15 MB when full
@@ -109,7 +109,7 @@ class Journal:
             return
         node, placement = "", None
         if stored.group_resource == PODS:
-            node = stored.value(NODE_NAME)
+            node = stored.get_field_value(NODE_NAME)
             placement = pop_placement(stored.uid)
         at, cause, owners = self._clock.now(), CURRENT_CAUSE.get(), stored.owners
         identity = stored.group_resource, stored.namespace, stored.name, stored.uid
@@ -118,7 +118,7 @@ class Journal:
             JournalEntry(at, stored.revision, CREATED, *identity, *requester, cause, owners, node, "", False, placement)
         )
 
-    def after_change(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
+    def after_change(self, request: WriteRequest, change: StoreWriteResult, *, removed: bool) -> None:
         """Record a relevant update, deletion or subresource write. `removed` means the object left the store."""
         stored, previous = change.stored, change.previous
         if stored.group_resource not in TRACKED_RESOURCES or not change.changed:
@@ -126,7 +126,7 @@ class Journal:
         was_deleting = previous is not None and previous.deleting
         starts_deletion = not was_deleting and (stored.deleting or removed)
         if removed or starts_deletion:
-            node = stored.value(NODE_NAME) if stored.group_resource == PODS else ""
+            node = stored.get_field_value(NODE_NAME) if stored.group_resource == PODS else ""
             self._append(request, REMOVED if removed else DELETED, stored, node=node, starts_deletion=starts_deletion)
             return
         cause = CURRENT_CAUSE.get()
@@ -136,19 +136,19 @@ class Journal:
             self._record_pod_update(request, stored, previous, cause)
             return
         diff = TRACKED_RESOURCES[stored.group_resource]
-        details = diff(previous.object(), stored.object()) if request.subresource != "status" else ()
+        details = diff(previous.get_object(), stored.get_object()) if request.subresource != "status" else ()
         if details or cause is not None:
             self._append(request, CHANGED, stored, details=details)
 
     def _record_pod_update(
         self, request: WriteRequest, stored: StoredObject, previous: StoredObject, cause: Cause | None
     ) -> None:
-        node, previous_node = stored.value(NODE_NAME), previous.value(NODE_NAME)
+        node, previous_node = stored.get_field_value(NODE_NAME), previous.get_field_value(NODE_NAME)
         details: tuple[FieldChange, ...] = ()
         if node == previous_node and cause is None:
             if request.subresource in ("binding", "eviction"):
                 return
-            details = _diff_spec(previous.object(), stored.object())
+            details = _diff_spec(previous.get_object(), stored.get_object())
             if not details:
                 return
         self._append(request, CHANGED, stored, node=node, previous_node=previous_node, details=details)

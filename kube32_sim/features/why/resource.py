@@ -9,7 +9,7 @@ from math import floor, inf
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
@@ -131,11 +131,11 @@ class ExplanationResource:
         found in the store, the journal or any Event.
         """
         target = self._parse_pod_ref(obj)
-        pod_read = Attributes("get", "", "v1", "pods", "", target.namespace, target.name)
+        pod_read = AuthorizationAttributes("get", "", "v1", "pods", "", target.namespace, target.name)
         authorize_read(self._registry.authorizer, request, pod_read, "an explanation")
         index = JournalIndex(self._journal)
         pod_ref, stored = self._find_pod(request.user, target, index)
-        pod = stored.object() if stored is not None else None
+        pod = stored.get_object() if stored is not None else None
         links, notices = self._build_links(pod_ref, pod, index)
         now = self._registry.clock.now()
         may_list = self._may_list(request.user, "nodes")
@@ -177,7 +177,7 @@ class ExplanationResource:
         if stored is not None and target.uid in ("", stored.uid):
             return target._replace(uid=stored.uid), stored
         journal_uids = [item.entry.uid for item in index.list_by_pod_name(target.namespace, target.name)]
-        event_uids = [item.value("involvedObject.uid") for item in self._list_events(target)]
+        event_uids = [item.get_field_value("involvedObject.uid") for item in self._list_events(target)]
         for uid in reversed([*event_uids, *journal_uids]):
             if uid and target.uid in ("", uid):
                 return target._replace(uid=uid), None
@@ -186,14 +186,18 @@ class ExplanationResource:
     def _list_events(self, pod_ref: ObjectRef) -> list[StoredObject]:
         """Return the Events for a pod name, narrowed by UID if the reference has one."""
         events = self._registry.store.list(EVENTS, pod_ref.namespace)
-        named = [event for event in events if event.value("involvedObject.name") == pod_ref.name]
-        pod_events = (event for event in named if event.value("involvedObject.kind") == "Pod")
+        named = [event for event in events if event.get_field_value("involvedObject.name") == pod_ref.name]
+        pod_events = (event for event in named if event.get_field_value("involvedObject.kind") == "Pod")
         return [
-            event for event in pod_events if not pod_ref.uid or event.value("involvedObject.uid") in ("", pod_ref.uid)
+            event
+            for event in pod_events
+            if not pod_ref.uid or event.get_field_value("involvedObject.uid") in ("", pod_ref.uid)
         ]
 
     def _may_list(self, user: User, plural: str, namespace: str = "") -> bool:
-        return self._registry.authorizer.decide(user, Attributes("list", "", "v1", plural, "", namespace)).allowed
+        return self._registry.authorizer.decide(
+            user, AuthorizationAttributes("list", "", "v1", plural, "", namespace)
+        ).allowed
 
     def _build_not_found_error(self, user: User, target: ObjectRef, index: JournalIndex) -> errors.ApiError:
         """Build a 404 error that suggests similar names among the pods that the user may list."""
@@ -229,7 +233,9 @@ class ExplanationResource:
                 return links, []
             owner = f"{cause.trigger.kind} {cause.trigger.name}"
             return links, [f"recorded history starts at {since}, after the change to {owner} that led to this pod"]
-        event_links = list(derive_links_from_events((item.object() for item in self._list_events(pod_ref)), pod_ref))
+        event_links = list(
+            derive_links_from_events((item.get_object() for item in self._list_events(pod_ref)), pod_ref)
+        )
         scheduled = any(link.node for link in event_links) or any(
             link.node for link in links if link.about.uid == pod_ref.uid
         )

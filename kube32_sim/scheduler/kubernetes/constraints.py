@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.selectors import NOTHING, LabelSelector, Requirement, label_selector
+from kube32_sim.apimachinery.selectors import NOTHING, LabelSelector, Requirement, compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -83,7 +83,7 @@ def _parse_pod_selector(term: JsonObject, labels: Mapping[str, str]) -> LabelSel
 
     Their values come from the pod's `labels`. Requirements that the API server has already added are not repeated.
     """
-    selector = label_selector(term.get("labelSelector"))
+    selector = compile_label_selector(term.get("labelSelector"))
     if selector is NOTHING:
         return selector
     merged = {(requirement.key, requirement.operator) for requirement in selector.requirements}
@@ -98,7 +98,7 @@ def _parse_pod_selector(term: JsonObject, labels: Mapping[str, str]) -> LabelSel
 
 def parse_pod_term(term: JsonObject, namespace: str, labels: Mapping[str, str], weight: int) -> PodTerm:
     """Parse a PodAffinityTerm. `namespace` and `labels` belong to the pod that declares the term."""
-    selector = label_selector(term.get("namespaceSelector"))
+    selector = compile_label_selector(term.get("namespaceSelector"))
     return PodTerm(
         _parse_pod_selector(term, labels),
         frozenset(term.get("namespaces") or ((namespace,) if selector is NOTHING else ())),

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.scheduler.framework import Decision
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
 from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, format_reasons, refilter_node
@@ -119,7 +119,10 @@ def _find_pdb_violations(cycle: Cycle, victims: list[Victim]) -> set[str]:
     for namespace in {victim.pod.namespace for victim in victims}:
         for budget in cycle.snapshot.cache.get_objects("PodDisruptionBudget", namespace).values():
             # Unlike the Eviction API, kube-scheduler ignores empty selectors and pods without labels.
-            selector, status = label_selector((budget.get("spec") or {}).get("selector")), budget.get("status") or {}
+            selector, status = (
+                compile_label_selector((budget.get("spec") or {}).get("selector")),
+                budget.get("status") or {},
+            )
             if selector.matches_all:
                 continue
             covered = [

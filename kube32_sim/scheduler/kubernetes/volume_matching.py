@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.default_classes import get_storage_class
 from kube32_sim.scheduler.kubernetes.requests import parse_amounts
@@ -15,7 +15,7 @@ def find_matching_volumes(volumes: Iterable[JsonObject], claim: JsonObject) -> l
 
     If a suitable volume is reserved for the claim through its `claimRef`, the list contains only that volume.
     """
-    selector, matching = label_selector(claim["spec"].get("selector") or {}), []
+    selector, matching = compile_label_selector(claim["spec"].get("selector") or {}), []
     for volume in volumes:
         if reference := (volume.get("spec") or {}).get("claimRef"):
             if refers_to(reference, claim) and not find_mismatch(volume, claim, reserved=True):

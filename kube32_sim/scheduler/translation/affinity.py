@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Term
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
@@ -37,7 +37,7 @@ class ParsedTerm(NamedTuple):
         namespaces = obj.get("namespaces") or (self.namespace,)
         if obj.get("namespaceSelector") is None and get_namespace(pod) not in namespaces:
             return False
-        return label_selector(obj.get("labelSelector")).matches(pod["metadata"].get("labels") or {})
+        return compile_label_selector(obj.get("labelSelector")).matches(pod["metadata"].get("labels") or {})
 
 
 def get_namespace(pod: JsonObject) -> str:

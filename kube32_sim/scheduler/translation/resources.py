@@ -25,7 +25,7 @@ def get_node_allocatable(node: JsonObject) -> tuple[int, ...]:
 def get_pod_limit(node: JsonObject) -> int | None:
     """Return the node's maximum number of pods, or None if unset. May raise `QuantityError`."""
     amount = get_node_quantities(node).get("pods")
-    return None if amount is None else quantity.value(str(amount))
+    return None if amount is None else quantity.parse_value(str(amount))
 
 
 def get_node_quantities(node: JsonObject) -> dict[str, Any]:

@@ -92,7 +92,7 @@ class PendingWrite:
         self.name = name
         self.object_key: ObjectKey = stored.group_resource, stored.key
         self.stored = stored
-        self.content = stored.content()
+        self.content = stored.get_unversioned_json()
         self.committed = False
 
 
@@ -122,17 +122,17 @@ class WatchCache(MemoryStore):
         self._sequence = count()
         self._event_waiters: list[asyncio.Future[None]] = []  # woken by any event
 
-    def bucket(self, group_resource: GroupResource) -> Bucket:
+    def get_bucket(self, group_resource: GroupResource) -> Bucket:
         try:
             return self._buckets[group_resource]
         except KeyError:  # custom resources may arrive before their CRD is served
             self._types.ensure_known(group_resource)
-            return super().bucket(group_resource)
+            return super().get_bucket(group_resource)
 
     def load(self, kvs: Iterable[Message], revision: int) -> None:
         """Populate the cache from a snapshot. Raise `StoreError` if an object is corrupt."""
         for (group_resource, key), kv in self._iter_objects(kvs):
-            bucket = self.bucket(group_resource)
+            bucket = self.get_bucket(group_resource)
             try:
                 stored = self._decode(bucket, key, kv.value, kv.mod_revision)
             except _DECODE_ERRORS as error:
@@ -146,8 +146,8 @@ class WatchCache(MemoryStore):
         current = {key: EtcdValue(kv.value, kv.create_revision, kv.mod_revision) for key, kv in self._iter_objects(kvs)}
         cached: dict[ObjectKey, int] = {
             (group_resource, key): stored.revision
-            for group_resource in self.group_resources()
-            for key, stored in self.bucket(group_resource).objects.items()
+            for group_resource in self.list_group_resources()
+            for key, stored in self.get_bucket(group_resource).objects.items()
         }
         for event in compute_missed_events(cached, current, self.revision):
             self.revision = event.revision
@@ -217,7 +217,7 @@ class WatchCache(MemoryStore):
             if write.stored is None:
                 self._apply(group_resource, key, None, self.revision)
             else:
-                self._put(self.bucket(group_resource), write.stored)
+                self._put(self.get_bucket(group_resource), write.stored)
         self._wake_waiters()
 
     def _apply_key(self, name: bytes, content: bytes | None, revision: int) -> None:
@@ -228,12 +228,12 @@ class WatchCache(MemoryStore):
                 if write.content == content and not write.committed:
                     write.committed = True
                     write.stored.assign_revision(revision, self._decode_cache)
-                    self._put(self.bucket(group_resource), write.stored)
+                    self._put(self.get_bucket(group_resource), write.stored)
                     return
         self._apply(group_resource, key, content, revision)
 
     def _apply(self, group_resource: GroupResource, key: str, content: bytes | None, revision: int) -> None:
-        bucket = self.bucket(group_resource)
+        bucket = self.get_bucket(group_resource)
         if content is not None:
             self._put(bucket, self._decode(bucket, key, content, revision))
             return
@@ -241,7 +241,7 @@ class WatchCache(MemoryStore):
         if current is not None:
             bucket.drop(current)
             self._unindex(current)
-            self._append(bucket, "DELETED", current.at_revision(revision), current)
+            self._append(bucket, "DELETED", current.with_revision(revision), current)
 
     def _put(self, bucket: Bucket, stored: StoredObject) -> None:
         current: StoredObject | None = bucket.objects.get(stored.key)
@@ -256,14 +256,14 @@ class WatchCache(MemoryStore):
     def _decode(self, bucket: Bucket, key: str, content: bytes, revision: int) -> StoredObject:
         obj = orjson.loads(content)
         _validate_object(obj, key, bucket.resource_type)
-        paths, values = bucket.resource_type.fields, bucket.values(obj)
+        paths, values = bucket.resource_type.fields, bucket.read_field_values(obj)
         return StoredObject(bucket.group_resource, key, obj, revision, paths, values, self._decode_cache)
 
     def begin_write(self, bucket: Bucket, key: str, obj: JsonObject) -> PendingWrite:
         """Register an in-flight write. The store takes ownership of `obj`."""
-        paths, values = bucket.resource_type.fields, bucket.values(obj)
+        paths, values = bucket.resource_type.fields, bucket.read_field_values(obj)
         stored = StoredObject(bucket.group_resource, key, obj, self.revision + 1, paths, values, self._untracked_cache)
-        write = PendingWrite(self.keys.object(bucket.group_resource, key), stored)
+        write = PendingWrite(self.keys.build_object_key(bucket.group_resource, key), stored)
         self._pending.setdefault(write.name, []).append(write)
         return write
 

@@ -121,15 +121,15 @@ class EtcdConnection:
         if self.current == failed:
             self.current = (failed + 1) % len(self._members)
 
-    def txn(self, request: Message) -> Awaitable[Message]:
+    def run_txn(self, request: Message) -> Awaitable[Message]:
         """Run a write transaction. It may have been committed even if `StoreUnavailableError` is raised."""
         return self._call("Txn", request, writes=True)
 
-    def retryable_txn(self, request: Message) -> Awaitable[Message]:
+    def run_retryable_txn(self, request: Message) -> Awaitable[Message]:
         """Run a transaction that changes nothing, and is therefore safe to retry on another member."""
         return self._call("Txn", request)
 
-    def range(self, request: Message) -> Awaitable[Message]:
+    def get_range(self, request: Message) -> Awaitable[Message]:
         return self._call("Range", request)
 
     async def compact(self, request: Message) -> None:

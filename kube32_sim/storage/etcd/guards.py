@@ -74,7 +74,7 @@ class GuardManager:
                 await _acquire_lock(lock, subject)
                 stack.callback(lock.release)
             scope = GuardScope({})
-            self.refresh(scope, map(self._keys.guard, ordered))
+            self.refresh(scope, map(self._keys.build_guard_key, ordered))
             token = _CURRENT_SCOPE.set(scope)
             try:
                 yield
@@ -88,7 +88,7 @@ class GuardManager:
 
         This implements `Store.invalidate_guards` and takes no lock.
         """
-        scope = GuardScope(dict.fromkeys(map(self._keys.guard, subjects), 0), conditional=False)
+        scope = GuardScope(dict.fromkeys(map(self._keys.build_guard_key, subjects), 0), conditional=False)
         token = _CURRENT_SCOPE.set(scope)
         try:
             yield

@@ -29,7 +29,7 @@ class KeyLayout:
         self.end = root[:-1] + b"0"  # "0" follows "/"
         self.format = root + b"format"
         self.opened = root + b"opened"
-        self.origin = self.private(ORIGIN)
+        self.origin = self.build_private_key(ORIGIN)
         self.leader = root + b"leader"
         self.clock = root + b"clock"
         self.objects = root + b"objects/"
@@ -37,13 +37,13 @@ class KeyLayout:
         self._group_resources: dict[str, GroupResource] = {}
         self._roots: dict[GroupResource, bytes] = {}
 
-    def private(self, name: str) -> bytes:
+    def build_private_key(self, name: str) -> bytes:
         return self.root + b"private/" + name.encode()
 
-    def guard(self, subject: str) -> bytes:
+    def build_guard_key(self, subject: str) -> bytes:
         return self.guards + subject.encode()
 
-    def object(self, group_resource: GroupResource, key: str) -> bytes:
+    def build_object_key(self, group_resource: GroupResource, key: str) -> bytes:
         root = self._roots.get(group_resource)
         if root is None:
             group, plural = group_resource

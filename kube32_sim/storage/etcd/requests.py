@@ -18,7 +18,7 @@ class Transaction:
     def __init__(self) -> None:
         self.message: Message = rpc.TxnRequest()
 
-    def if_mod_revision(self, key: bytes, revision: int) -> Transaction:
+    def require_mod_revision(self, key: bytes, revision: int) -> Transaction:
         """Require that the key was last modified at `revision`, or that it is absent if `revision` is 0."""
         compare = self.message.compare.add()
         compare.target = rpc.Compare.MOD
@@ -26,7 +26,7 @@ class Transaction:
         compare.mod_revision = revision
         return self
 
-    def if_value(self, key: bytes, value: bytes) -> Transaction:
+    def require_value(self, key: bytes, value: bytes) -> Transaction:
         """Require that the key has the given value."""
         compare = self.message.compare.add()
         compare.target = rpc.Compare.VALUE
@@ -51,7 +51,7 @@ class Transaction:
         request.keys_only = not with_value
         return self
 
-    def else_get(self, key: bytes) -> Transaction:
+    def get_on_failure(self, key: bytes) -> Transaction:
         """Read the key's value and revision if a condition fails."""
         self.message.failure.add().request_range.key = key
         return self

@@ -30,17 +30,17 @@ from kube32_sim.storage.etcd.requests import Message, Transaction
 from kube32_sim.storage.etcd.watcher import EtcdWatcher
 from kube32_sim.storage.fencing import ACQUIRING_TERM, CURRENT_TERM, LeadershipLostError
 from kube32_sim.storage.interface import (
-    Change,
     KeyExistsError,
     KeyNotFoundError,
-    Remove,
+    RemoveMarker,
     Store,
     StoreError,
     StoreUnavailableError,
+    StoreWriteResult,
     TransactionConflictError,
     Updater,
 )
-from kube32_sim.storage.memory import json_equal
+from kube32_sim.storage.memory import is_json_equal
 from kube32_sim.storage.objects import EncodedObject, Heartbeat, StoredObject
 
 log = logging.getLogger(__name__)
@@ -94,9 +94,9 @@ class EtcdStore(WatchCache):
             connection.open()
             await store._check_format()
             origin = store._watcher.origin = await store.get_or_create_private(
-                ORIGIN, lambda: IdGenerator().uid().encode()
+                ORIGIN, lambda: IdGenerator().generate_uid().encode()
             )
-            store._if_same_history = Transaction().if_value(store.keys.origin, origin).encode()
+            store._if_same_history = Transaction().require_value(store.keys.origin, origin).encode()
             kvs, revision = await store._read_snapshot()
             store.load(kvs, revision)
         except StoreUnavailableError as error:
@@ -135,8 +135,8 @@ class EtcdStore(WatchCache):
 
     async def _check_format(self) -> None:
         name = self.keys.format
-        txn = Transaction().if_mod_revision(name, 0).put(name, FORMAT_VERSION).else_get(name)
-        response = await self._etcd.txn(txn.message)
+        txn = Transaction().require_mod_revision(name, 0).put(name, FORMAT_VERSION).get_on_failure(name)
+        response = await self._etcd.run_txn(txn.message)
         kv = None if response.succeeded else requests.get_key_value(response, 0)
         if kv is not None and kv.value != FORMAT_VERSION:
             prefix, version = self.keys.root.decode(), kv.value.decode(errors="replace")
@@ -150,10 +150,10 @@ class EtcdStore(WatchCache):
 
         The revision comes from a write under the prefix, so that the caches of other replicas also reach it.
         """
-        opened = await self._etcd.txn(Transaction().put(self.keys.opened, b"").message)
+        opened = await self._etcd.run_txn(Transaction().put(self.keys.opened, b"").message)
         revision, kvs, start = int(opened.header.revision), [], self.keys.root
         while True:
-            page = await self._etcd.range(requests.build_page_request(start, self.keys.end, revision, PAGE_SIZE))
+            page = await self._etcd.get_range(requests.build_page_request(start, self.keys.end, revision, PAGE_SIZE))
             kvs.extend(page.kvs)
             if not page.more:
                 return kvs, revision
@@ -177,11 +177,11 @@ class EtcdStore(WatchCache):
 
         The probe's condition never holds, so it creates no revision. etcd still replicates it and checks its quota.
         """
-        probe = Transaction().if_mod_revision(self.keys.opened, -1).put(self.keys.opened, b"").message
+        probe = Transaction().require_mod_revision(self.keys.opened, -1).put(self.keys.opened, b"").message
         while True:
             await sleep(COMMIT_PROBE_INTERVAL)
             try:
-                await self._etcd.retryable_txn(probe)
+                await self._etcd.run_retryable_txn(probe)
             except StoreUnavailableError as error:
                 self._record_commit_error(error)
             else:
@@ -196,18 +196,18 @@ class EtcdStore(WatchCache):
         return await self.wait_until_synced(revision, REVISION_WAIT_TIMEOUT)
 
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
-        key = self.keys.private(name)
-        kvs = (await self._etcd.range(requests.build_key_request(key, with_value=True))).kvs
+        key = self.keys.build_private_key(name)
+        kvs = (await self._etcd.get_range(requests.build_key_request(key, with_value=True))).kvs
         if kvs:
             return bytes(kvs[0].value)
         value = factory()
-        txn = Transaction().if_mod_revision(key, 0).put(key, value).else_get(key)
-        response = await self._etcd.txn(txn.message)
+        txn = Transaction().require_mod_revision(key, 0).put(key, value).get_on_failure(key)
+        response = await self._etcd.run_txn(txn.message)
         kv = None if response.succeeded else requests.get_key_value(response, 0)
         return value if kv is None else bytes(kv.value)
 
     async def persist_time(self, now: float) -> None:
-        await self._etcd.txn(Transaction().put(self.keys.clock, repr(now).encode()).message)
+        await self._etcd.run_txn(Transaction().put(self.keys.clock, repr(now).encode()).message)
 
     def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         return self.guards.guard(subjects) if subjects else super().guard()
@@ -215,8 +215,8 @@ class EtcdStore(WatchCache):
     def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         return self.guards.invalidate_guards(subjects) if subjects else super().invalidate_guards()
 
-    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
-        bucket = self.bucket(group_resource)
+    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> StoreWriteResult:
+        bucket = self.get_bucket(group_resource)
         while True:
             current: StoredObject | None = bucket.objects.get(key)
             if current is not None:
@@ -225,14 +225,16 @@ class EtcdStore(WatchCache):
                 continue
             write = self.begin_write(bucket, key, obj)
             if await self._try_put(write, None):
-                return Change(write.stored, None, True)
-            obj = write.stored.copy() if write.committed else write.stored.object()
+                return StoreWriteResult(write.stored, None, True)
+            obj = write.stored.copy() if write.committed else write.stored.get_object()
 
-    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
+    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> StoreWriteResult:
         return await self.create(group_resource, key, orjson.loads(encoded.content))
 
-    async def update(self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False) -> Change:
-        bucket = self.bucket(group_resource)
+    async def update(
+        self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False
+    ) -> StoreWriteResult:
+        bucket = self.get_bucket(group_resource)
         while True:
             current: StoredObject | None = bucket.objects.get(key)
             if current is None:
@@ -245,30 +247,32 @@ class EtcdStore(WatchCache):
                 if await self._is_latest(group_resource, key, current):
                     raise
                 continue
-            if isinstance(result, Remove):
+            if isinstance(result, RemoveMarker):
                 if (final := await self._try_delete(current)) is not None:
-                    return Change(final, current, True)
+                    return StoreWriteResult(final, current, True)
                 continue
             if result is not None:
                 result["metadata"]["resourceVersion"] = str(current.revision)
-            if result is None or (not force and json_equal(result, current.object())):
+            if result is None or (not force and is_json_equal(result, current.get_object())):
                 if await self._is_latest(group_resource, key, current):
-                    return Change(current, current, False)
+                    return StoreWriteResult(current, current, False)
                 continue
             write = self.begin_write(bucket, key, result)
             if await self._try_put(write, current):
-                return Change(write.stored, current, True)
+                return StoreWriteResult(write.stored, current, True)
 
-    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]) -> Change:
-        def check_and_remove(current: StoredObject) -> Remove:
+    async def delete(
+        self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]
+    ) -> StoreWriteResult:
+        def check_and_remove(current: StoredObject) -> RemoveMarker:
             check(current)
-            return Remove()
+            return RemoveMarker()
 
         return await self.update(group_resource, key, check_and_remove)
 
     async def replace(
         self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None], obj: JsonObject
-    ) -> Change:
+    ) -> StoreWriteResult:
         content = orjson.dumps(obj)
 
         def check_and_replace(current: StoredObject) -> JsonObject:
@@ -277,7 +281,9 @@ class EtcdStore(WatchCache):
 
         return await self.update(group_resource, key, check_and_replace)
 
-    def heartbeat_writer(self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat) -> None:
+    def create_heartbeat_writer(
+        self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat
+    ) -> None:
         """Return None, because etcd cannot be written synchronously."""
         return
 
@@ -297,9 +303,9 @@ class EtcdStore(WatchCache):
     async def _try_delete(self, current: StoredObject) -> StoredObject | None:
         """Delete an object and return its final state, or None on a conflict."""
         object_key = current.group_resource, current.key
-        name = self.keys.object(*object_key)
+        name = self.keys.build_object_key(*object_key)
         revision = await self._transact(name, object_key, current, Transaction().delete(name), None)
-        return current.at_revision(revision) if revision else None
+        return current.with_revision(revision) if revision else None
 
     async def _transact(
         self,
@@ -316,16 +322,16 @@ class EtcdStore(WatchCache):
         if self.connection_error and not await self._watcher.wait_for_reconnect(RECONNECT_TIMEOUT):
             raise StoreUnavailableError(f"{self.connection_error}; nothing was written")
         before, scope, term = self.revision, get_current_scope(), CURRENT_TERM.get()
-        txn.if_mod_revision(name, current.revision if current is not None else 0)
+        txn.require_mod_revision(name, current.revision if current is not None else 0)
         guards = scope.revisions if scope is not None else {}
         for guard, last in guards.items():
             if scope is not None and scope.conditional:
-                txn.if_mod_revision(guard, last)
+                txn.require_mod_revision(guard, last)
             txn.put(guard, b"")
         if term:
-            txn.if_value(self.keys.leader, term.encode())
+            txn.require_value(self.keys.leader, term.encode())
         try:
-            response = await self._etcd.txn(txn.merge(self._if_same_history).message)
+            response = await self._etcd.run_txn(txn.merge(self._if_same_history).message)
         except StoreUnavailableError as error:
             self._record_commit_error(error)
             raise
@@ -357,7 +363,7 @@ class EtcdStore(WatchCache):
         for guard in guards:
             txn.get(guard)
         try:
-            response = await self._etcd.retryable_txn(txn.message)
+            response = await self._etcd.run_retryable_txn(txn.message)
         except StoreUnavailableError as error:
             raise StoreUnavailableError(f"{error.message}; nothing was written") from None
         origin, leader = requests.get_key_value(response, 0), requests.get_key_value(response, 1)
@@ -393,7 +399,9 @@ class EtcdStore(WatchCache):
     async def _is_latest(self, group_resource: GroupResource, key: str, current: StoredObject | None) -> bool:
         """Return whether the cached object is current in etcd. If it is not, wait for the cache to catch up."""
         cached = current.revision if current is not None else 0
-        kvs = (await self._etcd.range(requests.build_key_request(self.keys.object(group_resource, key)))).kvs
+        kvs = (
+            await self._etcd.get_range(requests.build_key_request(self.keys.build_object_key(group_resource, key)))
+        ).kvs
         actual = kvs[0].mod_revision if kvs else 0
         if actual == cached:
             return True

@@ -165,7 +165,7 @@ class EtcdWatcher:
 
         The read is linearizable, so a lagging member is not mistaken for data loss.
         """
-        response = await self._connection.range(requests.build_key_request(self._keys.origin, with_value=True))
+        response = await self._connection.get_range(requests.build_key_request(self._keys.origin, with_value=True))
         revision = response.header.revision
         if revision < position:
             raise _WatchEndedError(

@@ -130,7 +130,7 @@ class FileMovedError(Exception):
 class StoreFile:
     """An open, exclusively locked SQLite store file.
 
-    `fresh` is true if the file had no data when it was opened. The constructor raises `StoreError` if the file cannot
+    `is_new` is true if the file had no data when it was opened. The constructor raises `StoreError` if the file cannot
     be used.
     """
 
@@ -165,7 +165,7 @@ class StoreFile:
             database.executescript(_SCHEMA)
         # Check again, because SQLite may have restored the header from a rollback journal.
         _check_format(self.path, self._read_pragma("application_id"), self._read_pragma("user_version"))
-        self.fresh = not self._has_rows("state") and not self._has_rows("log")
+        self.is_new = not self._has_rows("state") and not self._has_rows("log")
         if check is not None and self._has_rows("log"):
             with suppress(CorruptRecordError):  # reported when the store is loaded
                 check(self.read_private())

@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.objects import Event
 from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile
-from kube32_sim.storage.sqlite.ledger import Ledger, RowChanges
+from kube32_sim.storage.sqlite.ledger import RowChanges, RowLedger
 from kube32_sim.storage.sqlite.rows import encode_row
 
 log = logging.getLogger(__name__)
@@ -40,7 +40,7 @@ class JournaledStore(Protocol):
 
     revision: int
 
-    def compaction_revisions(self) -> JsonObject:
+    def get_compaction_revisions(self) -> JsonObject:
         """Return the compaction revisions: `oldest` by type, and `compacted` for types without a bucket."""
 
     def on_durable(self, events: Sequence[Event]) -> None:
@@ -68,7 +68,9 @@ class _Batch:
 class Journal:
     """Queues a store's writes and commits them to the file in batches."""
 
-    def __init__(self, file: StoreFile, ledger: Ledger, state: JsonObject, store: JournaledStore, clock: Clock) -> None:
+    def __init__(
+        self, file: StoreFile, ledger: RowLedger, state: JsonObject, store: JournaledStore, clock: Clock
+    ) -> None:
         self._file, self._ledger, self._state, self._store, self._clock = file, ledger, state, store, clock
         self.durable_revision: int = state["revision"]
         self.health_error = ""
@@ -160,7 +162,7 @@ class Journal:
         if deleted != len(changes.deleted):
             raise RuntimeError(f"expected to delete {len(changes.deleted)} rows, but deleted {deleted}")
         batch.state = {
-            **self._store.compaction_revisions(),
+            **self._store.get_compaction_revisions(),
             "revision": batch.revision,
             "time": max(self._clock.now(), self._state["time"]),
             "forgotten": batch.compacted[-1].revision if batch.compacted else self._state["forgotten"],

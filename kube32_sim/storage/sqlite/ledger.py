@@ -37,7 +37,7 @@ class RowChanges:
     bases: dict[int, HeartbeatBase] = field(default_factory=dict)  # only those that change
 
 
-class Ledger:
+class RowLedger:
     """Bookkeeping for the log table. The row count and the sum of revisions reveal missing rows at startup."""
 
     def __init__(self) -> None:

@@ -50,7 +50,7 @@ def encode_row(event: Event) -> Row:
         if isinstance(stored, HeartbeatRevision):
             kind, details = "H", (stored.base.revision, stored.text, *stored.base_heartbeat)
         else:
-            raw, details = stored.raw, stored.attributes()
+            raw, details = stored.raw, stored.get_attributes()
     header = orjson.dumps((kind, format_group_resource(stored.group_resource), stored.key, event.time, *details))
     return stored.revision, header, raw, compute_checksum(stored.revision, header, raw)
 

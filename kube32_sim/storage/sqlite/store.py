@@ -19,8 +19,15 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339
 from kube32_sim.storage.gc_pause import pause_gc
-from kube32_sim.storage.interface import Change, CompactedError, Store, StoreError, StoreUnavailableError, Updater
-from kube32_sim.storage.listeners import Listener, Listeners
+from kube32_sim.storage.interface import (
+    CompactedError,
+    Store,
+    StoreError,
+    StoreUnavailableError,
+    StoreWriteResult,
+    Updater,
+)
+from kube32_sim.storage.listeners import Listener, ListenerRegistry
 from kube32_sim.storage.memory import Bucket, MemoryHeartbeatWriter, MemoryStore
 from kube32_sim.storage.objects import (
     EncodedObject,
@@ -33,7 +40,7 @@ from kube32_sim.storage.objects import (
 )
 from kube32_sim.storage.sqlite.file import FileMovedError, PrivateCheck, StoreFile, format_corruption_error
 from kube32_sim.storage.sqlite.journal import Journal
-from kube32_sim.storage.sqlite.ledger import Ledger
+from kube32_sim.storage.sqlite.ledger import RowLedger
 from kube32_sim.storage.sqlite.rows import CorruptRecordError, decode_row, format_group_resource, parse_group_resource
 
 log = logging.getLogger(__name__)
@@ -70,9 +77,9 @@ class SqliteStore(MemoryStore):
         self, path: Path, table: ResourceTable, clock: Clock, check: PrivateCheck | None = None, **history: Any
     ) -> None:
         super().__init__(table, clock, **history)
-        self._durable_listeners = Listeners()
+        self._durable_listeners = ListenerRegistry()
         self._rolled_back_ranges: list[range] = []
-        file, ledger = StoreFile(path, check), Ledger()
+        file, ledger = StoreFile(path, check), RowLedger()
         state = _load(self, table, file, ledger)
         self.journal = Journal(file, ledger, state, self, clock)
         if isinstance(clock, VirtualClock):
@@ -83,7 +90,7 @@ class SqliteStore(MemoryStore):
                 "the system time catches up; use --clock virtual to resume from the stored time",
                 file.path,
                 format_rfc3339(state["time"]),
-                clock.timestamp(),
+                clock.now_rfc3339(),
             )
         self._trim(clock.now())
 
@@ -122,9 +129,9 @@ class SqliteStore(MemoryStore):
     async def close(self) -> None:
         await self.journal.close()
 
-    def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
+    def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         self._reject_rolled_back(revision)
-        return super().events_since(group_resource, revision)
+        return super().list_events_since(group_resource, revision)
 
     def _get_states_at(
         self, bucket: Bucket, revision: int, namespace: str, after: str | None
@@ -142,28 +149,30 @@ class SqliteStore(MemoryStore):
         super().compact(next(last_valid, revision))  # a watch must not start at a rolled-back revision
         self.journal.schedule()
 
-    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
+    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> StoreWriteResult:
         self.journal.ensure_writable()
         return await super().create(group_resource, key, obj)
 
-    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
+    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> StoreWriteResult:
         self.journal.ensure_writable()
         return await super().create_encoded(group_resource, key, encoded)
 
-    async def update(self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False) -> Change:
+    async def update(
+        self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False
+    ) -> StoreWriteResult:
         self.journal.ensure_writable()
         return await super().update(group_resource, key, updater, force=force)
 
-    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[Any], None]) -> Change:
+    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[Any], None]) -> StoreWriteResult:
         self.journal.ensure_writable()
         return await super().delete(group_resource, key, check)
 
-    def heartbeat_writer(
+    def create_heartbeat_writer(
         self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat
     ) -> MemoryHeartbeatWriter | None:
-        if super().heartbeat_writer(group_resource, key, revision, heartbeat) is None:
+        if super().create_heartbeat_writer(group_resource, key, revision, heartbeat) is None:
             return None
-        bucket = self.bucket(group_resource)
+        bucket = self.get_bucket(group_resource)
         return SqliteHeartbeatWriter(self, bucket, bucket.objects[key], heartbeat)
 
     def write_heartbeat(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, timestamp: str) -> Event:
@@ -181,7 +190,7 @@ class SqliteStore(MemoryStore):
         self.journal.record_compaction(event)
         return event
 
-    def compaction_revisions(self) -> JsonObject:
+    def get_compaction_revisions(self) -> JsonObject:
         oldest = {format_group_resource(key): bucket.oldest for key, bucket in self._buckets.items() if bucket.oldest}
         return {"oldest": oldest, "compacted": self._buckets.oldest}
 
@@ -216,7 +225,7 @@ class SqliteStore(MemoryStore):
         _notify([self._revert_event(event) for event in reversed(events)], self._listeners)
 
     def _revert_event(self, event: Event) -> Event:
-        bucket = self.bucket(event.stored.group_resource)
+        bucket = self.get_bucket(event.stored.group_resource)
         if self._log and self._log[-1] is event:
             self._log.pop()
             bucket.events.pop()
@@ -232,7 +241,7 @@ class SqliteStore(MemoryStore):
         return inverse
 
 
-def _notify(events: Sequence[Event], listeners: Listeners) -> None:
+def _notify(events: Sequence[Event], listeners: ListenerRegistry) -> None:
     for event in events:
         if event.heartbeat:
             listeners.notify_heartbeat(event)
@@ -240,12 +249,12 @@ def _notify(events: Sequence[Event], listeners: Listeners) -> None:
             listeners.notify(event)
 
 
-def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Ledger) -> JsonObject:
+def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: RowLedger) -> JsonObject:
     """Load the file into an empty store and return the file's state record.
 
     If the file is corrupt or unwritable, close the file and raise `StoreError`.
     """
-    state = _build_initial_state(store) if file.fresh else _read_into_store(store, table, file, ledger)
+    state = _build_initial_state(store) if file.is_new else _read_into_store(store, table, file, ledger)
     try:
         file.probe()
         file.stage((), (), ())
@@ -259,7 +268,7 @@ def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Led
     return state
 
 
-def _read_into_store(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Ledger) -> JsonObject:
+def _read_into_store(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: RowLedger) -> JsonObject:
     try:
         with pause_gc():
             state = file.read_state()
@@ -294,7 +303,7 @@ class _LoadingBucket:
 class _LogLoader:
     """Rebuilds a store's objects, indexes and event history in one pass over the SQLite log table."""
 
-    def __init__(self, store: SqliteStore, table: ResourceTable, ledger: Ledger, state: JsonObject) -> None:
+    def __init__(self, store: SqliteStore, table: ResourceTable, ledger: RowLedger, state: JsonObject) -> None:
         self._store, self._table, self._ledger, self._state = store, table, ledger, state
         self._trimmed_revision: int = state["forgotten"]
         self._buckets: dict[str, _LoadingBucket] = {}
@@ -330,7 +339,7 @@ class _LogLoader:
         if kind == "D":
             if previous is None:
                 raise CorruptRecordError(f"the object deleted at revision {revision} has no earlier row")
-            stored = previous.at_revision(revision)
+            stored = previous.with_revision(revision)
             del loading.objects[key]
         else:
             stored = (
@@ -360,7 +369,7 @@ class _LogLoader:
             paths = loading.paths
         elif loading.type_is_known:  # an earlier version had different selectable fields
             paths = loading.paths
-            values = loading.bucket.values(orjson.loads(raw))
+            values = loading.bucket.read_field_values(orjson.loads(raw))
             attributes = attributes._replace(fields=dict(zip(paths, values, strict=True)))
         group_resource = loading.bucket.group_resource
         return StoredObject.restore(group_resource, key, revision, raw, attributes, paths, self._store._decode_cache)
@@ -380,7 +389,7 @@ class _LogLoader:
         if loading is None:
             group_resource = parse_group_resource(name)
             type_is_known = self._table.ensure_known(group_resource)
-            loading = self._buckets[name] = _LoadingBucket(self._store.bucket(group_resource), type_is_known)
+            loading = self._buckets[name] = _LoadingBucket(self._store.get_bucket(group_resource), type_is_known)
         return loading
 
     def _finish_bucket(self, loading: _LoadingBucket) -> None:
@@ -393,7 +402,7 @@ class _LogLoader:
             for uid in stored.owners:
                 store._owned.setdefault(uid, {})[stored.group_resource, stored.key] = stored
             for field in bucket.resource_type.indexed:
-                bucket.indexes.setdefault((field, stored.value(field)), {})[stored.key] = stored
+                bucket.indexes.setdefault((field, stored.get_field_value(field)), {})[stored.key] = stored
 
 
 _EVENT_TYPES: Any = {"A": "ADDED", "M": "MODIFIED", "D": "DELETED", "H": "MODIFIED"}
@@ -403,7 +412,7 @@ def _invert_event(event: Event, current: StoredObject | None) -> Event:
     """Return the event that rolls back `event`. `current` is the stored object, or None if it was deleted."""
     if event.previous is None:
         before = current or event.stored
-        return Event("DELETED", before.at_revision(event.revision), before, event.time)
+        return Event("DELETED", before.with_revision(event.revision), before, event.time)
     heartbeat = ""
     if event.heartbeat and isinstance(event.stored, HeartbeatRevision):
         previous = event.previous

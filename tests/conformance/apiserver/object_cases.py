@@ -66,7 +66,7 @@ class ObjectCase:
         self._adopt(self._stored)
         self._walk(UPDATES // 2, self._try_update)
         for name, near in _SUBRESOURCE_FIELDS.items():
-            if self._type.subresource(name):
+            if self._type.get_subresource(name):
                 self._walk(STATUS_UPDATES, self._try_update, f"/{name}", near)
         self._walk(UPDATES // 2, self._try_update)
 

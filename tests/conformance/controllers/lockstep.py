@@ -185,7 +185,7 @@ class Lockstep:
         """Wait until the real cluster has the same state as the simulator."""
         await (self._cluster.advance(wait) if wait else self._cluster.settle())
         self.simulated.objects = [
-            {"apiVersion": item.api_version, "kind": kind, **stored.object()}
+            {"apiVersion": item.api_version, "kind": kind, **stored.get_object()}
             for kind, item in TYPES.items()
             for stored in self._cluster.store.list((item.group, item.plural))
             if self.namespace.encode() in stored.raw

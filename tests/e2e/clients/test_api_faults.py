@@ -146,7 +146,7 @@ async def test_kopf_operator_handles_all_objects_despite_faults() -> None:
 
         def all_done() -> bool:
             stored = [cluster.store.get(("", "configmaps"), f"default/{name}") for name in names]
-            return all(item and annotation in item.object()["metadata"].get("annotations", {}) for item in stored)
+            return all(item and annotation in item.get_object()["metadata"].get("annotations", {}) for item in stored)
 
         await eventually(all_done, "every object is handled", 2 * WAIT_TIMEOUT)
         stop.set()
@@ -156,4 +156,4 @@ async def test_kopf_operator_handles_all_objects_despite_faults() -> None:
             counts["name"]: counts["hit"] for counts in next(iter(cluster.faults.list_objects()))["status"]["rules"]
         }
         assert all(hit_counts[name] for name in ("cut", "busy", "lost")), hit_counts
-        cluster.store.check()
+        cluster.store.check_consistency()

@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Iterator
 from typing import Any
 
-from kube32_sim.apis.sim import API_VERSION, PREFIX, definitions
+from kube32_sim.apis.sim import API_VERSION, PREFIX, build_definitions
 from kube32_sim.cli.arguments import COMMANDS, build_parser
 from tests.support.documents import markdown_table
 
@@ -75,7 +75,7 @@ def _arguments(parser: argparse.ArgumentParser) -> Iterator[list[str]]:
 
 
 def render_api_types() -> str:
-    schemas, parts = definitions(), [TYPES_INTRO]
+    schemas, parts = build_definitions(), [TYPES_INTRO]
     for key, schema in schemas.items():
         if "x-kubernetes-group-version-kind" not in schema or key.endswith("List"):
             continue

@@ -33,7 +33,7 @@ def test_explain_recursive_works_for_every_kind(kubectl: Kubectl) -> None:
 def test_explain_with_openapi_v2_works_for_every_group(kubectl: Kubectl) -> None:
     table = build_builtin_table()
     for group, versions in list_sorted_group_versions(table).items():
-        resource = table.resource_types(group, versions[0])[-1]
+        resource = table.list_resource_types(group, versions[0])[-1]
         text = kubectl.run_without_warnings(
             "explain", resource.plural, f"--api-version={resource.api_version}", "--recursive", *OPENAPI_V2
         )

@@ -46,7 +46,7 @@ async def pair(
 
 def stored_crd(cluster: Cluster) -> dict[str, Any] | None:
     stored = cluster.store.get(STORED, NAME)
-    return None if stored is None else stored.object()
+    return None if stored is None else stored.get_object()
 
 
 async def test_leader_finishes_crd_deletion_after_follower_stops(pair: list[Cluster]) -> None:
@@ -90,7 +90,9 @@ async def test_only_one_concurrent_crd_with_same_kind_is_accepted(pair: list[Clu
 
         def accepted(cluster: Cluster, names: list[str]) -> list[str]:
             stored = [cluster.store.get(STORED, name) for name in names]
-            return [crd.name for crd in stored if crd is not None and is_condition_true(crd.object(), "NamesAccepted")]
+            return [
+                crd.name for crd in stored if crd is not None and is_condition_true(crd.get_object(), "NamesAccepted")
+            ]
 
         names = [crd["metadata"]["name"] for crd in crds]
         for cluster in pair:
@@ -101,9 +103,9 @@ async def test_only_one_concurrent_crd_with_same_kind_is_accepted(pair: list[Clu
 
 def _all_have_status(cluster: Cluster, names: list[str]) -> bool:
     stored = [cluster.store.get(STORED, name) for name in names]
-    return all(crd is not None and crd.object().get("status", {}).get("conditions") for crd in stored)
+    return all(crd is not None and crd.get_object().get("status", {}).get("conditions") for crd in stored)
 
 
 def _served_resources(cluster: Cluster) -> set[Resource]:
-    types = cluster.registry.table.resource_types(crd_resource().group)
+    types = cluster.registry.table.list_resource_types(crd_resource().group)
     return {Resource(served.group, served.version, served.plural) for served in types}

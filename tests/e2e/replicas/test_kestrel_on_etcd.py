@@ -47,16 +47,16 @@ async def test_replicas_do_not_overcommit_node_and_leader_preempts(etcd: Etcd) -
         assert urgent["status"]["nominatedNodeName"] == "n1"
 
         def terminating() -> list[str]:
-            pods = (stored.object()["metadata"] for stored in first.store.list(("", "pods")))
+            pods = (stored.get_object()["metadata"] for stored in first.store.list(("", "pods")))
             return [metadata["name"] for metadata in pods if "deletionTimestamp" in metadata]
 
         await eventually(lambda: len(terminating()) == 1, "the leader deletes the victim")
         await second.client.delete(PODS, "default", terminating()[0], options={"gracePeriodSeconds": 0})
         await eventually(lambda: spec_of(second, PODS, "default/urgent").get("nodeName") == "n1", "the pod is bound")
-        pods = [stored.object() for stored in first.store.list(("", "pods"))]
+        pods = [stored.get_object() for stored in first.store.list(("", "pods"))]
         assert sum("nodeName" in item["spec"] for item in pods) == 3
 
 
 def spec_of(cluster: Cluster, resource: Resource, key: str) -> dict[str, Any]:
     stored = cluster.store.get(("", resource.plural), key)
-    return {} if stored is None else {"taints": None, **stored.object()["spec"]}
+    return {} if stored is None else {"taints": None, **stored.get_object()["spec"]}

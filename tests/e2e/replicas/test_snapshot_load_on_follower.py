@@ -21,7 +21,7 @@ OWNER = "10000000-0000-4000-8000-000000000000"
 
 def available(cluster: Cluster, name: str, replicas: int) -> bool:
     stored = cluster.store.get(("apps", "deployments"), f"default/{name}")
-    return stored is not None and (stored.object().get("status") or {}).get("availableReplicas") == replicas
+    return stored is not None and (stored.get_object().get("status") or {}).get("availableReplicas") == replicas
 
 
 async def build_snapshot() -> Sequence[JsonObject]:

@@ -55,5 +55,5 @@ async def test_load_with_concurrent_service_creates_allocates_unique_ips(etcd: E
         assert (await load_objects(loader, loaded)).loaded == len(names)
         expected = 2 * len(names) + 1
         await eventually(lambda: loader.store.count(("", "services")) == expected, "all Services exist")
-        addresses = [stored.object()["spec"]["clusterIP"] for stored in loader.store.list(("", "services"))]
+        addresses = [stored.get_object()["spec"]["clusterIP"] for stored in loader.store.list(("", "services"))]
         assert len(set(addresses)) == expected

@@ -65,7 +65,7 @@ async def test_stale_leader_writes_are_rejected(
 
             def available() -> bool:
                 stored = new.store.get(DEPLOYMENTS, "default/web")
-                return stored is not None and stored.object()["status"].get("availableReplicas") == 5
+                return stored is not None and stored.get_object()["status"].get("availableReplicas") == 5
 
             await eventually(available, "the new leader runs the Deployment")
             await eventually(lambda: "no longer the leader" in caplog.text, "a stale write is rejected")

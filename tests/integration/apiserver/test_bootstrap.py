@@ -165,6 +165,6 @@ async def test_managed_fields_cache_produces_identical_roles(monkeypatch: pytest
     assert cache_sizes[0] == 0 < cache_sizes[1] == cache_sizes[2]
     async with Cluster(nodes=0, controllers="none", profile="kubernetes") as cluster:
         (role, *_) = cluster.store.list(("rbac.authorization.k8s.io", "clusterroles"))
-        metadata = role.object()["metadata"]
+        metadata = role.get_object()["metadata"]
         assert metadata["managedFields"][0]["time"] == metadata["creationTimestamp"]
         assert metadata["creationTimestamp"] != "2026-01-01T00:00:00Z"

@@ -29,7 +29,7 @@ async def cluster() -> AsyncIterator[Cluster]:
         for resource in (ENDPOINTS, SLICES):  # Remove the API server's static endpoints.
             await started.store.delete((resource.group, resource.plural), "default/kubernetes", lambda _: None)
         yield started
-        started.store.check()
+        started.store.check_consistency()
 
 
 async def run_pod(cluster: Cluster, name: str, address: str, *, ready: bool = True, **labels: str) -> None:
@@ -185,8 +185,8 @@ async def test_reads_and_watches_match_full_recomputation_after_random_changes(
         if rng.random() < 0.2:
             for resource, watcher in watchers.items():
                 apply_events(caches[resource], await watcher.drain())
-            services = [s.object() for s in cluster.store.list(("", "services"), "default")]
-            pods = [p.object() for p in cluster.store.list(("", "pods"), "default")]
+            services = [s.get_object() for s in cluster.store.list(("", "services"), "default")]
+            pods = [p.get_object() for p in cluster.store.list(("", "pods"), "default")]
             desired: dict[Any, list[JsonObject]] = {ENDPOINTS: [], SLICES: []}
             for svc in services:
                 selector = svc["spec"].get("selector") or {}
@@ -350,7 +350,7 @@ async def test_endpoints_are_writable_when_controller_is_disabled(resource: Any)
 class CallCounter:
     def __init__(self, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
         self.calls: Counter[str] = Counter()
-        for name in ("pod_endpoints", "build_endpoints", "build_numbered_slices"):
+        for name in ("resolve_active_pod_endpoints", "build_endpoints", "build_numbered_slices"):
             monkeypatch.setattr(computed_endpoints, name, self._counted(name, getattr(computed_endpoints, name)))
         monkeypatch.setattr(
             computed_endpoints.ServiceState,
@@ -381,7 +381,11 @@ async def test_endpoints_are_computed_lazily(cluster: Cluster, monkeypatch: pyte
         await run_pod(cluster, f"p{number}", f"10.0.0.{number}")
     assert set(counter.pop_counts()) <= {"handle_pod_event"}
     assert len((await endpoints(cluster, "s"))[0]) == 20
-    assert counter.pop_counts() == {"pod_endpoints": 20, "build_endpoints": 1, "bytes": pytest.approx(4500, rel=0.5)}
+    assert counter.pop_counts() == {
+        "resolve_active_pod_endpoints": 20,
+        "build_endpoints": 1,
+        "bytes": pytest.approx(4500, rel=0.5),
+    }
     await endpoints(cluster, "s")
     assert counter.pop_counts() == {}
 
@@ -395,7 +399,7 @@ async def test_pod_change_recomputes_only_selecting_services(cluster: Cluster, m
     counter.pop_counts()
     await run_pod(cluster, "p", "10.0.0.1", app="x", n="7", more="labels")
     counts = counter.pop_counts()
-    assert counts["pod_endpoints"] == 2 * 3  # Three pod changes for each of two Services.
+    assert counts["resolve_active_pod_endpoints"] == 2 * 3  # Three pod changes for each of two Services.
     await cluster.client.list(ENDPOINTS, "default")
     assert counter.pop_counts()["build_endpoints"] == 2
 
@@ -414,12 +418,16 @@ async def test_pod_change_in_large_service_recomputes_one_endpoint(
     (event,) = await watcher.drain()
     assert len(event.object["endpoints"]) == 1000
     counts = counter.pop_counts()
-    assert (counts["pod_endpoints"], counts["build_numbered_slices"], counts["build_endpoints"]) == (1, 1, 0)
+    assert (counts["resolve_active_pod_endpoints"], counts["build_numbered_slices"], counts["build_endpoints"]) == (
+        1,
+        1,
+        0,
+    )
     for number in range(10):
         await patch_status(cluster, f"p{number}", message="nothing that matters")
     assert await watcher.drain() == []
     counts = counter.pop_counts()
-    assert (counts["pod_endpoints"], counts["build_numbered_slices"], counts["bytes"]) == (10, 0, 0)
+    assert (counts["resolve_active_pod_endpoints"], counts["build_numbered_slices"], counts["bytes"]) == (10, 0, 0)
 
 
 async def test_creation_timestamp_matches_service(cluster: Cluster) -> None:

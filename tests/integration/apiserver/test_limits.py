@@ -44,12 +44,14 @@ async def test_watch_history_respects_count_and_age_limits() -> None:
     ) as cluster:
         for number in range(10):
             await cluster.client.create(MAPS, "default", {"metadata": {"name": f"c{number}"}})
-        retained = cluster.store.events_since(("", "configmaps"), cluster.store.oldest_revision(("", "configmaps")))
+        retained = cluster.store.list_events_since(
+            ("", "configmaps"), cluster.store.get_oldest_revision(("", "configmaps"))
+        )
         assert [event.stored.name for event in retained] == ["c5", "c6", "c7", "c8", "c9"]
         await cluster.advance(61)
         await cluster.client.create(MAPS, "default", {"metadata": {"name": "late"}})
         with pytest.raises(CompactedError):
-            cluster.store.events_since(("", "configmaps"), retained[-1].revision - 1)
+            cluster.store.list_events_since(("", "configmaps"), retained[-1].revision - 1)
 
 
 @pytest.mark.parametrize("name", NAMES)

@@ -21,8 +21,8 @@ from kube32_sim.apimachinery.util.offload import (
     MAX_INLINE_WORK,
     MAX_RESTARTED_STEPS,
     offload,
-    on_event_loop,
     report_work,
+    run_on_event_loop,
     run_step,
 )
 from kube32_sim.apis.cel.environment import Environment
@@ -174,7 +174,7 @@ async def test_only_expensive_cel_is_offloaded_to_worker_thread(count: int, offl
 
 
 async def test_offloaded_step_calls_decorated_function_on_the_event_loop() -> None:
-    assert await offload(on_event_loop(threading.current_thread)) is threading.current_thread()
+    assert await offload(run_on_event_loop(threading.current_thread)) is threading.current_thread()
 
 
 async def test_virtual_clock_task_does_not_offload_to_worker_thread() -> None:

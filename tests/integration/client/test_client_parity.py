@@ -43,7 +43,7 @@ async def cluster() -> AsyncIterator[Cluster]:
     options = ServeOptions(port=0, nodes=0, controllers="endpoints", clock="virtual")
     async with Cluster(options) as started:
         yield started
-        started.store.check()
+        started.store.check_consistency()
 
 
 @pytest_asyncio.fixture(params=["in process", "over HTTP"])
@@ -64,7 +64,7 @@ async def result_or_status(request: Awaitable[Any]) -> Any:
     try:
         return await request
     except ApiError as error:
-        return error.status()
+        return error.to_status()
 
 
 async def take(events: AsyncIterator[WatchEvent], count: int) -> list[WatchEvent]:
@@ -325,8 +325,8 @@ async def test_closed_watch_is_unregistered(client: Client, cluster: Cluster) ->
     async with client.watch(MAPS) as events:
         await client.create(MAPS, "default", config_map("a"))
         await take(events, 1)
-        assert cluster.broadcaster.count() == 1
-    await eventually(lambda: cluster.broadcaster.count() == 0, "the watch is closed")
+        assert cluster.broadcaster.count_watchers() == 1
+    await eventually(lambda: cluster.broadcaster.count_watchers() == 0, "the watch is closed")
 
 
 async def test_endpoints_watch_starts_with_current_state(client: Client) -> None:

@@ -117,7 +117,7 @@ async def test_status_response_raises_api_error(serve: Serve) -> None:
 
     with pytest.raises(ApiError) as caught:
         await (await serve(handler)).get(PODS, "default", "a")
-    assert caught.value.status() == {"apiVersion": "v1", "metadata": {}, "status": "Failure", **status}
+    assert caught.value.to_status() == {"apiVersion": "v1", "metadata": {}, "status": "Failure", **status}
     assert caught.value.headers == (("Retry-After", "3"),)
 
 

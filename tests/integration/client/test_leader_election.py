@@ -220,7 +220,7 @@ async def test_candidate_takes_over_as_soon_as_lease_expires(election: Election)
     await election.candidate("first")
     second = await election.candidate("second")
     election.cluster.store.subscribe(
-        lambda event: second.handle_lease_update(event.stored.object()), [(LEASES.group, LEASES.plural)]
+        lambda event: second.handle_lease_update(event.stored.get_object()), [(LEASES.group, LEASES.plural)]
     )
     await election.cluster.advance(20)
     election.clients["first"].failing = True

@@ -25,7 +25,7 @@ KUBECONFIG = Path("/k")
 @pytest.fixture(autouse=True)
 def machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(PROGRAM_ENV_VAR, raising=False)
-    monkeypatch.setattr(banner, "local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
+    monkeypatch.setattr(banner, "list_local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
 
 
 def banner_lines(**options: Any) -> list[str]:
@@ -74,14 +74,14 @@ def test_banner_for_wildcard_host_shows_loopback_ui_url() -> None:
 def test_banner_uses_generic_hint_if_remote_hostname_is_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
     files = {"tls_cert": Path("c"), "tls_key": Path("k")}
     assert banner_lines(host="0.0.0.0", **files)[3] == "Remote:  any hostname in the certificate, port 1"
-    monkeypatch.setattr(banner, "local_addresses", list)
+    monkeypatch.setattr(banner, "list_local_addresses", list)
     line = banner_lines(host="0.0.0.0", token_file=Path("t"))[3]
     assert line == "Remote:  an address of this machine, port 1"
 
 
 async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(interfaces, "local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
-    monkeypatch.setattr(interfaces, "local_hostname", lambda: "bench")
+    monkeypatch.setattr(interfaces, "list_local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
+    monkeypatch.setattr(interfaces, "get_local_hostname", lambda: "bench")
     chains: list[bytes] = []
     original = tls.create_self_signed_context
 
@@ -111,7 +111,7 @@ def test_local_addresses_exclude_loopback_link_local_and_duplicates(monkeypatch:
     addresses = ["192.0.2.9", "127.0.0.1", "fe80::1", "192.0.2.8", "192.0.2.9"]
     monkeypatch.setattr(interfaces, "_list_outbound_addresses", lambda: iter(addresses[:3]))
     monkeypatch.setattr(interfaces, "_list_interface_addresses", lambda: iter(addresses[3:]))
-    assert interfaces.local_addresses() == ["192.0.2.9", "192.0.2.8"]
+    assert interfaces.list_local_addresses() == ["192.0.2.9", "192.0.2.8"]
 
 
 def test_address_discovery_returns_valid_addresses() -> None:
@@ -125,4 +125,4 @@ def test_address_discovery_returns_valid_addresses() -> None:
 @pytest.mark.parametrize(("name", "expected"), [("Bench", "bench"), ("localhost", ""), ("a b", ""), ("", "")])
 def test_local_hostname_is_normalized_or_empty(name: str, expected: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(socket, "gethostname", lambda: name)
-    assert interfaces.local_hostname() == expected
+    assert interfaces.get_local_hostname() == expected

@@ -106,8 +106,8 @@ async def test_clusters_in_one_process_are_isolated():
         assert other.clock.now() - primary.clock.now() == 1000
         await other.client.patch(NODES, "", "esp32-node-01", {"spec": {"unschedulable": True}})
         assert "unschedulable" not in (await primary.client.get(NODES, "", "esp32-node-01"))["spec"]
-        primary.store.check()
-        other.store.check()
+        primary.store.check_consistency()
+        other.store.check_consistency()
 
 
 async def test_concurrent_clusters_use_their_own_options():

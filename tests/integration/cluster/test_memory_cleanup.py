@@ -47,7 +47,7 @@ def test_timer_queue_fires_callbacks_once_in_deadline_order() -> None:
 async def test_only_recently_removed_types_are_remembered() -> None:
     table, clock = build_builtin_table(), VirtualClock()
     store = MemoryStore(table, clock, history_events=1)
-    template = table.by_group_resource(MAPS)
+    template = table.get_by_group_resource(MAPS)
     for number in range(MAX_REMOVED_TYPES + 10):
         resource_type = replace(
             template, group=f"g{number}", group_resource=(f"g{number}", "things"), plural="things", kind="Thing"
@@ -58,13 +58,13 @@ async def test_only_recently_removed_types_are_remembered() -> None:
         await store.delete(resource_type.group_resource, "one", lambda _: None)
         table.remove(resource_type)
     with pytest.raises(KeyError):
-        table.by_group_resource(("g0", "things"))
-    assert table.by_group_resource(("g200", "things")).custom is None
-    assert len(store.group_resources()) == 1, "only the type that is still in the history remains"
+        table.get_by_group_resource(("g0", "things"))
+    assert table.get_by_group_resource(("g200", "things")).custom is None
+    assert len(store.list_group_resources()) == 1, "only the type that is still in the history remains"
     recreated = replace(template, group="g200", group_resource=("g200", "things"), plural="things", kind="Thing")
     table.add(recreated)
     with pytest.raises(CompactedError):
-        store.events_since(recreated.group_resource, 1)
+        store.list_events_since(recreated.group_resource, 1)
 
 
 async def test_event_recorder_drops_expired_entries() -> None:

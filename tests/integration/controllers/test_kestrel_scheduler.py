@@ -212,7 +212,7 @@ async def test_dry_run_does_not_preempt(harness: SchedulerHarness) -> None:
     containers = [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "2"}}}]
     body = {"metadata": {"name": "urgent"}, "spec": {"containers": containers, "priorityClassName": "high"}}
     registry = harness.cluster.registry
-    request = WriteRequest(registry.table.by_group_resource(("", "pods")), "default", dry_run=True)
+    request = WriteRequest(registry.table.get_by_group_resource(("", "pods")), "default", dry_run=True)
     created = (await registry.create(request, body)).get_object()
     assert created["status"]["nominatedNodeName"] == "n1"
     await harness.cluster.advance("2s")

@@ -40,7 +40,7 @@ async def test_reconcile_decodes_only_the_pods_and_nodes_it_needs(monkeypatch, c
             for obj in lister.list(resource):
                 list(controller.map_to_keys(resource, obj, lister))
 
-        decoded, decode = [], StoredObject.object
-        monkeypatch.setattr(StoredObject, "object", lambda stored: decoded.append(stored) or decode(stored))
+        decoded, decode = [], StoredObject.get_object
+        monkeypatch.setattr(StoredObject, "get_object", lambda stored: decoded.append(stored) or decode(stored))
         controller.reconcile(key, lister, sim.cluster.clock.now())
         assert {stored.name for stored in decoded if stored.group_resource[1] in ("pods", "nodes")} == expected

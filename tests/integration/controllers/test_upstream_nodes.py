@@ -65,7 +65,7 @@ async def test_taints_follow_conditions_and_cordoning(cluster: Cluster) -> None:
     }
     await patch_node(cluster, "n", spec={"unschedulable": False})
     for _ in range(3):  # Status reports count as heartbeats.
-        ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": cluster.clock.timestamp()}
+        ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": cluster.clock.now_rfc3339()}
         await patch_node(cluster, "n", status={"conditions": [ready]})
         await cluster.advance(40)
         assert await taints(cluster, "n") == set()

@@ -57,7 +57,7 @@ class WorkloadHarness:
                     await self.set_phase(pod, end)
 
     async def set_phase(self, pod, phase):
-        moment = self.plane.clock.timestamp()
+        moment = self.plane.clock.now_rfc3339()
         ready = {"type": "Ready", "status": "True" if phase == "Running" else "False", "lastTransitionTime": moment}
         patch = {"status": {"phase": phase, "conditions": [ready]}}
         metadata = pod["metadata"]

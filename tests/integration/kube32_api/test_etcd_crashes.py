@@ -31,7 +31,7 @@ def fail_after(cluster, monkeypatch, writes):
 
 
 def phase(cluster, group, plural):
-    return cluster.store.get((group, plural), "default/p").object()["status"].get("phase")
+    return cluster.store.get((group, plural), "default/p").get_object()["status"].get("phase")
 
 
 @pytest.mark.parametrize("writes", [2, 3, 4])

@@ -204,7 +204,7 @@ async def test_brownout_works_with_http_kubelet() -> None:
 
         def status(plural: str, key: str) -> JsonObject:
             stored = cluster.store.get(("", plural), key)
-            return stored.object()["status"] if stored is not None else {}
+            return stored.get_object()["status"] if stored is not None else {}
 
         def restarts() -> int:
             statuses = status("pods", "default/p").get("containerStatuses")

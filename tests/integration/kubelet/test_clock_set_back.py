@@ -26,7 +26,7 @@ class AdjustableClock(VirtualClock):
         return super().call_at(when + self.behind, callback)
 
     async def sleep(self, seconds: float) -> None:
-        signal = self.signal()
+        signal = self.new_signal()
         cancel = self.call_at(self.now() + seconds, signal.set)
         try:
             await signal.wait()

@@ -199,14 +199,16 @@ class Scenario:
         store = self.cluster.store
         revision, nodes = self.rng.choice(self.past) if self.past else (0, [])
         with suppress(CompactedError):
-            assert [stored.raw for stored in store.snapshot(GROUP_RESOURCES[0], "", revision)] == nodes
-            self.transcript.append(f"{len(store.events_since(GROUP_RESOURCES[1], revision))} events since {revision}")
+            assert [stored.raw for stored in store.list_at_revision(GROUP_RESOURCES[0], "", revision)] == nodes
+            self.transcript.append(
+                f"{len(store.list_events_since(GROUP_RESOURCES[1], revision))} events since {revision}"
+            )
         self.past.append((store.revision, [stored.raw for stored in store.list(GROUP_RESOURCES[0])]))
-        store.check()
+        store.check_consistency()
 
     def record_final_state(self) -> None:
         store = self.cluster.store
-        for group_resource in sorted(store.group_resources()):
+        for group_resource in sorted(store.list_group_resources()):
             self.transcript += [
                 f"{group_resource} {stored.key} {stored.raw.decode()}" for stored in store.list(group_resource)
             ]

@@ -21,7 +21,7 @@ async def test_pause_expires_only_the_lease_of_a_failed_node(
         await cluster.settle()
         not_ready = set()
         cluster.store.subscribe(
-            lambda event: is_ready(event.stored.object()) or not_ready.add(event.stored.name), [("", "nodes")]
+            lambda event: is_ready(event.stored.get_object()) or not_ready.add(event.stored.name), [("", "nodes")]
         )
         # As with etcd or a webhook, the controller's check runs before the kubelet's writes complete.
         monkeypatch.setattr(NodeStatusManager, "renew_nowait", lambda self: False)

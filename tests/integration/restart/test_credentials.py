@@ -153,7 +153,7 @@ async def test_generated_ids_are_deterministic_and_unique_across_restarts(tmp_pa
             cluster = server.cluster
             created += [
                 (item.uid, item.key)
-                for resource in cluster.store.group_resources()
+                for resource in cluster.store.list_group_resources()
                 for item in cluster.store.list(resource)
             ]
             for _ in range(3):

@@ -208,4 +208,4 @@ async def test_restarted_external_kubelet_resumes_its_pods() -> None:
 
 
 def phases(cluster: Cluster) -> dict[str, str]:
-    return {item.name: item.object()["status"]["phase"] for item in cluster.store.list(("", "pods"))}
+    return {item.name: item.get_object()["status"]["phase"] for item in cluster.store.list(("", "pods"))}

@@ -82,7 +82,7 @@ async def test_objects_are_restored_byte_for_byte(tmp_path: Path, mode: RestartM
         assert int(created["metadata"]["resourceVersion"]) > revision
         await cluster.client.patch(MAPS, "default", "m1", {"metadata": {"finalizers": None}})
         assert "default/m1" not in {key for _, _, key in contents(cluster)}
-        cluster.store.check()  # type: ignore[attr-defined]
+        cluster.store.check_consistency()  # type: ignore[attr-defined]
 
 
 async def test_watch_resumes_from_revision_before_restart(tmp_path: Path) -> None:

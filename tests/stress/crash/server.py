@@ -93,9 +93,9 @@ async def _read_history(
     await eventually(lambda: store.revision >= at_least, f"the store reaches the observed revision {at_least}")
     revision = store.revision
     writes = [
-        Write(event.revision, event.type, resource, event.stored.object())
+        Write(event.revision, event.type, resource, event.stored.get_object())
         for resource in resources
-        for event in store.events_since(to_group_resource(resource), after)
+        for event in store.list_events_since(to_group_resource(resource), after)
     ]
     await store.wait_until_durable(revision)
     return revision, sorted(writes, key=lambda write: write.revision)

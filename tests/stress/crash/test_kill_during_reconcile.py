@@ -213,15 +213,15 @@ async def crash_repeatedly(directory: Path, rounds: int) -> DesiredState:
 
 def assert_store_consistent(path: Path) -> None:
     store = SqliteStore(path, build_builtin_table(), RealClock())
-    store.check()
-    addresses = Counter(item.object()["spec"]["clusterIP"] for item in store.list(("", "services")))
+    store.check_consistency()
+    addresses = Counter(item.get_object()["spec"]["clusterIP"] for item in store.list(("", "services")))
     assert max(addresses.values()) == 1
-    pods = [item.object() for item in store.list(("", "pods"))]
+    pods = [item.get_object() for item in store.list(("", "pods"))]
     running = Counter(pod["status"]["podIP"] for pod in pods if pod["status"]["phase"] == "Running")
     assert max(running.values()) == 1
     for pod in pods:
         for owner in pod["metadata"]["ownerReferences"]:
-            assert store.by_uid(owner["uid"]) is not None, f"{pod['metadata']['name']} has lost its owner"
+            assert store.get_by_uid(owner["uid"]) is not None, f"{pod['metadata']['name']} has lost its owner"
 
 
 async def test_workloads_converge_after_crashes(tmp_path: Path) -> None:

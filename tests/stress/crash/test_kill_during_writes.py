@@ -87,7 +87,7 @@ async def crash_repeatedly(directory: Path, rounds: int) -> DurabilityModel:
     with running_server(directory, *options) as server:
         await verify_state(server.url, model, since)
     store = SqliteStore(directory / "store", build_builtin_table(), RealClock())
-    store.check()
+    store.check_consistency()
     await store.close()
     return model
 

@@ -69,7 +69,7 @@ class RandomChurn:
                 await self.cluster.advance("1s")
         await self.cluster.advance("2m")
         await self.cluster.settle()
-        self.cluster.store.check()
+        self.cluster.store.check_consistency()
 
     async def _step(self) -> None:
         weighted: list[tuple[Callable[[], Awaitable[object]], int]] = [
@@ -188,17 +188,17 @@ class RandomChurn:
             for binding in list(store.list((resource.group, resource.plural))):
                 await self.client.delete(resource, "", binding.name)
         for stored in list(store.list((CRDS.group, CRDS.plural))):
-            spec = stored.object()["spec"]
+            spec = stored.get_object()["spec"]
             await self.client.delete(CRDS, "", stored.name)
             plural = spec["names"]["plural"]
             resource = crd_resource(plural, next(item["name"] for item in spec["versions"] if item["served"]))
-            for held in list(store.list((GROUP, plural))) if (GROUP, plural) in store.group_resources() else []:
+            for held in list(store.list((GROUP, plural))) if (GROUP, plural) in store.list_group_resources() else []:
                 await self.client.patch(
                     resource, held.namespace, held.name, {"metadata": {"finalizers": None}, "spec": None}
                 )
         await self.cluster.advance("1m")
         await self.cluster.settle()
-        store.check()
+        store.check_consistency()
 
 
 def resource_rule(group: str, operations: list[str]) -> JsonObject:
@@ -212,7 +212,7 @@ async def run_churn(seed: int, steps: int) -> RandomChurn:
         await churn.clean_up()
         remaining = [
             group_resource
-            for group_resource in cluster.store.group_resources()
+            for group_resource in cluster.store.list_group_resources()
             if group_resource[0] == GROUP and cluster.store.count(group_resource)
         ]
         assert remaining == []

@@ -7,7 +7,7 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
 from tests.support.rbac import ReferenceAuthorizer, binding
@@ -47,7 +47,7 @@ changes = st.one_of(
 )
 request_attributes = st.one_of(
     st.builds(
-        Attributes,
+        AuthorizationAttributes,
         st.sampled_from(("get", "list", "delete")),
         st.sampled_from(("", "apps", "batch")),
         st.just("v1"),
@@ -56,8 +56,8 @@ request_attributes = st.one_of(
         st.sampled_from(NAMESPACES),
         st.sampled_from(NAMES),
     ),
-    st.builds(lambda verb, path: Attributes(verb, path=path), st.sampled_from(("get", "head")), st.sampled_from(
-        ("/api", "/api/v1", "/apis/x", "/healthz", "/other"))),
+    st.builds(lambda verb, path: AuthorizationAttributes(verb, path=path), st.sampled_from(("get", "head")),
+              st.sampled_from(("/api", "/api/v1", "/apis/x", "/healthz", "/other"))),
 )  # fmt: skip
 users = st.builds(
     lambda name, groups: User(name, "", tuple(groups)), st.sampled_from(USERS), subsets(("devs", "ops", "no"), 0)
@@ -67,7 +67,7 @@ users = st.builds(
 @settings(max_examples=150)
 @given(st.lists(changes, max_size=14), st.lists(st.tuples(users, request_attributes), min_size=1, max_size=8))
 def test_indexed_authorizer_matches_reference(
-    history: list[tuple[str, tuple[str, str], Any]], requests: list[tuple[User, Attributes]]
+    history: list[tuple[str, tuple[str, str], Any]], requests: list[tuple[User, AuthorizationAttributes]]
 ) -> None:
     authorizer = RbacAuthorizer()
     roles: dict[tuple[str, str], Any] = {}

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
 from kube32_sim.apis.apiextensions.structural.fast_validation import FastValidator
 from kube32_sim.apis.apiextensions.structural.validation import validate_value
-from kube32_sim.apis.apiextensions.structural.values import deep_copy, deep_equal
+from kube32_sim.apis.apiextensions.structural.values import deep_copy, is_deep_equal
 from tests.support.properties import property_settings
 
 pytestmark = pytest.mark.slow
@@ -104,9 +104,9 @@ objects = st.builds(lambda spec: {"metadata": {"name": "a"}, "spec": spec}, anyt
 def test_pruning_is_idempotent_and_does_not_mutate_input(schema: JsonObject, obj: JsonObject) -> None:
     compiled, before = StructuralSchema(schema), deep_copy(obj)
     result, _ = compiled.prune(obj)
-    assert deep_equal(obj, before)
+    assert is_deep_equal(obj, before)
     repeated, unknown = compiled.prune(result)
-    assert deep_equal(repeated, result)
+    assert is_deep_equal(repeated, result)
     assert unknown == []
 
 
@@ -115,15 +115,15 @@ def test_pruning_is_idempotent_and_does_not_mutate_input(schema: JsonObject, obj
 def test_defaulting_is_idempotent(schema: JsonObject, obj: JsonObject) -> None:
     compiled = StructuralSchema(schema)
     result, _ = compiled.prune(obj)
-    compiled.default(result)
+    compiled.set_defaults(result)
     stored = json.loads(json.dumps(result))
-    compiled.default(result)
-    assert deep_equal(result, stored)
+    compiled.set_defaults(result)
+    assert is_deep_equal(result, stored)
     pruned, _ = compiled.prune(stored)
-    compiled.default(pruned)
+    compiled.set_defaults(pruned)
     twice = deep_copy(pruned)
-    compiled.default(twice)
-    assert deep_equal(twice, pruned)
+    compiled.set_defaults(twice)
+    assert is_deep_equal(twice, pruned)
 
 
 @property_settings(100)
@@ -131,12 +131,12 @@ def test_defaulting_is_idempotent(schema: JsonObject, obj: JsonObject) -> None:
 def test_result_shares_no_state_with_schema(schema: JsonObject, obj: JsonObject) -> None:
     compiled, before = StructuralSchema(schema), deep_copy(schema)
     result, _ = compiled.prune(obj)
-    compiled.default(result)
+    compiled.set_defaults(result)
     _mutate_deeply(result["spec"]) if "spec" in result else None
-    assert deep_equal(schema, before)
+    assert is_deep_equal(schema, before)
     fresh, _ = StructuralSchema(before).prune(obj)
     repeated, _ = compiled.prune(obj)
-    assert deep_equal(fresh, repeated)
+    assert is_deep_equal(fresh, repeated)
 
 
 def _mutate_deeply(value: Any) -> None:

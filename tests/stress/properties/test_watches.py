@@ -184,7 +184,7 @@ async def run_history(history: Sequence[Step], over_http: bool) -> None:
                 reflectors.append((reflector, task))
         for reflector, task in reflectors:
             await finish(client, reflector, task)
-        cluster.store.check()
+        cluster.store.check_consistency()
 
 
 async def finish(client: Client, reflector: Reflector, task: asyncio.Task[None]) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery import gotime
-from kube32_sim.apimachinery.gotime import TimeError
+from kube32_sim.apimachinery.gotime import TimeParseError
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_time_is_canonicalized_to_utc_seconds(text: str, written: str | None) ->
     ],
 )
 def test_invalid_time_errors_match_go(text: str, message: str) -> None:
-    with pytest.raises(TimeError) as raised:
+    with pytest.raises(TimeParseError) as raised:
         gotime.canonicalize(text)
     assert str(raised.value) == message
 
@@ -48,7 +48,7 @@ def test_invalid_time_errors_match_go(text: str, message: str) -> None:
 def test_micro_time_requires_six_decimals() -> None:
     assert gotime.canonicalize_micro("2024-01-01T00:00:00.123456Z") == "2024-01-01T00:00:00.123456Z"
     assert gotime.canonicalize_micro("2024-01-01T01:00:00.000001+01:00") == "2024-01-01T00:00:00.000001Z"
-    with pytest.raises(TimeError) as raised:
+    with pytest.raises(TimeParseError) as raised:
         gotime.canonicalize_micro("2024-01-01T00:00:00Z")
     layout = "2006-01-02T15:04:05.000000Z07:00"
     assert str(raised.value) == f'parsing time "2024-01-01T00:00:00Z" as "{layout}": cannot parse "Z" as ".000000"'

@@ -16,9 +16,9 @@ from kube32_sim.apimachinery.paths import Query, parse_query
 from kube32_sim.apis.builtin import build_builtin_table
 
 TABLE = build_builtin_table()
-CONFIG_MAP_TYPE = TABLE.by_path("", "v1", "configmaps")
+CONFIG_MAP_TYPE = TABLE.get_by_path("", "v1", "configmaps")
 assert CONFIG_MAP_TYPE is not None
-PODS = TABLE.by_path("", "v1", "pods")
+PODS = TABLE.get_by_path("", "v1", "pods")
 assert PODS is not None
 
 
@@ -41,7 +41,7 @@ def test_list_options_are_parsed() -> None:
     )
     assert (full.limit, full.continue_, full.timeout_seconds) == (5, "t", 7)
     assert full.labels.text == "a"
-    assert full.fields.required_value("metadata.name") == "x"
+    assert full.fields.get_required_value("metadata.name") == "x"
     assert parse_list("limit=-1").limit == 0
     assert parse_list("resourceVersion=0").resource_version == 0
     assert parse_list("resourceVersion=").resource_version is None
@@ -58,7 +58,7 @@ def test_watch_options_are_parsed() -> None:
     )
     assert CONFIG_MAP_TYPE is not None
     by_name = options.parse_list_options({}, CONFIG_MAP_TYPE, watch=True, name="two")
-    assert by_name.fields.required_value("metadata.name") == "two"
+    assert by_name.fields.get_required_value("metadata.name") == "two"
     same = options.parse_list_options({"fieldSelector": ["metadata.name=two"]}, CONFIG_MAP_TYPE, watch=True, name="two")
     assert same.fields.text == by_name.fields.text
 
@@ -197,10 +197,10 @@ def test_delete_options_are_parsed_from_query_or_body() -> None:
         "preconditions": {"uid": "u", "resourceVersion": "5"},
         "gracePeriodSeconds": -5,
     }
-    expected = options.DeleteOptions(grace=-5, uid="u", resource_version="5")
+    expected = options.DeleteOptions(grace_period_seconds=-5, uid="u", resource_version="5")
     assert options.parse_delete_options(query, body) == expected, "the body overrides query parameters"
-    assert options.parse_delete_options({}, {"orphanDependents": True}).propagation == "Orphan"
-    assert options.parse_delete_options({}, {"orphanDependents": False}).propagation == "Background"
+    assert options.parse_delete_options({}, {"orphanDependents": True}).propagation_policy == "Orphan"
+    assert options.parse_delete_options({}, {"orphanDependents": False}).propagation_policy == "Background"
     assert options.parse_delete_options({}, {}) == options.DeleteOptions()
 
 

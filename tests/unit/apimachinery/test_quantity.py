@@ -44,7 +44,7 @@ from kube32_sim.apimachinery.quantity import INVALID_FORMAT_MSG, INVALID_NUMBER_
 )
 def test_quantity_has_expected_value_and_canonical_form(text: str, canonical: str, value: int) -> None:
     assert quantity.canonicalize(text) == canonical
-    assert quantity.value(text) == value
+    assert quantity.parse_value(text) == value
 
 
 @pytest.mark.parametrize(
@@ -106,5 +106,5 @@ def test_arbitrary_text_parses_or_raises_quantity_error(text: str) -> None:
 def test_arithmetic_keeps_format_of_first_nonzero_operand() -> None:
     assert quantity.add(quantity.parse("1Gi"), quantity.parse("500M")).text == "1573741824"
     assert quantity.add(quantity.parse("0"), quantity.parse("512Mi")).text == "512Mi"
-    assert quantity.sub(quantity.parse("1Gi"), quantity.parse("512Mi")).text == "512Mi"
-    assert quantity.sub(quantity.parse("1"), quantity.parse("1500m")).text == "-500m"
+    assert quantity.subtract(quantity.parse("1Gi"), quantity.parse("512Mi")).text == "512Mi"
+    assert quantity.subtract(quantity.parse("1"), quantity.parse("1500m")).text == "-500m"

@@ -34,26 +34,26 @@ def test_kind_maps_to_definition_key(gvk: tuple[str, str, str], key: str | None)
 
 
 def test_map_list_exposes_keys_and_patch_strategy() -> None:
-    containers = schema.properties(POD_SPEC)["containers"]
-    assert schema.json_type(containers) == "array"
-    assert schema.list_type(containers) == "map"
-    assert schema.list_map_keys(containers) == ("name",)
+    containers = schema.get_properties(POD_SPEC)["containers"]
+    assert schema.get_json_type(containers) == "array"
+    assert schema.get_list_type(containers) == "map"
+    assert schema.get_list_map_keys(containers) == ("name",)
     assert schema.get_patch_merge_key(containers) == "name"
     assert schema.get_patch_strategies(containers) == {"merge"}
-    volumes = schema.properties(POD_SPEC)["volumes"]
+    volumes = schema.get_properties(POD_SPEC)["volumes"]
     assert schema.get_patch_strategies(volumes) == {"merge", "retainKeys"}
 
 
 def test_atomic_list_has_no_keys_or_patch_strategy() -> None:
-    args = schema.properties("io.k8s.api.core.v1.Container")["args"]
-    assert schema.list_type(args) == "atomic"
-    assert schema.list_map_keys(args) == ()
+    args = schema.get_properties("io.k8s.api.core.v1.Container")["args"]
+    assert schema.get_list_type(args) == "atomic"
+    assert schema.get_list_map_keys(args) == ()
     assert schema.get_patch_merge_key(args) is None
     assert schema.get_patch_strategies(args) == frozenset()
 
 
 def test_schema_references_resolve_to_definitions() -> None:
-    affinity = schema.properties(POD_SPEC)["affinity"]
+    affinity = schema.get_properties(POD_SPEC)["affinity"]
     assert schema.get_ref_key(affinity) == "io.k8s.api.core.v1.Affinity"
     assert "nodeAffinity" in schema.resolve_ref(affinity)["properties"]
     assert schema.resolve_ref({"type": "string"}) == {"type": "string"}
@@ -62,4 +62,4 @@ def test_schema_references_resolve_to_definitions() -> None:
 
 def test_unknown_definition_raises_key_error() -> None:
     with pytest.raises(KeyError):
-        schema.definition("io.k8s.nothing")
+        schema.get_definition("io.k8s.nothing")

@@ -13,9 +13,9 @@ from kube32_sim.apimachinery.field_selectors import compile_field_selector, pars
 from kube32_sim.apimachinery.selectors import (
     EVERYTHING,
     NOTHING,
-    label_selector,
+    compile_label_selector,
+    compile_map_selector,
     parse_label_selector,
-    selector_from_set,
 )
 from kube32_sim.apis.builtin import build_builtin_table
 
@@ -134,15 +134,15 @@ def test_label_selector_converts_api_object_form() -> None:
         {"key": "x", "operator": "DoesNotExist"},
         {"key": "t", "operator": "Exists"},
     ]
-    selector = label_selector({"matchLabels": {"tier": "web"}, "matchExpressions": expressions})
+    selector = compile_label_selector({"matchLabels": {"tier": "web"}, "matchExpressions": expressions})
     assert selector.text == "env in (dev,prod),t,tier=web,!x"
     assert [name for name, labels in OBJECTS.items() if selector.matches(labels)] == ["a"]
-    assert label_selector({}) is EVERYTHING
-    assert label_selector(None) is NOTHING
+    assert compile_label_selector({}) is EVERYTHING
+    assert compile_label_selector(None) is NOTHING
     assert not NOTHING.matches({})
     assert not NOTHING.matches_all
-    assert label_selector({"matchExpressions": [{"key": "a", "operator": "Near"}]}) is NOTHING
-    assert selector_from_set({"a": "b"}).text == "a=b"
+    assert compile_label_selector({"matchExpressions": [{"key": "a", "operator": "Near"}]}) is NOTHING
+    assert compile_map_selector({"a": "b"}).text == "a=b"
 
 
 def test_field_selector_parses_and_matches_requirements() -> None:
@@ -154,11 +154,11 @@ def test_field_selector_parses_and_matches_requirements() -> None:
     )
     assert selector.matches({"metadata.name": "x", "spec.nodeName": "n1", "status.phase": "Pending"})
     assert not selector.matches({"metadata.name": "x", "spec.nodeName": "n1", "status.phase": "Running"})
-    assert selector.required_value("spec.nodeName") == "n1"
-    assert selector.required_value("status.phase") is None
-    assert selector.without("spec.nodeName").text == "metadata.name=x,status.phase!=Running"
+    assert selector.get_required_value("spec.nodeName") == "n1"
+    assert selector.get_required_value("status.phase") is None
+    assert selector.drop_requirement("spec.nodeName").text == "metadata.name=x,status.phase!=Running"
     contradiction = parse_field_selector("metadata.name=p1,metadata.name=p2")
-    assert contradiction.without("metadata.name").text == "metadata.name=p2"
+    assert contradiction.drop_requirement("metadata.name").text == "metadata.name=p2"
     assert parse_field_selector("spec.nodeName=").matches({})
     assert parse_field_selector("").matches_all
 
@@ -212,7 +212,7 @@ def test_field_selector_rejects_invalid_escaping(text: str, message: str) -> Non
     ],
 )
 def test_field_selector_rejects_unsupported_fields_and_syntax(plural: str, text: str, message: str) -> None:
-    resource_type = TABLE.by_path("", "v1", plural)
+    resource_type = TABLE.get_by_path("", "v1", plural)
     assert resource_type is not None
     with pytest.raises(ApiError) as caught:
         compile_field_selector(text, resource_type)
@@ -220,15 +220,15 @@ def test_field_selector_rejects_unsupported_fields_and_syntax(plural: str, text:
 
 
 def test_field_selector_aliases_map_to_stored_fields() -> None:
-    events = TABLE.by_path("events.k8s.io", "v1", "events")
-    pods = TABLE.by_path("", "v1", "pods")
+    events = TABLE.get_by_path("events.k8s.io", "v1", "events")
+    pods = TABLE.get_by_path("", "v1", "pods")
     assert events is not None
     assert pods is not None
     assert compile_field_selector("regarding.name=p,reportingController=c", events).requirements == (
         ("involvedObject.name", "=", "p"),
         ("reportingComponent", "=", "c"),
     )
-    assert compile_field_selector("spec.host=n", pods).required_value("spec.nodeName") == "n"
+    assert compile_field_selector("spec.host=n", pods).get_required_value("spec.nodeName") == "n"
 
 
 @given(st.text(alphabet="ab=!(),<> in\tnot@-."))

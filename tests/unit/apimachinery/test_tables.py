@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.tables import (
     encode_partial_object,
     encode_single_row_table,
     encode_table,
-    human_duration,
+    format_human_duration,
     parse_include_policy,
     render_row_prefix,
 )
@@ -57,7 +57,7 @@ DAY = 86400
     ],
 )
 def test_human_duration_formats_like_kubectl(seconds: float, text: str) -> None:
-    assert human_duration(seconds) == text
+    assert format_human_duration(seconds) == text
 
 
 def columns_of(*cells: object) -> Columns:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.meta import build_field_reader, format_field_value, get_nested, object_key
+from kube32_sim.apimachinery.meta import build_field_reader, format_field_value, get_nested, get_object_key
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import find_definition_key, get_all_definitions, get_definition_keys_by_kind
 from kube32_sim.apis import sim
@@ -16,7 +16,7 @@ TABLE = build_builtin_table()
 
 
 def get_type(group: str, plural: str, version: str = "v1") -> ResourceType:
-    resource_type = TABLE.by_path(group, version, plural)
+    resource_type = TABLE.get_by_path(group, version, plural)
     assert resource_type is not None
     return resource_type
 
@@ -44,14 +44,14 @@ def test_every_resource_type_has_schema() -> None:
         assert r.schema == find_definition_key(r.group, r.version, r.kind)
         if "list" in r.verbs:
             assert f"{r.schema}List" in get_all_definitions()
-        if r.subresource("status") is not None:
+        if r.get_subresource("status") is not None:
             assert "status" in get_all_definitions()[r.schema]["properties"]
 
 
 def test_aliased_types_share_group_resource() -> None:
-    assert TABLE.by_group_resource(("", "events")) is get_type("", "events")
+    assert TABLE.get_by_group_resource(("", "events")) is get_type("", "events")
     assert get_type("events.k8s.io", "events").group_resource == ("", "events")
-    assert TABLE.by_group_resource(("autoscaling", "horizontalpodautoscalers")).version == "v2"
+    assert TABLE.get_by_group_resource(("autoscaling", "horizontalpodautoscalers")).version == "v2"
     assert get_type("autoscaling", "horizontalpodautoscalers").group_resource == (
         "autoscaling",
         "horizontalpodautoscalers",
@@ -64,7 +64,7 @@ def test_pods_have_node_index_and_eviction_subresource() -> None:
     assert pods.indexed == ("spec.nodeName",)
     assert set(pods.indexed) <= set(pods.fields)
     assert pods.generation
-    eviction = pods.subresource("eviction")
+    eviction = pods.get_subresource("eviction")
     assert eviction is not None
     assert (eviction.kind, eviction.group, eviction.verbs) == ("Eviction", "policy", ("create",))
 
@@ -92,10 +92,10 @@ def test_deprecated_type_has_warning() -> None:
 
 def test_builtin_table_returns_independent_copies() -> None:
     first, other = build_builtin_table(), build_builtin_table()
-    pods = first.by_path("", "v1", "pods")
+    pods = first.get_by_path("", "v1", "pods")
     assert pods is not None
     first.remove(pods)
-    assert other.by_path("", "v1", "pods") is not None
+    assert other.get_by_path("", "v1", "pods") is not None
 
 
 def field_values(resource_type: ResourceType, obj: Any) -> dict[str, str]:
@@ -121,8 +121,8 @@ def test_field_reader_extracts_selectable_fields() -> None:
 
 
 def test_key_and_field_helpers_format_values() -> None:
-    assert object_key(get_type("", "pods"), "ns", "p") == "ns/p"
-    assert object_key(get_type("", "nodes"), "", "n") == "n"
+    assert get_object_key(get_type("", "pods"), "ns", "p") == "ns/p"
+    assert get_object_key(get_type("", "nodes"), "", "n") == "n"
     assert get_nested({"a": {"b": 1}}, "a.b") == 1
     assert get_nested({"a": []}, "a.b") is None
     assert [format_field_value(v) for v in ("x", True, 5, None, [])] == ["x", "true", "5", "", ""]

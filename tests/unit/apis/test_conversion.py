@@ -19,7 +19,7 @@ PREFIX = "autoscaling.alpha.kubernetes.io/"
 
 
 def lookup_type(group: str, version: str, plural: str) -> ResourceType:
-    resource_type = TABLE.by_path(group, version, plural)
+    resource_type = TABLE.get_by_path(group, version, plural)
     assert resource_type is not None
     return resource_type
 

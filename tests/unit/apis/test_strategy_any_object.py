@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import get_ref_key, json_type, properties
+from kube32_sim.apimachinery.schema import get_json_type, get_properties, get_ref_key
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
@@ -62,7 +62,7 @@ class ObjectGenerator:
         if name in LEAVES:
             return self.rng.choice(LEAVES[name])
         share = 0.7 if depth < 4 else 0.25
-        fields = properties(key)
+        fields = get_properties(key)
         return {
             field: self.value(schema, depth + 1)
             for field, schema in fields.items()
@@ -73,7 +73,7 @@ class ObjectGenerator:
         key = get_ref_key(schema)
         if key is not None:
             return self.struct(key, depth)
-        kind = json_type(schema)
+        kind = get_json_type(schema)
         if kind == "array":
             return [self.value(schema.get("items", {}), depth) for _ in range(self.rng.randrange(3))]
         if kind == "object":
@@ -105,12 +105,12 @@ def random_object(resource: ResourceType, generator: ObjectGenerator) -> JsonObj
 
 
 def run_create_hooks(resource: ResourceType, obj: JsonObject) -> JsonObject:
-    resource.strategy.default(obj)
+    resource.strategy.set_defaults(obj)
     obj["metadata"] |= {"namespace": "ns", "uid": UID}
     context = context_of(resource, obj)
     resource.strategy.prepare_create(obj, context)
     resource.strategy.validate(obj, context)
-    resource.strategy.warnings(obj, None, context)
+    resource.strategy.get_warnings(obj, None, context)
     return obj
 
 
@@ -122,7 +122,7 @@ def test_strategy_does_not_raise_on_random_objects(resource: ResourceType) -> No
         new = random_object(resource, generator)
         for subresource in ("", "status"):
             obj = copy.deepcopy(new)
-            resource.strategy.default(obj)
+            resource.strategy.set_defaults(obj)
             context = context_of(resource, obj, subresource)
             if subresource:
                 resource.strategy.prepare_status_update(obj, old, context)
@@ -130,7 +130,7 @@ def test_strategy_does_not_raise_on_random_objects(resource: ResourceType) -> No
             else:
                 resource.strategy.prepare_update(obj, old, context)
                 resource.strategy.validate_update(obj, old, context)
-            resource.strategy.warnings(obj, old, context)
+            resource.strategy.get_warnings(obj, old, context)
 
 
 @pytest.mark.parametrize("resource", STORED_TYPES, ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
@@ -138,9 +138,9 @@ def test_defaulting_is_idempotent(resource: ResourceType) -> None:
     generator = ObjectGenerator(11)
     for _ in range(5):
         obj = random_object(resource, generator)
-        resource.strategy.default(obj)
+        resource.strategy.set_defaults(obj)
         once = copy.deepcopy(obj)
-        resource.strategy.default(obj)
+        resource.strategy.set_defaults(obj)
         assert obj == once
 
 

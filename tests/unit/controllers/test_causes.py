@@ -139,7 +139,7 @@ def test_pod_gc_deletions_have_specific_causes():
 def test_namespace_cleanup_cause_references_namespace():
     metadata = {"name": "shop", "uid": "uid-shop", "resourceVersion": "9", "deletionTimestamp": "2026-01-01T00:00:00Z"}
     namespace = {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {}}
-    resource_type = build_builtin_table().by_group_resource(("", "pods"))
+    resource_type = build_builtin_table().get_by_group_resource(("", "pods"))
     (cause,) = causes(reconcile_namespace(namespace, [RemainingObjects(resource_type, [lone_pod("p")])], NOW), Delete)
     assert (cause.reason, cause.trigger) == ("NamespaceDeleted", ObjectRef("Namespace", "", "shop", "uid-shop", 9))
 

@@ -285,7 +285,7 @@ async def test_foreground_ownership_cycle_is_unblocked(harness):
     harness.pop_keys()
     (patch,) = harness.reconcile("uid-a")
     assert patch.patch["metadata"]["ownerReferences"] == [owner("c"), owner("other")]
-    await harness.change(harness.store.by_uid("uid-a"), ownerReferences=patch.patch["metadata"]["ownerReferences"])
+    await harness.change(harness.store.get_by_uid("uid-a"), ownerReferences=patch.patch["metadata"]["ownerReferences"])
     assert "uid-c" in harness.pop_keys()
     (patch,) = harness.reconcile("uid-c")
     assert patch.patch["metadata"]["finalizers"] is None

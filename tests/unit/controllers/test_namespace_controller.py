@@ -12,8 +12,8 @@ from tests.support.objects import MAPS
 from tests.support.workload_objects import NOW, FakeLister
 
 TABLE = build_builtin_table()
-POD_TYPE = TABLE.by_kind("", "v1", "Pod")
-DEPLOYMENT_TYPE = TABLE.by_kind("apps", "v1", "Deployment")
+POD_TYPE = TABLE.get_by_kind("", "v1", "Pod")
+DEPLOYMENT_TYPE = TABLE.get_by_kind("apps", "v1", "Deployment")
 
 
 def make_namespace(*, deleting=True, finalizers=("kubernetes",)):

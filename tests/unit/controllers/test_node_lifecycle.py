@@ -450,7 +450,7 @@ async def test_concurrent_pod_deletion_does_not_block_other_evictions():
             await plane.client.create(PODS, "default", {"metadata": {"name": name}, "spec": spec})
 
         def evicted_first(event):
-            if event.stored.name == "p00" and "nodeName" not in event.stored.object()["spec"]:
+            if event.stored.name == "p00" and "nodeName" not in event.stored.get_object()["spec"]:
                 deletion = plane.client.delete(PODS, "default", "p10", options={"gracePeriodSeconds": 0})
                 plane.clock.spawn(deletion, "delete p10")
 

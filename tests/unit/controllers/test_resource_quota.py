@@ -91,7 +91,7 @@ def test_only_usage_changes_enqueue_quota():
 
     def stored(obj, namespace="ns", group_resource=("", "pods")):
         name = obj["metadata"]["name"]
-        return SimpleNamespace(group_resource=group_resource, namespace=namespace, name=name, object=lambda: obj)
+        return SimpleNamespace(group_resource=group_resource, namespace=namespace, name=name, get_object=lambda: obj)
 
     def keys(kind, now, before=None):
         return list(controller.map_event_to_keys(SimpleNamespace(type=kind, stored=now, previous=before)))

@@ -192,7 +192,7 @@ class HeartbeatEvent:
 
     def __init__(self, obj, revision):
         self.stored, self.key, self.revision = self, obj["metadata"]["name"], revision
-        self.object = lambda: obj
+        self.get_object = lambda: obj
 
 
 @pytest.mark.parametrize("mode", ["report", "heartbeat"])

@@ -31,5 +31,5 @@ async def test_events_beyond_threshold_are_compressed_without_loss(
     await store.update(EVENTS, "d/d", lambda current: current.copy() | {"count": 2})
     deleted = (await store.delete(EVENTS, "d/d", lambda current: None)).stored
     assert deleted.copy()["count"] == 2
-    assert orjson.loads(deleted.metadata_raw())["resourceVersion"] == str(store.revision)
-    store.check()
+    assert orjson.loads(deleted.get_raw_metadata())["resourceVersion"] == str(store.revision)
+    store.check_consistency()

@@ -40,7 +40,7 @@ async def store(make_store: MakeStore) -> MemoryStore:
 def create_writer(store: MemoryStore, text: str = FIRST, times: int = 1) -> MemoryHeartbeatWriter | None:
     current = store.get(LEASES, KEY)
     assert current is not None
-    return store.heartbeat_writer(LEASES, KEY, current.revision, Heartbeat("renewTime", text, times))
+    return store.create_heartbeat_writer(LEASES, KEY, current.revision, Heartbeat("renewTime", text, times))
 
 
 async def update(store: MemoryStore, text: str) -> None:
@@ -64,17 +64,17 @@ async def test_heartbeat_stores_same_bytes_as_update(store: MemoryStore) -> None
         assert actual is not None
         assert expected is not None
         assert actual.raw == expected.raw
-        assert actual.metadata_raw() == expected.metadata_raw()
-        assert actual.object() == expected.object()
+        assert actual.get_raw_metadata() == expected.get_raw_metadata()
+        assert actual.get_object() == expected.get_object()
         assert writer.revision == store.revision == other.revision
-        store.check()
-    assert [event.stored.raw for event in store.events_since(LEASES, 0)] == [
-        event.stored.raw for event in other.events_since(LEASES, 0)
+        store.check_consistency()
+    assert [event.stored.raw for event in store.list_events_since(LEASES, 0)] == [
+        event.stored.raw for event in other.list_events_since(LEASES, 0)
     ]
     await store.delete(LEASES, KEY, lambda current: None)
     await other.delete(LEASES, KEY, lambda current: None)
-    assert store.events_since(LEASES, 0)[-1].stored.raw == other.events_since(LEASES, 0)[-1].stored.raw
-    store.check()
+    assert store.list_events_since(LEASES, 0)[-1].stored.raw == other.list_events_since(LEASES, 0)[-1].stored.raw
+    store.check_consistency()
 
 
 async def test_heartbeat_keeps_lease_intact_when_revision_gains_digits(store: MemoryStore) -> None:
@@ -84,9 +84,9 @@ async def test_heartbeat_keeps_lease_intact_when_revision_gains_digits(store: Me
         assert writer.beat(f"2026-01-01T00:00:00.{number + 1:06}Z")
     stored = store.get(LEASES, KEY)
     assert stored is not None
-    assert stored.object()["spec"]["renewTime"] == "2026-01-01T00:00:00.001200Z"
-    assert stored.object()["metadata"]["annotations"] == {"renewTime": FIRST}
-    store.check()
+    assert stored.get_object()["spec"]["renewTime"] == "2026-01-01T00:00:00.001200Z"
+    assert stored.get_object()["metadata"]["annotations"] == {"renewTime": FIRST}
+    store.check_consistency()
 
 
 async def test_successive_writers_do_not_chain_objects(store: MemoryStore) -> None:
@@ -99,9 +99,9 @@ async def test_successive_writers_do_not_chain_objects(store: MemoryStore) -> No
         assert writer.beat(text)
     stored = store.get(LEASES, KEY)
     assert stored is not None
-    assert stored.object()["spec"]["renewTime"] == text
-    assert stored.object()["metadata"]["annotations"] == {"renewTime": FIRST}
-    store.check()
+    assert stored.get_object()["spec"]["renewTime"] == text
+    assert stored.get_object()["metadata"]["annotations"] == {"renewTime": FIRST}
+    store.check_consistency()
 
 
 async def test_unchanged_time_writes_nothing(store: MemoryStore) -> None:
@@ -133,8 +133,8 @@ async def test_regular_write_invalidates_heartbeat_writer(store: MemoryStore) ->
 async def test_writer_rejects_mismatched_object_or_timestamp(store: MemoryStore) -> None:
     assert create_writer(store, SECOND) is None  # wrong timestamp
     assert create_writer(store, FIRST, 2) is None  # the annotation does not count as an occurrence
-    assert store.heartbeat_writer(LEASES, KEY, 1, Heartbeat("renewTime", FIRST)) is None  # wrong revision
-    assert store.heartbeat_writer(LEASES, "kube-node-lease/esp32-1", 2, Heartbeat("renewTime", FIRST)) is None
+    assert store.create_heartbeat_writer(LEASES, KEY, 1, Heartbeat("renewTime", FIRST)) is None  # wrong revision
+    assert store.create_heartbeat_writer(LEASES, "kube-node-lease/esp32-1", 2, Heartbeat("renewTime", FIRST)) is None
     writer = create_writer(store)
     assert writer is not None
     assert not writer.beat("2026-01-01T00:00:05Z")  # different length
@@ -177,7 +177,9 @@ async def test_only_opted_in_watchers_receive_heartbeats(store: MemoryStore) -> 
     assert writer is not None
     assert writer.beat(SECOND)
     broadcaster.flush()
-    assert [(kind, stored.object()["spec"]["renewTime"]) for kind, stored in received[True]] == [("MODIFIED", SECOND)]
+    assert [(kind, stored.get_object()["spec"]["renewTime"]) for kind, stored in received[True]] == [
+        ("MODIFIED", SECOND)
+    ]
     assert received[False] == []
     watchers[0].stop()
     assert writer.beat(THIRD)
@@ -202,6 +204,6 @@ async def test_heartbeat_updates_managed_fields_time_but_not_annotations(managed
     assert writer.beat(SECOND)
     stored = store.get(LEASES, KEY)
     assert stored is not None
-    metadata = stored.object()["metadata"]
+    metadata = stored.get_object()["metadata"]
     assert metadata["annotations"] == {"time": second}
     assert metadata.get("managedFields", []) == [{"manager": "kubelet", "time": "2026-01-01T00:00:05Z"}] * managed

@@ -19,16 +19,16 @@ async def test_store_matches_reference_model(make_store, seed: int) -> None:
     model.remember(store.revision)
     for _ in range(150):
         await step(rng, store, model)
-        store.check()
+        store.check_consistency()
     for group_resource in (PODS, MAPS):
         for namespace in ("", *NAMESPACES):
             assert [s.copy() for s in store.list(group_resource, namespace)] == model.listed(group_resource, namespace)
             for revision in rng.sample(sorted(model.past), 10):
-                snapshot = [s.copy() for s in store.snapshot(group_resource, namespace, revision)]
+                snapshot = [s.copy() for s in store.list_at_revision(group_resource, namespace, revision)]
                 assert snapshot == model.listed(group_resource, namespace, revision)
     for node in NODES:
         expected = [obj for obj in model.listed(PODS, "") if obj["spec"]["nodeName"] == node]
-        assert [s.copy() for s in store.by_field(PODS, "spec.nodeName", node)] == expected
+        assert [s.copy() for s in store.list_by_field(PODS, "spec.nodeName", node)] == expected
     for owner in range(3):
         uid = f"owner-{owner}"
         expected_keys = {
@@ -36,7 +36,7 @@ async def test_store_matches_reference_model(make_store, seed: int) -> None:
             for key, obj in model.now.items()
             if any(o["uid"] == uid for o in obj["metadata"].get("ownerReferences", ()))
         }
-        assert {(s.group_resource, s.key) for s in store.by_owner(uid)} == expected_keys
+        assert {(s.group_resource, s.key) for s in store.list_by_owner(uid)} == expected_keys
 
 
 @pytest.mark.parametrize("seed", seeds(range(6)))
@@ -47,9 +47,9 @@ async def test_replaying_events_from_any_revision_yields_current_list(make_store
     for _ in range(120):
         await step(rng, store, model)
     for revision in model.past:
-        state = {s.key: s.copy() for s in store.snapshot(PODS, "", revision)}
+        state = {s.key: s.copy() for s in store.list_at_revision(PODS, "", revision)}
         last = revision
-        for event in store.events_since(PODS, revision):
+        for event in store.list_events_since(PODS, revision):
             assert event.revision > last
             last = event.revision
             assert (event.stored.key in state) == (event.type != "ADDED")
@@ -66,11 +66,13 @@ async def test_pagination_is_consistent_during_writes(make_store) -> None:
     for _ in range(80):
         await step(rng, store, model)
     revision = store.revision
-    expected = [s.raw for s in store.snapshot(PODS, "", revision)]
+    expected = [s.raw for s in store.list_at_revision(PODS, "", revision)]
     after, pages = None, []
     while True:
-        assert store.count_after(PODS, "", after or "", revision) == len(list(store.page(PODS, "", revision, after)))
-        page = [s for _, s in zip(range(2), store.page(PODS, "", revision, after), strict=False)]
+        assert store.count_after(PODS, "", after or "", revision) == len(
+            list(store.iter_at_revision(PODS, "", revision, after))
+        )
+        page = [s for _, s in zip(range(2), store.iter_at_revision(PODS, "", revision, after), strict=False)]
         if not page:
             break
         pages += page
@@ -87,19 +89,19 @@ async def test_history_is_compacted_by_count_and_age(make_store) -> None:
         await store.create(
             MAPS, f"a/{number}", {"metadata": {"name": str(number), "namespace": "a", "uid": str(number)}}
         )
-    store.check()
-    assert len(store.events_since(MAPS, store.revision - 5)) == 5
+    store.check_consistency()
+    assert len(store.list_events_since(MAPS, store.revision - 5)) == 5
     with pytest.raises(CompactedError) as caught:
-        store.events_since(MAPS, store.revision - 6)
+        store.list_events_since(MAPS, store.revision - 6)
     assert caught.value.oldest == store.revision - 5
     with pytest.raises(CompactedError):
-        store.snapshot(MAPS, "", 2)
-    assert store.events_since(PODS, 1) == []  # other resources are unaffected
+        store.list_at_revision(MAPS, "", 2)
+    assert store.list_events_since(PODS, 1) == []  # other resources are unaffected
     await clock.advance(601)
     await store.create(MAPS, "a/late", {"metadata": {"name": "late", "namespace": "a", "uid": "late"}})
-    assert [event.stored.name for event in store.events_since(MAPS, store.revision - 1)] == ["late"]
+    assert [event.stored.name for event in store.list_events_since(MAPS, store.revision - 1)] == ["late"]
     with pytest.raises(CompactedError):
-        store.events_since(MAPS, store.revision - 2)
+        store.list_events_since(MAPS, store.revision - 2)
 
 
 async def test_compaction_keeps_newer_events(make_store) -> None:
@@ -107,12 +109,12 @@ async def test_compaction_keeps_newer_events(make_store) -> None:
     for name in "abc":
         await store.create(MAPS, f"x/{name}", {"metadata": {"name": name, "namespace": "x", "uid": name}})
     store.compact(store.revision - 1)
-    store.check()
-    assert [event.stored.name for event in store.events_since(MAPS, store.revision - 1)] == ["c"]
+    store.check_consistency()
+    assert [event.stored.name for event in store.list_events_since(MAPS, store.revision - 1)] == ["c"]
     with pytest.raises(CompactedError):
-        store.events_since(MAPS, store.revision - 2)
+        store.list_events_since(MAPS, store.revision - 2)
     with pytest.raises(CompactedError):
-        store.events_since(PODS, 1)
+        store.list_events_since(PODS, 1)
 
 
 async def test_deleted_object_has_revision_of_deletion(make_store) -> None:
@@ -120,8 +122,10 @@ async def test_deleted_object_has_revision_of_deletion(make_store) -> None:
     created = (await store.create(MAPS, "x/a", {"metadata": {"name": "a", "namespace": "x", "uid": "u"}})).stored
     final = (await store.delete(MAPS, "x/a", lambda stored: None)).stored
     assert final.revision == created.revision + 1
-    assert final.object() == {"metadata": {**created.object()["metadata"], "resourceVersion": str(final.revision)}}
-    assert final.metadata_raw().startswith(b'{"resourceVersion":"%d"' % final.revision)
+    assert final.get_object() == {
+        "metadata": {**created.get_object()["metadata"], "resourceVersion": str(final.revision)}
+    }
+    assert final.get_raw_metadata().startswith(b'{"resourceVersion":"%d"' % final.revision)
 
 
 async def test_listener_exception_does_not_fail_write(make_store, caplog) -> None:

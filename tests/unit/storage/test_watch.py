@@ -33,7 +33,7 @@ class WatchHarness:
         self.table = build_builtin_table()
         self.store = make_store(self.clock)
         self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
-        self.resource_type = self.table.by_path("", "v1", "pods")
+        self.resource_type = self.table.get_by_path("", "v1", "pods")
 
     def selection(self, namespace="", labels="", fields="") -> Selection:
         return build_selection(
@@ -162,7 +162,7 @@ async def test_node_selector_is_evaluated_only_for_its_node(harness: WatchHarnes
     matches = Selection.matches
 
     def counting(selection, stored):
-        evaluated.append(selection.exact)
+        evaluated.append(selection.indexed_match)
         return matches(selection, stored)
 
     for number in range(50):
@@ -188,11 +188,11 @@ async def test_stopped_watchers_are_removed(harness: WatchHarness) -> None:
         for ns in ("", "a")
         for f in ("", "metadata.name=p")
     ]
-    assert harness.broadcaster.count() == 4
+    assert harness.broadcaster.count_watchers() == 4
     for watcher in watchers:
         watcher.stop()
         watcher.stop()
-    assert harness.broadcaster.count() == 0
+    assert harness.broadcaster.count_watchers() == 0
     assert not harness.broadcaster.has_watchers(PODS)
 
 

@@ -38,7 +38,7 @@ class DecodeAbortedError(Exception):
     """A custom unmarshaler rejected a value. The message matches Go."""
 
 
-def json_type_name(value: Any) -> str:
+def get_json_type_name(value: Any) -> str:
     """Return the name that Go's error messages use for a JSON value's type."""
     if isinstance(value, bool):
         return "bool"
@@ -78,7 +78,7 @@ class DiagnosticDecoder:
             raise DecodeAbortedError(str(error)) from None
 
     def _build_zero_value(self, go_type: GoType) -> Any:
-        return self._decode_fields(get_struct(go_type.key), {}) if go_type.kind == "struct" else go_type.zero
+        return self._decode_fields(get_struct(go_type.key), {}) if go_type.kind == "struct" else go_type.zero_value
 
     def _record_type_error(self, go_type: GoType, value: Any, quote_number: bool = False) -> None:
         if self.error is None:
@@ -89,7 +89,7 @@ class DiagnosticDecoder:
             )
 
     def _format_unmarshal_error(self, go_type: GoType, value: Any, quote_number: bool) -> str:
-        source = json_type_name(value)
+        source = get_json_type_name(value)
         if quote_number and source == "number":
             self.inexact = self.inexact or value.__class__ is float
             source = f"number {leaves.format_number(value)}"
@@ -98,7 +98,7 @@ class DiagnosticDecoder:
 
     def _format_conversion_error(self, go_type: GoType, value: Any) -> str:
         """Format a type error like apimachinery's converter, which decodes strategic merge patch results."""
-        json_type = json_type_name(value)
+        json_type = get_json_type_name(value)
         if go_type.kind in _CONVERTER_KINDS:
             return f"cannot restore {_CONVERTER_KINDS[go_type.kind]} from {_GO_KINDS[json_type]}"
         if json_type == "number" and go_type.kind in _CONVERTIBLE[isinstance(value, float)]:
@@ -119,8 +119,8 @@ class DiagnosticDecoder:
         decoded: dict[str, Any] = {}
         outer = self._struct
         for name, item in value.items():
-            is_sd_source = self._lenient and name == leniency.SD_SOURCE and struct.key == leniency.VOLUME
-            entry = _SD_FIELD if is_sd_source else struct.field(name)
+            is_sd_source = self._lenient and name == leniency.SD_SOURCE and struct.key == leniency.VOLUME_SCHEMA_KEY
+            entry = _SD_FIELD if is_sd_source else struct.get_field(name)
             if entry is None:
                 self._record_unknown_field(name)
             elif item is not None:

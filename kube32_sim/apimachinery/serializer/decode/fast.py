@@ -73,7 +73,7 @@ class _FieldDecoders(dict[str, _FieldDecoder]):
         self._struct = struct
 
     def __missing__(self, name: str) -> _FieldDecoder:
-        field = self._struct.field(name)
+        field = self._struct.get_field(name)
         if field is None:
             raise SlowPathRequiredError
         entry = self[name] = _compile_field(field)
@@ -82,7 +82,7 @@ class _FieldDecoders(dict[str, _FieldDecoder]):
 
 def _list_always_written_fields(struct: GoStruct) -> list[tuple[str, Any, Decoder | None]]:
     return [
-        (name, kind.zero, get_struct_decoder(kind.key) if kind.kind == "struct" else None)
+        (name, kind.zero_value, get_struct_decoder(kind.key) if kind.kind == "struct" else None)
         for name, kind in struct.always_written_fields
     ]
 

@@ -56,14 +56,14 @@ def normalize_quantity(value: Any) -> str:
 def normalize_time(value: str) -> str | None:
     try:
         return gotime.canonicalize(value)
-    except gotime.TimeError as error:
+    except gotime.TimeParseError as error:
         raise InvalidScalarError(str(error)) from None
 
 
 def normalize_microtime(value: str) -> str | None:
     try:
         return gotime.canonicalize_micro(value)
-    except gotime.TimeError as error:
+    except gotime.TimeParseError as error:
         raise InvalidScalarError(str(error)) from None
 
 

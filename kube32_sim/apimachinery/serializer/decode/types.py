@@ -57,7 +57,7 @@ class GoType:
     bits: int = 0
 
     @property
-    def zero(self) -> Any:
+    def zero_value(self) -> Any:
         """The value that null decodes to inside a list or map. Not used for structs."""
         return _ZEROS.get(self.kind)
 
@@ -85,7 +85,7 @@ class GoStruct:
     top_level: bool
     field_cache: dict[str, GoField] = field(default_factory=dict)
 
-    def field(self, name: str) -> GoField | None:
+    def get_field(self, name: str) -> GoField | None:
         entry = self.field_cache.get(name)
         if entry is None and name in self.schemas:
             entry = self.field_cache[name] = self._build_field(name, self.schemas[name])
@@ -95,7 +95,7 @@ class GoStruct:
     def always_written_fields(self) -> tuple[tuple[str, GoType], ...]:
         """The fields that Go serializes regardless of their value."""
         type_fields = ("apiVersion", "kind") if self.top_level else ()
-        entries = ((name, self.field(name)) for name in self.schemas if name not in type_fields)
+        entries = ((name, self.get_field(name)) for name in self.schemas if name not in type_fields)
         return tuple((name, entry.type) for name, entry in entries if entry is not None and entry.always_written)
 
     def _build_field(self, name: str, definition: JsonObject) -> GoField:
@@ -152,7 +152,7 @@ class GoStruct:
 
 @cache
 def get_struct(key: str) -> GoStruct:
-    definition = schema.definition(key)
+    definition = schema.get_definition(key)
     return GoStruct(
         key=key,
         name=key.rsplit(".", 1)[-1],
@@ -167,7 +167,7 @@ def resolve_go_type(definition: JsonObject, go_name: str = "") -> GoType:
     key = schema.get_ref_key(definition)
     if key is not None:
         return _resolve_referenced_type(key)
-    kind = schema.json_type(definition)
+    kind = schema.get_json_type(definition)
     if kind == "string":
         return (
             GoType("bytes", "[]uint8") if definition.get("format") == "byte" else GoType("string", go_name or "string")

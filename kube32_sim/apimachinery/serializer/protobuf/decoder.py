@@ -78,11 +78,13 @@ def _build_field_reader(field: Field) -> tuple[str | None, Reader]:
     """Return a field's JSON name (None for an embedded struct) and its reader."""
     read = get_reader(field.type)
     if field.shape == "list":
-        return field.name, list if read is _identity else lambda items: [
+        return field.name, list if read is _read_unchanged else lambda items: [
             read(item) for item in _check_item_limit(items)
         ]
     if field.shape == "map":
-        return field.name, dict if read is _identity else lambda items: {key: read(item) for key, item in items.items()}
+        return field.name, dict if read is _read_unchanged else lambda items: {
+            key: read(item) for key, item in items.items()
+        }
     return (None if field.shape == "embedded" else field.name), read
 
 
@@ -96,7 +98,7 @@ def _check_item_limit(items: Any) -> Any:
     return items
 
 
-def _identity(value: Any) -> Any:
+def _read_unchanged(value: Any) -> Any:
     return value
 
 
@@ -184,12 +186,12 @@ def _read_schema_or_strings(value: Any) -> Any:
 
 
 _readers: dict[str, Reader] = {
-    "bool": _identity,
+    "bool": _read_unchanged,
     "bytes": _read_base64,
     "double": _read_double,
-    "int32": _identity,
-    "int64": _identity,
-    "string": _identity,
+    "int32": _read_unchanged,
+    "int64": _read_unchanged,
+    "string": _read_unchanged,
     "k8s.io.api.authentication.v1.ExtraValue": _read_items,
     "k8s.io.api.authorization.v1.ExtraValue": _read_items,
     "k8s.io.api.certificates.v1.ExtraValue": _read_items,

@@ -52,18 +52,18 @@ def _write_field(message: Any, field: Field, value: Any) -> None:
     if field.shape == "list":
         items = getattr(message, name)
         for item in value:
-            if field.scalar:
+            if field.is_scalar:
                 items.append(_convert_scalar(field.type, item))
             else:
                 write(field.type, items.add(), item)
     elif field.shape == "map":
         entries = getattr(message, name)
         for key, item in value.items():
-            if field.scalar:
+            if field.is_scalar:
                 entries[key] = _convert_scalar(field.type, item)
             else:
                 write(field.type, entries[key], item)
-    elif field.scalar:
+    elif field.is_scalar:
         setattr(message, name, _convert_scalar(field.type, value))
     else:
         write(field.type, _ensure_submessage(message, field), value)

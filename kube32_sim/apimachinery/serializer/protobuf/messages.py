@@ -102,7 +102,7 @@ class Field:
     type: str
 
     @property
-    def scalar(self) -> bool:
+    def is_scalar(self) -> bool:
         return "." not in self.type
 
 
@@ -152,7 +152,7 @@ def get_message_class(message: str) -> type[Message]:
 
         with _descriptor_lock:
             if message not in _get_registry().described:
-                _get_registry().describe(message)
+                _get_registry().add_message(message)
             cls = _classes[message] = GetMessageClass(
                 _get_registry().pool.FindMessageTypeByName(_flatten_name(message))
             )
@@ -162,7 +162,7 @@ def get_message_class(message: str) -> type[Message]:
 class _DescriptorRegistry:
     """A protobuf descriptor pool that is filled on demand.
 
-    Each call to `describe` adds a message and those of its dependencies that are not yet in the pool.
+    Each call to `add_message` adds a message and those of its dependencies that are not yet in the pool.
     """
 
     def __init__(self) -> None:
@@ -172,7 +172,7 @@ class _DescriptorRegistry:
         self.described: set[str] = set()
         self._names: list[str] = []
 
-    def describe(self, message: str) -> None:
+    def add_message(self, message: str) -> None:
         from google.protobuf.descriptor_pb2 import Edition, FileDescriptorProto
 
         file = FileDescriptorProto(name=f"{message}.proto", dependency=self._names)
@@ -184,7 +184,7 @@ class _DescriptorRegistry:
             if name not in self.described:
                 self.described.add(name)
                 _add_message_descriptor(file, name)
-                missing += [field.type for field in get_message_fields(name) if not field.scalar]
+                missing += [field.type for field in get_message_fields(name) if not field.is_scalar]
         self.pool.Add(file)
         self._names.append(file.name)
 

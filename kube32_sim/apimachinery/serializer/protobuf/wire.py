@@ -12,7 +12,7 @@ _FIXED_SIZES = {1: 8, 5: 4}  # wire type -> size in bytes
 _CONTINUATION_BIT = 0x80  # also substituted for a missing length byte, so that `_read_varint` reports the error
 
 
-class Message:
+class WireMessage:
     """A parsed message that maps each field number to its values: integers or undecoded bytes."""
 
     __slots__ = ("_fields",)
@@ -20,43 +20,43 @@ class Message:
     def __init__(self, fields: dict[int, list[int | bytes]]) -> None:
         self._fields = fields
 
-    def field_numbers(self) -> list[int]:
+    def list_field_numbers(self) -> list[int]:
         """Return the numbers of the fields that are present."""
         return list(self._fields)
 
-    def has(self, number: int) -> bool:
+    def has_field(self, number: int) -> bool:
         return number in self._fields
 
-    def values(self, number: int) -> list[int | bytes]:
+    def get_values(self, number: int) -> list[int | bytes]:
         return self._fields.get(number, [])
 
-    def number(self, number: int) -> int:
+    def get_varint(self, number: int) -> int:
         """Return a varint field's last value, or 0 if absent. Raise ValueError for another wire type."""
-        values = self.values(number)
+        values = self.get_values(number)
         if not values:
             return 0
         if isinstance(values[-1], int):
             return values[-1]
         raise ValueError(f"protobuf field {number} is not a number")
 
-    def raw(self, number: int) -> bytes:
+    def get_bytes(self, number: int) -> bytes:
         """Return a bytes field's last value, or empty bytes if absent. Raise ValueError for a varint."""
-        values = self.values(number)
+        values = self.get_values(number)
         return _require_bytes(values[-1], number) if values else b""
 
-    def raw_values(self, number: int) -> list[bytes]:
+    def get_repeated_bytes(self, number: int) -> list[bytes]:
         """Return all values of a repeated bytes field."""
-        return [_require_bytes(value, number) for value in self.values(number)]
+        return [_require_bytes(value, number) for value in self.get_values(number)]
 
-    def text(self, number: int) -> str:
-        return self.raw(number).decode()
+    def get_string(self, number: int) -> str:
+        return self.get_bytes(number).decode()
 
-    def texts(self, number: int) -> list[str]:
-        return [raw.decode() for raw in self.raw_values(number)]
+    def get_repeated_strings(self, number: int) -> list[str]:
+        return [raw.decode() for raw in self.get_repeated_bytes(number)]
 
-    def messages(self, number: int) -> list[Message]:
+    def parse_messages(self, number: int) -> list[WireMessage]:
         """Parse all values of a repeated message field."""
-        return [read(raw) for raw in self.raw_values(number)]
+        return [read(raw) for raw in self.get_repeated_bytes(number)]
 
 
 def _require_bytes(value: int | bytes, number: int) -> bytes:
@@ -65,7 +65,7 @@ def _require_bytes(value: int | bytes, number: int) -> bytes:
     raise ValueError(f"protobuf field {number} is a number, expected bytes")
 
 
-def read(data: bytes) -> Message:
+def read(data: bytes) -> WireMessage:
     """Parse a serialized message, raising ValueError if it is malformed."""
     fields: dict[int, list[int | bytes]] = {}
     offset, end = 0, len(data)
@@ -95,7 +95,7 @@ def read(data: bytes) -> Message:
             fields[number].append(value)
         else:
             fields[number] = [value]
-    return Message(fields)
+    return WireMessage(fields)
 
 
 def _read_varint(data: bytes, offset: int) -> tuple[int, int]:
@@ -124,10 +124,10 @@ def decode_double(raw: bytes) -> float:
     return float(struct.unpack("<d", raw)[0])
 
 
-def read_varints(message: Message, number: int) -> list[int]:
+def read_varints(message: WireMessage, number: int) -> list[int]:
     """Return the values of a repeated varint field, whether packed or not."""
     numbers: list[int] = []
-    for value in message.values(number):
+    for value in message.get_values(number):
         if isinstance(value, int):
             numbers.append(value)
             continue

@@ -32,7 +32,7 @@ from kube32_sim.apis.apiextensions.structural.validation import (
     validate_value,
 )
 from kube32_sim.apis.apiextensions.structural.values import deep_copy
-from kube32_sim.apis.apiextensions.structural.visitor import Visitor, build_visitor
+from kube32_sim.apis.apiextensions.structural.visitor import SchemaVisitor, build_visitor
 
 __all__ = ["StructuralSchema"]
 
@@ -77,7 +77,7 @@ class StructuralSchema:
             unknown += sorted(dropped)
         return result, unknown
 
-    def default(self, obj: JsonObject) -> None:
+    def set_defaults(self, obj: JsonObject) -> None:
         """Apply the schema's defaults to `obj` in place.
 
         Nested values are modified too, so they must not be shared with another object. The metadata may be shared,
@@ -124,7 +124,7 @@ class StructuralSchema:
         result = validate_value(schema, obj) if old is None else validate_object(schema, obj, old)
         return [violation.to_field_error(path) for violation in result.violations.values()]
 
-    def shape(self) -> Shape:
+    def get_shape(self) -> Shape:
         """Return the object's shape for field ownership tracking."""
         return self._shape
 
@@ -163,11 +163,11 @@ class StructuralSchema:
         return FastValidator(self._validation_schema)
 
     @cached_property
-    def _embedded_resource_visitor(self) -> Visitor | None:
+    def _embedded_resource_visitor(self) -> SchemaVisitor | None:
         return build_visitor(self._schema, is_embedded)
 
     @cached_property
-    def _unique_list_visitor(self) -> Visitor | None:
+    def _unique_list_visitor(self) -> SchemaVisitor | None:
         return build_visitor(self._schema, is_set_or_map)
 
     @cached_property
@@ -179,7 +179,7 @@ def _copy_unpruned(obj: JsonObject) -> JsonObject:
     return {name: item if name == "metadata" else deep_copy(item) for name, item in obj.items()}
 
 
-def _validate_unique_items(lists: Visitor, obj: JsonObject) -> list[FieldError]:
+def _validate_unique_items(lists: SchemaVisitor, obj: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
     lists.visit(obj, "", lambda schema, value, path: errors.extend(validate_list_uniqueness(schema, value, path)))
     return errors

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.structural.values import deep_equal, get_child_schema, get_items_schema
+from kube32_sim.apis.apiextensions.structural.values import get_child_schema, get_items_schema, is_deep_equal
 
 
 class CorrelatedObject:
@@ -21,7 +21,7 @@ class CorrelatedObject:
         self._equal: bool | None = None
         self._old_items: dict[tuple[Any, ...], Any] | None = None
 
-    def field(self, name: str) -> CorrelatedObject | None:
+    def correlate_field(self, name: str) -> CorrelatedObject | None:
         """Return the new and old values of a field, or None if either is missing or the field has no schema."""
         new, old = self.new, self.old
         if not isinstance(new, dict) or not isinstance(old, dict) or name not in new or name not in old:
@@ -29,7 +29,7 @@ class CorrelatedObject:
         schema = get_child_schema(self._schema, name)
         return None if schema is None else CorrelatedObject(schema, new[name], old[name])
 
-    def item(self, index: int) -> CorrelatedObject | None:
+    def correlate_item(self, index: int) -> CorrelatedObject | None:
         """Return the new list item at `index` paired with the old item that has the same key.
 
         Return None if the list is not of type `map` or no old item matches.
@@ -56,20 +56,20 @@ class CorrelatedObject:
         return tuple((type(item[key]), item[key]) for key in keys)
 
     @property
-    def equal(self) -> bool:
+    def is_equal(self) -> bool:
         """Whether the new value equals the old one. An object that has a field without a schema counts as changed."""
         if self._equal is None:
-            self._equal = self._values_equal()
+            self._equal = self._are_values_equal()
         return self._equal
 
-    def _values_equal(self) -> bool:
+    def _are_values_equal(self) -> bool:
         new, old = self.new, self.old
         if isinstance(new, dict) and isinstance(old, dict):
-            return len(new) == len(old) and all(_is_unchanged(self.field(name)) for name in new)
+            return len(new) == len(old) and all(_is_unchanged(self.correlate_field(name)) for name in new)
         if isinstance(new, list) and isinstance(old, list) and self._is_map_list and new and old:
-            return len(new) == len(old) and all(_is_unchanged(self.item(index)) for index in range(len(new)))
-        return deep_equal(new, old)
+            return len(new) == len(old) and all(_is_unchanged(self.correlate_item(index)) for index in range(len(new)))
+        return is_deep_equal(new, old)
 
 
 def _is_unchanged(pair: CorrelatedObject | None) -> bool:
-    return pair is not None and pair.equal
+    return pair is not None and pair.is_equal

@@ -37,7 +37,7 @@ PredicatesByType = dict[type, Predicate | None]
 _KINDS = {str: "string", int: "integer", float: "number", bool: "boolean", list: "array", dict: "object"}
 
 
-def _always_false(_: Any) -> bool:
+def _reject_value(_: Any) -> bool:
     return False
 
 
@@ -87,7 +87,7 @@ def _get_cached_predicates(schema: str) -> PredicatesByType:
 def _compile_predicates(schema: JsonObject) -> PredicatesByType:
     predicates: PredicatesByType = {kind: _compile_predicate(schema, kind) for kind in _KINDS}
     allows_null = (not get_allowed_types(schema) or schema.get("nullable")) and not schema.get("enum")
-    predicates[type(None)] = None if allows_null else _always_false
+    predicates[type(None)] = None if allows_null else _reject_value
     return predicates
 
 
@@ -95,10 +95,10 @@ def _compile_predicate(schema: JsonObject, kind: type) -> Predicate | None:
     parts = [
         part for part in (_compile_type(schema, kind), _COMPILERS[kind](schema), _compile_enum(schema, kind)) if part
     ]
-    if _always_false in parts:
-        return _always_false
+    if _reject_value in parts:
+        return _reject_value
     parts += _compile_combinators(schema)
-    return selectors.all_of(parts) if parts else None
+    return selectors.combine_predicates(parts) if parts else None
 
 
 def _compile_type(schema: JsonObject, kind: type) -> Predicate | None:
@@ -108,12 +108,12 @@ def _compile_type(schema: JsonObject, kind: type) -> Predicate | None:
     if kind in (str, list) and format_name and not {"number", "integer"} & set(types):
         return None
     if kind is int and "number" not in types:
-        return _fits_int64 if "integer" in types else _always_false
+        return _fits_int64 if "integer" in types else _reject_value
     if kind is float and "number" not in types:
-        return is_integral if "integer" in types else _always_false
+        return is_integral if "integer" in types else _reject_value
     if kind is int:
         return None
-    return None if _KINDS[kind] in types else _always_false
+    return None if _KINDS[kind] in types else _reject_value
 
 
 def _compile_string(schema: JsonObject) -> Predicate | None:
@@ -125,7 +125,7 @@ def _compile_string(schema: JsonObject) -> Predicate | None:
     try:
         matches = compile_matcher(pattern) if pattern else None
     except PatternError:
-        return _always_false
+        return _reject_value
 
     def test(value: str) -> bool:
         return (

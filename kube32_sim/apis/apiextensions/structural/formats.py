@@ -192,7 +192,7 @@ def _is_duration(text: str) -> bool:
     return any(unit in _UNITS or unit.startswith(_UNIT_WORDS) for unit in units)
 
 
-def _with_max_length(maximum: int, check: Callable[[str], bool]) -> Callable[[str], bool]:
+def _limit_length(maximum: int, check: Callable[[str], bool]) -> Callable[[str], bool]:
     return lambda text: count_utf8_bytes(text) <= maximum and check(text)
 
 
@@ -222,8 +222,8 @@ _CHECKS: dict[str, Callable[[str], bool]] = {
     "datetime": _is_date_time,
     "duration": _is_duration,
     "quantity": quantity.is_quantity,
-    "k8sshortname": _with_max_length(63, _build_matcher(_LABEL)),
-    "k8slongname": _with_max_length(253, _build_matcher(rf"{_LABEL}(?:\.{_LABEL})*")),
+    "k8sshortname": _limit_length(63, _build_matcher(_LABEL)),
+    "k8slongname": _limit_length(253, _build_matcher(rf"{_LABEL}(?:\.{_LABEL})*")),
 }
 
 

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.errors import (
     MAX_FIELD_ERRORS,
     FieldError,
     duplicate,
-    go_value,
+    format_go_value,
     invalid_value,
     not_supported,
     required,
@@ -39,9 +39,9 @@ from kube32_sim.apis.apiextensions.structural.values import (
     get_allowed_types,
     get_enum,
     get_items_schema,
+    get_json_type,
     get_known_format,
     is_integral,
-    json_type,
     to_go_json,
 )
 
@@ -93,7 +93,7 @@ class SchemaViolation:
                 return too_many(path, self.value, self.valid)
             case ViolationCode.TYPE:
                 return FieldError(
-                    "FieldValueTypeInvalid", path, f"Invalid value: {go_value(self.value)}: {self.message}"
+                    "FieldValueTypeInvalid", path, f"Invalid value: {format_go_value(self.value)}: {self.message}"
                 )
         return invalid_value(path, "" if self.value is None else to_go_json(self.value), self.message)
 
@@ -102,29 +102,29 @@ def _to_json(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False, sort_keys=True)
 
 
-def type_violation(name: str, expected: str, value: str) -> SchemaViolation:
+def build_type_violation(name: str, expected: str, value: str) -> SchemaViolation:
     message = f"{name} in body must be of type {expected}: {quote(value)}"
     return SchemaViolation(ViolationCode.TYPE, name, message, value)
 
 
-def required_violation(name: str) -> SchemaViolation:
+def build_required_violation(name: str) -> SchemaViolation:
     return SchemaViolation(ViolationCode.REQUIRED, name, f"{name} in body is required")
 
 
-def enum_violation(name: str, value: Any, allowed: EnumValues) -> SchemaViolation:
-    message = f"{name} in body should be one of {allowed.formatted}"
+def build_enum_violation(name: str, value: Any, allowed: EnumValues) -> SchemaViolation:
+    message = f"{name} in body should be one of {allowed.formatted_values}"
     return SchemaViolation(ViolationCode.ENUM, name, message, value, allowed.values)
 
 
-def too_many_items_violation(name: str, message: str, value: int, maximum: int) -> SchemaViolation:
+def build_too_many_items_violation(name: str, message: str, value: int, maximum: int) -> SchemaViolation:
     return SchemaViolation(ViolationCode.TOO_MANY, name, f"{name} in body {message}", value, maximum)
 
 
-def invalid_value_violation(name: str, message: str, value: Any) -> SchemaViolation:
+def build_invalid_value_violation(name: str, message: str, value: Any) -> SchemaViolation:
     return SchemaViolation(ViolationCode.INVALID, name, f"{name} in body {message}", value)
 
 
-def pathless_violation(message: str) -> SchemaViolation:
+def build_pathless_violation(message: str) -> SchemaViolation:
     return SchemaViolation(ViolationCode.PATHLESS, "", message)
 
 
@@ -143,7 +143,7 @@ def validate_string(schema: JsonObject, value: str, name: str) -> list[SchemaVio
     format_name = get_known_format(schema)
     check_format = get_format_checker(format_name) if format_name else None
     if check_format is not None and not check_format(value):
-        violations.append(type_violation(name, format_name, value))
+        violations.append(build_type_violation(name, format_name, value))
     return violations
 
 
@@ -153,15 +153,15 @@ def _check_length_and_pattern(schema: JsonObject, value: str, name: str) -> Sche
         message = f"{name} in body should be at most {maximum} chars long"
         return SchemaViolation(ViolationCode.TOO_LONG, name, message, value, maximum)
     if minimum is not None and len(value) < minimum:
-        return invalid_value_violation(name, f"should be at least {minimum} chars long", value)
+        return build_invalid_value_violation(name, f"should be at least {minimum} chars long", value)
     if not pattern:
         return None
     try:
         if compile_matcher(pattern)(value):
             return None
     except PatternError as error:
-        return invalid_value_violation(name, f"should match '{pattern}, but pattern is invalid: {error}'", value)
-    return invalid_value_violation(name, f"should match '{pattern}'", value)
+        return build_invalid_value_violation(name, f"should match '{pattern}, but pattern is invalid: {error}'", value)
+    return build_invalid_value_violation(name, f"should match '{pattern}'", value)
 
 
 def has_number_constraints(schema: JsonObject) -> bool:
@@ -208,7 +208,7 @@ def _is_in_range(value: float, kind: str, format_name: str) -> bool:
 
 def _build_range_violation(subject: str, kind: str, format_name: str, name: str) -> SchemaViolation:
     format_text = f"with format {format_name}" if format_name else "(default format)"
-    return pathless_violation(f"{subject} value must be of type {kind} {format_text} in {name}")
+    return build_pathless_violation(f"{subject} value must be of type {kind} {format_text} in {name}")
 
 
 def _coerce_numbers(value: float, bound: float, *, exact: bool) -> tuple[float, float]:
@@ -227,14 +227,16 @@ def _check_multiple_of(name: str, value: float, factor: float, _: bool) -> Schem
     else:
         is_valid = is_integral(1 / factor * value if factor < 1 else value / factor)
     return (
-        None if is_valid else invalid_value_violation(name, f"should be a multiple of {format_number(factor)}", value)
+        None
+        if is_valid
+        else build_invalid_value_violation(name, f"should be a multiple of {format_number(factor)}", value)
     )
 
 
 def _check_minimum(name: str, value: float, minimum: float, exclusive: bool) -> SchemaViolation | None:
     if value > minimum or (value == minimum and not exclusive):
         return None
-    return invalid_value_violation(
+    return build_invalid_value_violation(
         name, f"should be greater than {'' if exclusive else 'or equal to '}{format_number(minimum)}", value
     )
 
@@ -242,7 +244,7 @@ def _check_minimum(name: str, value: float, minimum: float, exclusive: bool) -> 
 def _check_maximum(name: str, value: float, maximum: float, exclusive: bool) -> SchemaViolation | None:
     if value < maximum or (value == maximum and not exclusive):
         return None
-    return invalid_value_violation(
+    return build_invalid_value_violation(
         name, f"should be less than {'' if exclusive else 'or equal to '}{format_number(maximum)}", value
     )
 
@@ -281,7 +283,7 @@ class ValidationResult:
         self._text_length += len(violation.message)
 
     @property
-    def full(self) -> bool:
+    def is_full(self) -> bool:
         """Whether an error limit has been reached, so that the remaining values can be skipped."""
         many = len(self.violations) >= MAX_FIELD_ERRORS or self._text_length >= MAX_ERROR_TEXT_LENGTH
         return many or (self.visits >= MAX_VISITS and bool(self.violations))
@@ -300,7 +302,7 @@ def validate_value(
 ) -> ValidationResult:
     """Validate a value, ignoring its violations if `pair` shows that it is unchanged."""
     result = _validate_value(schema, value, name, pair)
-    if result.violations and pair is not None and pair.equal:
+    if result.violations and pair is not None and pair.is_equal:
         return ValidationResult((), result.matches)
     return result
 
@@ -342,13 +344,13 @@ def _validate_by_kind(
 def _validate_null(schema: JsonObject, name: str) -> ValidationResult:
     types = get_allowed_types(schema)
     if types and not schema.get("nullable"):
-        return ValidationResult([type_violation(name, ",".join(types), "null")])
+        return ValidationResult([build_type_violation(name, ",".join(types), "null")])
     return ValidationResult((), 1)
 
 
 def _validate_type(schema: JsonObject, value: Any, name: str) -> ValidationResult:
     types, format_name = get_allowed_types(schema), get_known_format(schema)
-    kind, value_format = json_type(value)
+    kind, value_format = get_json_type(value)
     numeric = "number" in types or "integer" in types
     is_valid = (
         kind in types
@@ -356,35 +358,41 @@ def _validate_type(schema: JsonObject, value: Any, name: str) -> ValidationResul
         or (kind == "number" and "integer" in types and is_integral(value))
     )
     if format_name and kind not in ("string", "array") and not is_valid and value_format != format_name:
-        return ValidationResult([type_violation(name, format_name, value_format)])
+        return ValidationResult([build_type_violation(name, format_name, value_format)])
     if format_name and kind in ("string", "array") and not numeric:
         return ValidationResult((), 1)
-    return ValidationResult((), 1) if is_valid else ValidationResult([type_violation(name, ",".join(types), kind)])
+    return (
+        ValidationResult((), 1) if is_valid else ValidationResult([build_type_violation(name, ",".join(types), kind)])
+    )
 
 
 def _validate_enum(schema: JsonObject, value: Any, name: str) -> ValidationResult:
     values = schema.get("enum")
     if not values or value in (allowed := get_enum(values)):
         return ValidationResult()
-    return ValidationResult([enum_violation(name, value, allowed)])
+    return ValidationResult([build_enum_violation(name, value, allowed)])
 
 
 def _validate_list(schema: JsonObject, value: list[Any], name: str, pair: CorrelatedObject | None) -> ValidationResult:
     result, items = ValidationResult((), 1), get_items_schema(schema)
     if items is not None:
         for index, item in enumerate(value):
-            if result.full:
+            if result.is_full:
                 break
-            result.add(validate_value(items, item, f"{name}[{index}]", pair.item(index) if pair is not None else None))
+            result.add(
+                validate_value(
+                    items, item, f"{name}[{index}]", pair.correlate_item(index) if pair is not None else None
+                )
+            )
     minimum, maximum = schema.get("minItems"), schema.get("maxItems")
     if minimum is not None and len(value) < minimum:
-        result.add_violation(invalid_value_violation(name, f"should have at least {minimum} items", len(value)))
+        result.add_violation(build_invalid_value_violation(name, f"should have at least {minimum} items", len(value)))
     if maximum is not None and len(value) > maximum:
         result.add_violation(
-            too_many_items_violation(name, f"should have at most {maximum} items", len(value), maximum)
+            build_too_many_items_violation(name, f"should have at most {maximum} items", len(value), maximum)
         )
     if schema.get("uniqueItems") and has_duplicates(value):
-        result.add_violation(invalid_value_violation(name, "shouldn't contain duplicates", None))
+        result.add_violation(build_invalid_value_violation(name, "shouldn't contain duplicates", None))
     return result
 
 
@@ -398,33 +406,35 @@ def _validate_fields(
     result = ValidationResult()
     minimum, maximum = schema.get("minProperties"), schema.get("maxProperties")
     if minimum is not None and len(value) < minimum:
-        result.add_violation(invalid_value_violation(name, f"should have at least {minimum} properties", len(value)))
+        result.add_violation(
+            build_invalid_value_violation(name, f"should have at least {minimum} properties", len(value))
+        )
     if maximum is not None and len(value) > maximum:
         result.add_violation(
-            too_many_items_violation(name, f"should have at most {maximum} properties", len(value), maximum)
+            build_too_many_items_violation(name, f"should have at most {maximum} properties", len(value), maximum)
         )
     properties, additional = schema.get("properties") or {}, get_additional_properties(schema)
     if additional is not None:
         for key in [key for key in value if key not in properties]:
-            if result.full:
+            if result.is_full:
                 break
             result.add(validate_value(additional, value[key], f"{name}.{key}", _correlate_field(pair, name, key)))
     for key, item in value.items():
-        if result.full:
+        if result.is_full:
             break
         if key in properties:
             path = f"{name}.{key}" if name else key
             result.add(validate_value(properties[key], item, path, _correlate_field(pair, name, key)))
     for key in schema.get("required") or ():
         if key not in value:
-            result.add_violation(required_violation(f"{name}.{key}"))
+            result.add_violation(build_required_violation(f"{name}.{key}"))
     return result
 
 
 def _correlate_field(pair: CorrelatedObject | None, name: str, key: str) -> CorrelatedObject | None:
     if pair is None or (not name and key in _META):
         return None
-    return pair.field(key)
+    return pair.correlate_field(key)
 
 
 def _validate_combinators(schema: JsonObject, value: Any, name: str) -> ValidationResult:
@@ -437,7 +447,7 @@ def _validate_combinators(schema: JsonObject, value: Any, name: str) -> Validati
             result.visits += sum(alternative.visits for alternative in results)
     negated = schema.get("not")
     if negated is not None and not _validate_value(negated, value, name, None).violations:
-        result.add_violation(pathless_violation(f"{quote(name)} must not validate the schema (not)"))
+        result.add_violation(build_pathless_violation(f"{quote(name)} must not validate the schema (not)"))
     result.matches += 1
     return result
 
@@ -446,7 +456,7 @@ def _validate_any_of(results: list[ValidationResult], name: str) -> ValidationRe
     valid = next((item for item in results if not item.violations), None)
     if valid is not None:
         return valid
-    result = ValidationResult([pathless_violation(f"{quote(name)} must validate at least one schema (anyOf)")])
+    result = ValidationResult([build_pathless_violation(f"{quote(name)} must validate at least one schema (anyOf)")])
     result.add(_select_best_match(results))
     return result
 
@@ -457,7 +467,7 @@ def _validate_one_of(results: list[ValidationResult], name: str) -> ValidationRe
         return valid[0]
     reason = f"Found {len(valid)} valid alternatives" if valid else "Found none valid"
     result = ValidationResult(
-        [pathless_violation(f"{quote(name)} must validate one and only one schema (oneOf). {reason}")]
+        [build_pathless_violation(f"{quote(name)} must validate one and only one schema (oneOf). {reason}")]
     )
     if not valid:
         result.add(_select_best_match(results))
@@ -470,7 +480,7 @@ def _validate_all_of(results: list[ValidationResult], name: str) -> ValidationRe
         result.add(item)
     if result.violations:
         reason = ". None validated" if all(item.violations for item in results) else ""
-        result.add_violation(pathless_violation(f"{quote(name)} must validate all the schemas (allOf){reason}"))
+        result.add_violation(build_pathless_violation(f"{quote(name)} must validate all the schemas (allOf){reason}"))
     return result
 
 

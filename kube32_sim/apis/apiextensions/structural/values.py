@@ -44,15 +44,15 @@ def normalize_float(value: float, schema: JsonObject | None) -> float:
     return int(value) if is_integral(value) and (not types or not _NUMERIC_FORMATS.keys().isdisjoint(types)) else value
 
 
-def deep_equal(left: Any, right: Any) -> bool:
+def is_deep_equal(left: Any, right: Any) -> bool:
     """Compare JSON values by type and value, like Go's reflect.DeepEqual."""
     kind = type(left)
     if kind is not type(right):
         return False
     if kind is dict:
-        return left.keys() == right.keys() and all(map(deep_equal, left.values(), map(right.__getitem__, left)))
+        return left.keys() == right.keys() and all(map(is_deep_equal, left.values(), map(right.__getitem__, left)))
     if kind is list:
-        return len(left) == len(right) and all(map(deep_equal, left, right))
+        return len(left) == len(right) and all(map(is_deep_equal, left, right))
     return bool(left == right)
 
 
@@ -70,7 +70,7 @@ def is_integral(value: float) -> bool:
     return -_MAX_SAFE_INTEGER <= value <= _MAX_SAFE_INTEGER and value == int(value)
 
 
-def json_type(value: Any) -> tuple[str, str]:
+def get_json_type(value: Any) -> tuple[str, str]:
     """Return a value's OpenAPI (type, format). An integer outside of int64 counts as a float."""
     kind = type(value)
     if kind is int:
@@ -148,7 +148,7 @@ class EnumValues:
         return value is not None and bool(self._others) and _build_enum_key(value) in self._others
 
     @cached_property
-    def formatted(self) -> str:
+    def formatted_values(self) -> str:
         return format_value(self.values)
 
 

@@ -15,7 +15,7 @@ def build_child_path(path: str, name: str) -> str:
     return f"{path}.{name}" if path else name
 
 
-class Visitor:
+class SchemaVisitor:
     """A precomputed traversal of one schema. Create it with `build_visitor`."""
 
     __slots__ = ("_additional", "_children", "_items", "_matches", "_properties", "_schema")
@@ -49,9 +49,9 @@ class Visitor:
                 self._items.visit(item, f"{path}[{index}]", callback)
 
 
-def build_visitor(schema: JsonObject | None, predicate: Callable[[JsonObject], bool]) -> Visitor | None:
+def build_visitor(schema: JsonObject | None, predicate: Callable[[JsonObject], bool]) -> SchemaVisitor | None:
     """Build a visitor, or return None if no part of the schema matches `predicate`."""
     if schema is None:
         return None
-    visitor = Visitor(schema, predicate)
+    visitor = SchemaVisitor(schema, predicate)
     return None if visitor.is_noop else visitor

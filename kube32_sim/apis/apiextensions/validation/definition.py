@@ -7,7 +7,7 @@ from enum import Enum
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.errors import FieldError, forbidden_field, go_value, invalid_value, required
+from kube32_sim.apimachinery.errors import FieldError, forbidden_field, format_go_value, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.admissionregistration.webhook_validation import validate_client_config, validate_review_versions
@@ -43,7 +43,7 @@ class InternalSpec(NamedTuple):
     columns: list[JsonObject]
     selectable: list[JsonObject]
 
-    def subresources_of(self, version: JsonObject) -> JsonObject | None:
+    def get_subresources(self, version: JsonObject) -> JsonObject | None:
         """Return the subresources that apply to one of `versions`."""
         if any(entry.get("subresources") is not None for entry in self.versions):
             return version.get("subresources")
@@ -104,11 +104,11 @@ def is_protected_group(group: str) -> bool:
 def get_approval_state(annotations: JsonObject | None) -> tuple[ApprovalState, str]:
     """Return the state of the approval annotation and upstream's message for it."""
     text = (annotations or {}).get(APPROVAL_ANNOTATION, "")
-    message = f"protected groups must have approval annotation {go_value(APPROVAL_ANNOTATION)}"
+    message = f"protected groups must have approval annotation {format_go_value(APPROVAL_ANNOTATION)}"
     if not text:
         return ApprovalState.MISSING, f"{message}, {_DOCS_HINT}"
     if text.startswith("unapproved"):
-        return ApprovalState.BYPASSED, f"not approved: {go_value(text)}"
+        return ApprovalState.BYPASSED, f"not approved: {format_go_value(text)}"
     if _is_url(text):
         return ApprovalState.APPROVED, f"approved in {text}"
     requirement = 'with either a URL or a reason starting with "unapproved"'
@@ -254,9 +254,11 @@ def build_ratchet_options(spec: JsonObject) -> RatchetOptions:
     old = get_schemas_by_version(spec)
     return RatchetOptions(
         ValidationOptions(
-            types=not _any_schema_matches(spec, lambda node: bool(node.get("type")) and node["type"] not in TYPES),
-            atomic_sets=not _any_schema_matches(spec, is_non_atomic_set),
-            map_keys=not _any_schema_matches(spec, lambda node: bool(validate_list_keys(node, ""))),
+            require_known_types=not _any_schema_matches(
+                spec, lambda node: bool(node.get("type")) and node["type"] not in TYPES
+            ),
+            require_atomic_sets=not _any_schema_matches(spec, is_non_atomic_set),
+            require_valid_map_keys=not _any_schema_matches(spec, lambda node: bool(validate_list_keys(node, ""))),
         ),
         require_schemas=len(old) == len(spec.get("versions") or ()),
         old=old,
@@ -405,7 +407,7 @@ def _validate_version(
         errors += validate_schema(
             schema,
             f"{path}.schema.openAPIV3Schema",
-            status=_has_status_subresource(internal.subresources_of(version)),
+            status=_has_status_subresource(internal.get_subresources(version)),
             options=ratchet.options,
             old=ratchet.old.get(name),
         )

@@ -16,8 +16,8 @@ from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, b
 from kube32_sim.apis.cel.environment import CompileError, Environment
 from kube32_sim.apis.cel.rules import EMBEDDED, RULES, validate_value
 from kube32_sim.apis.cel.schema_types import to_cel_type
-from kube32_sim.apis.cel.tree import Tree
-from kube32_sim.apis.cel.types import BOOL, STRING, CelType, optional_of
+from kube32_sim.apis.cel.tree import SyntaxTree
+from kube32_sim.apis.cel.types import BOOL, STRING, CelType, build_optional_type
 
 _NO_TYPE = f"failed to retrieve type information for {RULES}"
 
@@ -43,7 +43,7 @@ class _CompilationResult(NamedTuple):
 
     cost: int
     error: str
-    uses_old: bool
+    uses_old_self: bool
 
 
 def check_schema_rules(schema: JsonObject, path: str, old_schema: JsonObject | None = None) -> list[FieldError]:
@@ -67,7 +67,7 @@ def _validate_default(node: _SchemaNode) -> list[FieldError]:
 def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
     """Yield the subschemas that have rules or defaults, children first to match upstream's error order."""
     schema, path = node.schema, node.path
-    cardinality = node.cardinality.child(schema)
+    cardinality = node.cardinality.compute_child_cardinality(schema)
     for name, inner in sorted((schema.get("properties") or {}).items()):
         yield from _walk_nodes(_build_child_node(node, inner, f"{path}.properties[{name}]", cardinality))
     values = schema.get("additionalProperties")
@@ -113,10 +113,10 @@ def _check_rule(
         errors.append(invalid_value(f"{path}.rule", format_rule(rule), detail))
     elif rule.get("messageExpression"):
         errors += _check_message_expression(compiler, rule, f"{path}.messageExpression", budget, optional=optional)
-    if compiled.uses_old and node.uncorrelated:
+    if compiled.uses_old_self and node.uncorrelated:
         reason = f"oldSelf cannot be used on the uncorrelatable portion of the schema within {node.uncorrelated}"
         errors.append(invalid_value(f"{path}.rule", rule["rule"], reason))
-    if not compiled.uses_old and rule.get("optionalOldSelf") is not None:
+    if not compiled.uses_old_self and rule.get("optionalOldSelf") is not None:
         reason = "may not be set if oldSelf is not used in rule"
         errors.append(invalid_value(f"{path}.optionalOldSelf", rule["optionalOldSelf"], reason))
     return errors
@@ -143,7 +143,7 @@ class _RuleCompiler:
         self.sized = sized
         kind = to_cel_type(sized)
         self._plain = Environment({"self": kind, "oldSelf": kind})
-        self._optional = Environment({"self": kind, "oldSelf": optional_of(kind)})
+        self._optional = Environment({"self": kind, "oldSelf": build_optional_type(kind)})
 
     def compile(self, source: str, returns: CelType, *, optional: bool) -> _CompilationResult:
         environment = self._optional if optional else self._plain
@@ -156,5 +156,5 @@ class _RuleCompiler:
         return _CompilationResult(estimate_cost(tree, self.sized).max, "", _uses_old_self(tree))
 
 
-def _uses_old_self(tree: Tree) -> bool:
+def _uses_old_self(tree: SyntaxTree) -> bool:
     return any(reference.name == "oldSelf" for reference in tree.references.values())

@@ -205,14 +205,14 @@ class ValidationOptions(NamedTuple):
     """Rules that an update skips if the old schema already violates them.
 
     Attributes:
-        types: Every `type` must be a known type.
-        atomic_sets: Set items must be atomic.
-        map_keys: Set and map items must not be nullable, and map keys must be required or have defaults.
+        require_known_types: Every `type` must be a known type.
+        require_atomic_sets: Set items must be atomic.
+        require_valid_map_keys: Set and map items must not be nullable, and map keys must be required or have defaults.
     """
 
-    types: bool = True
-    atomic_sets: bool = True
-    map_keys: bool = True
+    require_known_types: bool = True
+    require_atomic_sets: bool = True
+    require_valid_map_keys: bool = True
 
 
 class _SchemaPosition(NamedTuple):
@@ -253,7 +253,7 @@ class OpenApiValidator:
 
     def _check_forbidden_fields(self, schema: JsonObject, path: str, position: _SchemaPosition) -> None:
         kind, errors = schema.get("type", ""), self.errors
-        if kind and self._options.types and kind not in TYPES:
+        if kind and self._options.require_known_types and kind not in TYPES:
             errors.append(not_supported(f"{path}.type", kind, TYPES))
         if schema.get("default") is not None:
             self.has_defaults = True
@@ -326,7 +326,9 @@ class OpenApiValidator:
         if schema.get(PRESERVE_UNKNOWN_FIELDS) is False:
             errors.append(invalid_value(f"{path}.{PRESERVE_UNKNOWN_FIELDS}", False, "must be true or undefined"))
         errors += validate_map_type(schema, path)
-        errors += validate_list_type(schema, path, atomic_sets=options.atomic_sets, map_keys=options.map_keys)
+        errors += validate_list_type(
+            schema, path, atomic_sets=options.require_atomic_sets, map_keys=options.require_valid_map_keys
+        )
         if schema.get(RULES):
             self.has_rules = True
             errors += validate_rules(schema, path)

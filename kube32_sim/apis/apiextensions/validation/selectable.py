@@ -22,7 +22,7 @@ _WRONG_TYPE_MSG = (
 )
 
 
-class PathError(ValueError):
+class FieldPathError(ValueError):
     """An invalid field path. The message matches upstream."""
 
 
@@ -35,23 +35,23 @@ class FieldPath(NamedTuple):
 
 
 def resolve_field_path(text: str, schema: JsonObject, *, brackets: bool = True) -> FieldPath:
-    """Resolve a path against a schema, raising `PathError` if it is invalid. `brackets` allows `['name']`."""
+    """Resolve a path against a schema, raising `FieldPathError` if it is invalid. `brackets` allows `['name']`."""
     tokens = _tokenize(text)
     current: JsonObject | None = schema
     steps: list[tuple[str, bool]] = []
     for token in tokens:
         if token == "[":
             if not brackets:
-                raise PathError("array notation is not allowed")
+                raise FieldPathError("array notation is not allowed")
             name = _parse_subscript(tokens)
         elif token == ".":
             name = _read_next_token(tokens)
         else:
-            raise PathError(f"expected [ or . but got: {token}")
+            raise FieldPathError(f"expected [ or . but got: {token}")
         is_property, current = _resolve_step(current, name)
         steps.append((name, is_property))
         if token == "[" and (end := _read_next_token(tokens)) != "]":
-            raise PathError(f"expected ] but got {end}")
+            raise FieldPathError(f"expected ] but got {end}")
     formatted = "".join(f".{name}" if is_property else f"[{name}]" for name, is_property in steps).removeprefix(".")
     return FieldPath(formatted, steps[0][0] if steps else "", current)
 
@@ -59,7 +59,7 @@ def resolve_field_path(text: str, schema: JsonObject, *, brackets: bool = True) 
 def is_field_path(text: str, schema: JsonObject) -> bool:
     try:
         resolve_field_path(text, schema)
-    except PathError:
+    except FieldPathError:
         return False
     return True
 
@@ -77,14 +77,14 @@ def _tokenize(text: str) -> Iterator[str]:
 def _read_next_token(tokens: Iterator[str]) -> str:
     token = next(tokens, None)
     if token is None:
-        raise PathError(_UNEXPECTED_END_MSG)
+        raise FieldPathError(_UNEXPECTED_END_MSG)
     return token
 
 
 def _parse_subscript(tokens: Iterator[str]) -> str:
     token = _read_next_token(tokens)
     if len(token) < 2 or token[0] != "'" or token[-1] != "'":
-        raise PathError(f"expected single quoted string but got {token}")
+        raise FieldPathError(f"expected single quoted string but got {token}")
     return _escapes.sub(_unescape, token[1:-1])
 
 
@@ -92,22 +92,22 @@ def _unescape(match: re.Match[str]) -> str:
     try:
         return _ESCAPES[match[0][1]]
     except KeyError:
-        raise PathError(f"invalid string literal: invalid escape char {match[0]}") from None
+        raise FieldPathError(f"invalid string literal: invalid escape char {match[0]}") from None
 
 
 def _resolve_step(schema: JsonObject | None, name: str) -> tuple[bool, JsonObject | None]:
     """Look up `name` in a schema and return `(is a declared property, schema of the value)`.
 
-    The first element is false for a map key. Raise `PathError` if the schema does not allow the name.
+    The first element is false for a map key. Raise `FieldPathError` if the schema does not allow the name.
     """
     properties = (schema or {}).get("properties")
     if properties:
         if name not in properties:
-            raise PathError(_NO_FIELD_MSG)
+            raise FieldPathError(_NO_FIELD_MSG)
         return True, properties[name]
     values = (schema or {}).get("additionalProperties")
     if values is None:
-        raise PathError(_NO_FIELD_MSG)
+        raise FieldPathError(_NO_FIELD_MSG)
     return False, values if isinstance(values, dict) else None
 
 
@@ -122,7 +122,7 @@ def validate_selectable_fields(fields: list[JsonObject], schema: JsonObject, pat
             continue
         try:
             target = resolve_field_path(text, schema, brackets=False)
-        except PathError as error:
+        except FieldPathError as error:
             errors.append(invalid_value(field_path, text, f"is an invalid path: {error}"))
             continue
         if target.root == "metadata":

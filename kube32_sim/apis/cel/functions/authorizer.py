@@ -11,10 +11,10 @@ from itertools import count
 from typing import Any
 from weakref import WeakValueDictionary
 
-from kube32_sim.apimachinery.authorization import Attributes, Authorizer
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
 from kube32_sim.apimachinery.users import User, build_service_account_user
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.cel.functions.declarations import Overload, method
+from kube32_sim.apis.cel.functions.declarations import Overload, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 
 _PACKAGE = "kubernetes.authorization."
@@ -41,7 +41,7 @@ class AuthorizerValue:
         """Return the value of the `authorizer` variable."""
         return _new_value(AUTHORIZER, {"authorizer": self._id})
 
-    def request_resource(self, attributes: Attributes) -> OpaqueValue:
+    def build_request_resource_check(self, attributes: AuthorizationAttributes) -> OpaqueValue:
         """Return the value of `authorizer.requestResource`, a check for the resource of the current request."""
         fields = {name: getattr(attributes, name) for name in ("group", "resource", "subresource", "namespace", "name")}
         return _new_value(RESOURCE_CHECK, {"authorizer": self._id, **fields})
@@ -83,7 +83,7 @@ def _check_authorization(value: OpaqueValue, verb: str) -> OpaqueValue:
     attributes = {name: text for name, text in fields.items() if name not in ("field_selector", "label_selector")}
     if "path" not in attributes:
         attributes["version"] = "*"
-    decision = source.authorizer.decide(user, Attributes(verb, **attributes))
+    decision = source.authorizer.decide(user, AuthorizationAttributes(verb, **attributes))
     return _new_value(DECISION, {"allowed": decision.allowed, "reason": decision.reason})
 
 
@@ -100,21 +100,21 @@ def _build_setter_overload(name: str, id: str, field: str) -> Overload:
     def set_field(value: OpaqueValue, text: str) -> OpaqueValue:
         return _with_fields(RESOURCE_CHECK, value, **{field: text})
 
-    return method(name, id, (RESOURCE_CHECK, "string"), RESOURCE_CHECK, set_field)
+    return declare_method(name, id, (RESOURCE_CHECK, "string"), RESOURCE_CHECK, set_field)
 
 
 OVERLOADS: list[Overload] = [
-    method("path", "authorizer_path", (AUTHORIZER, "string"), PATH_CHECK, _build_path_check),
-    method("group", "authorizer_group", (AUTHORIZER, "string"), GROUP_CHECK,
+    declare_method("path", "authorizer_path", (AUTHORIZER, "string"), PATH_CHECK, _build_path_check),
+    declare_method("group", "authorizer_group", (AUTHORIZER, "string"), GROUP_CHECK,
            lambda value, group: _with_fields(GROUP_CHECK, value, group=group)),
-    method("serviceAccount", "authorizer_serviceaccount", (AUTHORIZER, "string", "string"), AUTHORIZER,
+    declare_method("serviceAccount", "authorizer_serviceaccount", (AUTHORIZER, "string", "string"), AUTHORIZER,
            _bind_service_account),
-    method("resource", "groupcheck_resource", (GROUP_CHECK, "string"), RESOURCE_CHECK, _build_resource_check),
+    declare_method("resource", "groupcheck_resource", (GROUP_CHECK, "string"), RESOURCE_CHECK, _build_resource_check),
     *(_build_setter_overload(name, id, field) for name, (id, field) in _CHECK_SETTERS.items()),
-    method("check", "pathcheck_check", (PATH_CHECK, "string"), DECISION, _check_authorization),
-    method("check", "resourcecheck_check", (RESOURCE_CHECK, "string"), DECISION, _check_authorization),
-    method("errored", "decision_errored", (DECISION,), "bool", lambda value: False),
-    method("error", "decision_error", (DECISION,), "string", lambda value: ""),
-    method("allowed", "decision_allowed", (DECISION,), "bool", lambda value: json.loads(value.text)["allowed"]),
-    method("reason", "decision_reason", (DECISION,), "string", lambda value: json.loads(value.text)["reason"]),
+    declare_method("check", "pathcheck_check", (PATH_CHECK, "string"), DECISION, _check_authorization),
+    declare_method("check", "resourcecheck_check", (RESOURCE_CHECK, "string"), DECISION, _check_authorization),
+    declare_method("errored", "decision_errored", (DECISION,), "bool", lambda value: False),
+    declare_method("error", "decision_error", (DECISION,), "string", lambda value: ""),
+    declare_method("allowed", "decision_allowed", (DECISION,), "bool", lambda value: json.loads(value.text)["allowed"]),
+    declare_method("reason", "decision_reason", (DECISION,), "string", lambda value: json.loads(value.text)["reason"]),
 ]  # fmt: skip

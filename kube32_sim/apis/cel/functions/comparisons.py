@@ -11,7 +11,7 @@ from itertools import permutations
 from math import isnan
 from operator import ge, gt, le, lt
 
-from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, Overload, function
+from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, Overload, declare_function
 from kube32_sim.apis.cel.functions.standard import to_string
 
 _NUMBERS = (("int64", "int"), ("uint64", "uint"), ("double", "double"))
@@ -42,12 +42,12 @@ def _build_comparison_overloads(operator: str, id_prefix: str) -> list[Overload]
     exact = _COMPARATORS[operator]
     rounded = partial(_compare_as_doubles, exact)
     return [
-        function(operator, f"{id_prefix}_{name}", kinds, "bool", rounded if "double" in kinds else exact)
+        declare_function(operator, f"{id_prefix}_{name}", kinds, "bool", rounded if "double" in kinds else exact)
         for name, kinds in signatures.items()
     ]
 
 
 OVERLOADS = [
     *(overload for operator, word in _OPERATORS.items() for overload in _build_comparison_overloads(operator, word)),
-    *(function("string", f"{name}_to_string", (kind,), "string", to_string) for name, kind in _TO_STRING),
+    *(declare_function("string", f"{name}_to_string", (kind,), "string", to_string) for name, kind in _TO_STRING),
 ]

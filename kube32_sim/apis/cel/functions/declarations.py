@@ -34,20 +34,20 @@ class Overload(NamedTuple):
     method: bool = False
 
 
-def function(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any]) -> Overload:
+def declare_function(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any]) -> Overload:
     return Overload(name, id, args, returns, impl)
 
 
-def method(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any]) -> Overload:
+def declare_method(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any]) -> Overload:
     return Overload(name, id, args, returns, impl, method=True)
 
 
-def builtin(name: str, args: tuple[str, ...], impl: Callable[..., Any]) -> Overload:
+def declare_builtin(name: str, args: tuple[str, ...], impl: Callable[..., Any]) -> Overload:
     """Create an `Overload` that is used only at run time, for a function that needs no type checker declaration."""
     return Overload(name, "", args, "dyn", impl)
 
 
-def conversion_error(target: str) -> ValueError:
+def build_conversion_error(target: str) -> ValueError:
     return ValueError(f"type conversion error from 'string' to '{target}'")
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from datetime import date, datetime
 
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.cel.functions.declarations import FORMAT, Overload, function, method
+from kube32_sim.apis.cel.functions.declarations import FORMAT, Overload, declare_function, declare_method
 from kube32_sim.apis.cel.functions.urls import parse_request_uri
 from kube32_sim.apis.cel.values import (
     NONE,
@@ -97,7 +97,10 @@ def _build_format_getter(name: str) -> Callable[[], OpaqueValue]:
 
 
 OVERLOADS: list[Overload] = [
-    *(function(f"format.{name}", f"format.{name}", (), FORMAT, _build_format_getter(name)) for name in VALIDATORS),
-    method("validate", "format-validate", (FORMAT, "string"), "optional_type<list<string>>", _validate),
-    function("format.named", "format-named", ("string",), f"optional_type<{FORMAT}>", _find_format),
+    *(
+        declare_function(f"format.{name}", f"format.{name}", (), FORMAT, _build_format_getter(name))
+        for name in VALIDATORS
+    ),
+    declare_method("validate", "format-validate", (FORMAT, "string"), "optional_type<list<string>>", _validate),
+    declare_function("format.named", "format-named", ("string",), f"optional_type<{FORMAT}>", _find_format),
 ]

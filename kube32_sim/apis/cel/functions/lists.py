@@ -7,18 +7,25 @@ from itertools import pairwise
 from typing import Any
 
 from kube32_sim.apis.cel.budget import charge_work
-from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, Overload, builtin, function, method
+from kube32_sim.apis.cel.functions.declarations import (
+    DURATION,
+    TIMESTAMP,
+    Overload,
+    declare_builtin,
+    declare_function,
+    declare_method,
+)
 from kube32_sim.apis.cel.values import (
-    NO_OVERLOAD,
+    NO_OVERLOAD_MSG,
     NUMBERS,
     Duration,
     OptionalValue,
     Timestamp,
     UInt,
+    are_equal,
     check_int,
     check_uint,
     contains,
-    equal,
 )
 
 _SUMMABLE = (("int", "int"), ("uint", "uint"), ("double", "double"), ("duration", DURATION))
@@ -28,7 +35,7 @@ _COMPARABLE = (*_SUMMABLE, ("bool", "bool"), ("timestamp", TIMESTAMP), ("string"
 def _check_comparable(values: Sequence[Any]) -> None:
     kinds = {float if kind in NUMBERS else kind for kind in set(map(type, values))}
     if len(kinds) > 1 or not kinds <= {float, bool, str, bytes, Timestamp, Duration}:
-        raise ValueError(NO_OVERLOAD)
+        raise ValueError(NO_OVERLOAD_MSG)
 
 
 def _is_sorted(values: list[Any]) -> bool:
@@ -43,7 +50,7 @@ def _sum(values: list[Any], zero: Any = 0) -> Any:
     """
     kind = type(values[0] if values else zero)
     if kind not in (*NUMBERS, Duration) or any(type(value) is not kind for value in values):
-        raise ValueError(NO_OVERLOAD)
+        raise ValueError(NO_OVERLOAD_MSG)
     check: Callable[[Any], Any] = float if kind is float else check_uint if kind is UInt else check_int
     total = 0
     for value in values:
@@ -51,32 +58,32 @@ def _sum(values: list[Any], zero: Any = 0) -> Any:
     return kind(total)
 
 
-def _min(values: list[Any]) -> Any:
+def _find_min(values: list[Any]) -> Any:
     _check_comparable(values)
     if not values:
         raise ValueError("min called on empty list")
     return min(values)
 
 
-def _max(values: list[Any]) -> Any:
+def _find_max(values: list[Any]) -> Any:
     _check_comparable(values)
     if not values:
         raise ValueError("max called on empty list")
     return max(values)
 
 
-def _index_of(values: list[Any], target: Any) -> int:
-    return next((index for index, value in enumerate(values) if equal(value, target)), -1)
+def _find_index(values: list[Any], target: Any) -> int:
+    return next((index for index, value in enumerate(values) if are_equal(value, target)), -1)
 
 
-def _last_index_of(values: list[Any], target: Any) -> int:
-    return next((index for index in range(len(values) - 1, -1, -1) if equal(values[index], target)), -1)
+def _find_last_index(values: list[Any], target: Any) -> int:
+    return next((index for index in range(len(values) - 1, -1, -1) if are_equal(values[index], target)), -1)
 
 
 def _unwrap_all(optionals: list[Any]) -> list[Any]:
     charge_work(len(optionals))
     if not all(isinstance(optional, OptionalValue) for optional in optionals):
-        raise ValueError(NO_OVERLOAD)
+        raise ValueError(NO_OVERLOAD_MSG)
     return [optional.value for optional in optionals if optional.present]
 
 
@@ -106,7 +113,7 @@ def _flatten(values: list[Any], depth: int = 1) -> list[Any]:
     return flat
 
 
-def _distinct(values: list[Any]) -> list[Any]:
+def _remove_duplicates(values: list[Any]) -> list[Any]:
     unique: list[Any] = []
     for value in values:
         if not contains(unique, value):
@@ -131,34 +138,41 @@ def _insert_entries(accumulator: dict[Any, Any], entries: dict[Any, Any]) -> dic
 
 
 OVERLOADS: list[Overload] = [
-    *(method("isSorted", f"list_{name}_is_sorted_bool", (f"list<{kind}>",), "bool", _is_sorted)
+    *(declare_method("isSorted", f"list_{name}_is_sorted_bool", (f"list<{kind}>",), "bool", _is_sorted)
       for name, kind in _COMPARABLE),
-    *(method("sum", f"list_{name}_sum_{name}", (f"list<{kind}>",), kind, _sum) for name, kind in _SUMMABLE),
-    *(method("min", f"list_{name}_min_{name}", (f"list<{kind}>",), kind, _min) for name, kind in _COMPARABLE),
-    *(method("max", f"list_{name}_max_{name}", (f"list<{kind}>",), kind, _max) for name, kind in _COMPARABLE),
-    method("indexOf", "list_a_index_of_int", ("list<~A>", "~A"), "int", _index_of),
-    method("lastIndexOf", "list_a_last_index_of_int", ("list<~A>", "~A"), "int", _last_index_of),
-    function("optional.unwrap", "optional_unwrap", ("list<optional_type<~A>>",), "list<~A>", _unwrap_all),
-    method("unwrapOpt", "optional_unwrapOpt", ("list<optional_type<~A>>",), "list<~A>", _unwrap_all),
+    *(declare_method("sum", f"list_{name}_sum_{name}", (f"list<{kind}>",), kind, _sum) for name, kind in _SUMMABLE),
+    *(
+        declare_method(function, f"list_{name}_{function}_{name}", (f"list<{kind}>",), kind, implementation)
+        for function, implementation in (("min", _find_min), ("max", _find_max))
+        for name, kind in _COMPARABLE
+    ),
+    declare_method("indexOf", "list_a_index_of_int", ("list<~A>", "~A"), "int", _find_index),
+    declare_method("lastIndexOf", "list_a_last_index_of_int", ("list<~A>", "~A"), "int", _find_last_index),
+    declare_function("optional.unwrap", "optional_unwrap", ("list<optional_type<~A>>",), "list<~A>", _unwrap_all),
+    declare_method("unwrapOpt", "optional_unwrapOpt", ("list<optional_type<~A>>",), "list<~A>", _unwrap_all),
 ]  # fmt: skip
 
 BUILTINS = [
-    builtin("sets.contains", ("list", "list"), _contains_all),
-    builtin("sets.equivalent", ("list", "list"), lambda a, b: _contains_all(a, b) and _contains_all(b, a)),
-    builtin("sets.intersects", ("list", "list"), lambda a, b: bool(b) and any(contains(b, value) for value in a)),
-    builtin("@sum", ("list", "~A"), _sum),
-    builtin("first", ("list",), lambda values: OptionalValue(bool(values), *values[:1])),
-    builtin("last", ("list",), lambda values: OptionalValue(bool(values), *values[-1:])),
-    builtin("lists.range", ("int",), lambda count: list(range(count))),
-    builtin("reverse", ("list",), lambda values: values[::-1]),
-    builtin("slice", ("list", "int", "int"), _slice),
-    builtin("flatten", ("list",), _flatten),
-    builtin("flatten", ("list", "int"), _flatten),
-    builtin("distinct", ("list",), _distinct),
-    builtin("sort", ("list",), lambda values: _sort_by_keys(values, values)),
-    builtin("@sortByAssociatedKeys", ("list", "list"), _sort_by_keys),
+    declare_builtin("sets.contains", ("list", "list"), _contains_all),
+    declare_builtin("sets.equivalent", ("list", "list"), lambda a, b: _contains_all(a, b) and _contains_all(b, a)),
+    declare_builtin(
+        "sets.intersects", ("list", "list"), lambda a, b: bool(b) and any(contains(b, value) for value in a)
+    ),
+    declare_builtin("@sum", ("list", "~A"), _sum),
+    declare_builtin("first", ("list",), lambda values: OptionalValue(bool(values), *values[:1])),
+    declare_builtin("last", ("list",), lambda values: OptionalValue(bool(values), *values[-1:])),
+    declare_builtin("lists.range", ("int",), lambda count: list(range(count))),
+    declare_builtin("reverse", ("list",), lambda values: values[::-1]),
+    declare_builtin("slice", ("list", "int", "int"), _slice),
+    declare_builtin("flatten", ("list",), _flatten),
+    declare_builtin("flatten", ("list", "int"), _flatten),
+    declare_builtin("distinct", ("list",), _remove_duplicates),
+    declare_builtin("sort", ("list",), lambda values: _sort_by_keys(values, values)),
+    declare_builtin("@sortByAssociatedKeys", ("list", "list"), _sort_by_keys),
     # These modify a macro's accumulator in place, which keeps the macro linear.
-    builtin("@extend", ("list", "list"), list.__iadd__),
-    builtin("cel.@mapInsert", ("map", "map"), _insert_entries),
-    builtin("cel.@mapInsert", ("map", "~K", "~V"), lambda entries, key, value: _insert_entries(entries, {key: value})),
+    declare_builtin("@extend", ("list", "list"), list.__iadd__),
+    declare_builtin("cel.@mapInsert", ("map", "map"), _insert_entries),
+    declare_builtin(
+        "cel.@mapInsert", ("map", "~K", "~V"), lambda entries, key, value: _insert_entries(entries, {key: value})
+    ),
 ]

@@ -6,7 +6,7 @@ from math import inf
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apis.cel.functions.declarations import QUANTITY, Overload, function, method
+from kube32_sim.apis.cel.functions.declarations import QUANTITY, Overload, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 
 _MIN_INT, _MAX_INT = -(2**63), 2**63 - 1
@@ -48,28 +48,28 @@ def _compare(left: OpaqueValue, right: OpaqueValue) -> int:
     return (_to_nanos(left) > _to_nanos(right)) - (_to_nanos(left) < _to_nanos(right))
 
 
-def _sign(value: OpaqueValue) -> int:
+def _get_sign(value: OpaqueValue) -> int:
     return (_to_nanos(value) > 0) - (_to_nanos(value) < 0)
 
 
 _PAIR = (QUANTITY, QUANTITY)
 
 OVERLOADS: list[Overload] = [
-    function("quantity", "string_to_quantity", ("string",), QUANTITY, _parse_quantity),
-    function("isQuantity", "is_quantity_string", ("string",), "bool", quantity.is_quantity),
-    function("sign", "quantity_sign", (QUANTITY,), "int", _sign),
-    method("isGreaterThan", "quantity_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),
-    method("isLessThan", "quantity_is_less_than", _PAIR, "bool", lambda a, b: _compare(a, b) < 0),
-    method("compareTo", "quantity_compare_to", _PAIR, "int", _compare),
-    method("asApproximateFloat", "quantity_get_float", (QUANTITY,), "double", _as_float),
-    method("asInteger", "quantity_get_int", (QUANTITY,), "int", _as_integer),
-    method("isInteger", "quantity_is_integer", (QUANTITY,), "bool", _is_integer),
-    method("add", "quantity_add", _PAIR, QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) + _to_nanos(b))),
-    method(
+    declare_function("quantity", "string_to_quantity", ("string",), QUANTITY, _parse_quantity),
+    declare_function("isQuantity", "is_quantity_string", ("string",), "bool", quantity.is_quantity),
+    declare_function("sign", "quantity_sign", (QUANTITY,), "int", _get_sign),
+    declare_method("isGreaterThan", "quantity_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),
+    declare_method("isLessThan", "quantity_is_less_than", _PAIR, "bool", lambda a, b: _compare(a, b) < 0),
+    declare_method("compareTo", "quantity_compare_to", _PAIR, "int", _compare),
+    declare_method("asApproximateFloat", "quantity_get_float", (QUANTITY,), "double", _as_float),
+    declare_method("asInteger", "quantity_get_int", (QUANTITY,), "int", _as_integer),
+    declare_method("isInteger", "quantity_is_integer", (QUANTITY,), "bool", _is_integer),
+    declare_method("add", "quantity_add", _PAIR, QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) + _to_nanos(b))),
+    declare_method(
         "add", "quantity_add_int", (QUANTITY, "int"), QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) + _to_nanos(b))
     ),
-    method("sub", "quantity_sub", _PAIR, QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) - _to_nanos(b))),
-    method(
+    declare_method("sub", "quantity_sub", _PAIR, QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) - _to_nanos(b))),
+    declare_method(
         "sub", "quantity_sub_int", (QUANTITY, "int"), QUANTITY, lambda a, b: _from_nanos(_to_nanos(a) - _to_nanos(b))
     ),
 ]

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from functools import partial
 
-from kube32_sim.apimachinery.errors import go_value
+from kube32_sim.apimachinery.errors import format_go_value
 from kube32_sim.apimachinery.util.integers import parse_clamped
-from kube32_sim.apis.cel.functions.declarations import SEMVER, Overload, can_parse, function, method
+from kube32_sim.apis.cel.functions.declarations import SEMVER, Overload, can_parse, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 
 _DIGITS, _WORD = re.compile(r"[0-9]+"), re.compile(r"[0-9A-Za-z-]+")
@@ -16,11 +16,11 @@ _MAX_UINT64 = 2**64 - 1
 
 def _parse_number(text: str, part: str) -> int:
     if not _DIGITS.fullmatch(text):
-        raise ValueError(f"Invalid character(s) found in {part} number {go_value(text)}")
+        raise ValueError(f"Invalid character(s) found in {part} number {format_go_value(text)}")
     if len(text) > 1 and text[0] == "0":
-        raise ValueError(f"{part.capitalize()} number must not contain leading zeroes {go_value(text)}")
+        raise ValueError(f"{part.capitalize()} number must not contain leading zeroes {format_go_value(text)}")
     if parse_clamped(text) > _MAX_UINT64:
-        raise ValueError(f"strconv.ParseUint: parsing {go_value(text)}: value out of range")
+        raise ValueError(f"strconv.ParseUint: parsing {format_go_value(text)}: value out of range")
     return parse_clamped(text)
 
 
@@ -29,9 +29,9 @@ def _parse_prerelease(text: str) -> str:
         raise ValueError("Prerelease is empty")
     if _DIGITS.fullmatch(text):
         if len(text) > 1 and text[0] == "0":
-            raise ValueError(f"Numeric PreRelease version must not contain leading zeroes {go_value(text)}")
+            raise ValueError(f"Numeric PreRelease version must not contain leading zeroes {format_go_value(text)}")
     elif not _WORD.fullmatch(text):
-        raise ValueError(f"Invalid character(s) found in prerelease {go_value(text)}")
+        raise ValueError(f"Invalid character(s) found in prerelease {format_go_value(text)}")
     return text
 
 
@@ -39,7 +39,7 @@ def _check_build_metadata(text: str) -> None:
     if not text:
         raise ValueError("Build meta data is empty")
     if not _WORD.fullmatch(text):
-        raise ValueError(f"Invalid character(s) found in build meta data {go_value(text)}")
+        raise ValueError(f"Invalid character(s) found in build meta data {format_go_value(text)}")
 
 
 def _parse(text: str) -> OpaqueValue:
@@ -96,14 +96,14 @@ def _compare(left: OpaqueValue, right: OpaqueValue) -> int:
 _PAIR = (SEMVER, SEMVER)
 
 OVERLOADS: list[Overload] = [
-    function("semver", "string_to_semver", ("string",), SEMVER, _to_semver),
-    function("semver", "string_bool_to_semver", ("string", "bool"), SEMVER, _to_semver),
-    function("isSemver", "is_semver_string", ("string",), "bool", partial(can_parse, _to_semver)),
-    function("isSemver", "is_semver_string_bool", ("string", "bool"), "bool", partial(can_parse, _to_semver)),
-    method("isGreaterThan", "semver_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),
-    method("isLessThan", "semver_is_less_than", _PAIR, "bool", lambda a, b: _compare(a, b) < 0),
-    method("compareTo", "semver_compare_to", _PAIR, "int", _compare),
-    method("major", "semver_major", (SEMVER,), "int", lambda a: _get_component(a, 0)),
-    method("minor", "semver_minor", (SEMVER,), "int", lambda a: _get_component(a, 1)),
-    method("patch", "semver_patch", (SEMVER,), "int", lambda a: _get_component(a, 2)),
+    declare_function("semver", "string_to_semver", ("string",), SEMVER, _to_semver),
+    declare_function("semver", "string_bool_to_semver", ("string", "bool"), SEMVER, _to_semver),
+    declare_function("isSemver", "is_semver_string", ("string",), "bool", partial(can_parse, _to_semver)),
+    declare_function("isSemver", "is_semver_string_bool", ("string", "bool"), "bool", partial(can_parse, _to_semver)),
+    declare_method("isGreaterThan", "semver_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),
+    declare_method("isLessThan", "semver_is_less_than", _PAIR, "bool", lambda a, b: _compare(a, b) < 0),
+    declare_method("compareTo", "semver_compare_to", _PAIR, "int", _compare),
+    declare_method("major", "semver_major", (SEMVER,), "int", lambda a: _get_component(a, 0)),
+    declare_method("minor", "semver_minor", (SEMVER,), "int", lambda a: _get_component(a, 1)),
+    declare_method("patch", "semver_patch", (SEMVER,), "int", lambda a: _get_component(a, 2)),
 ]

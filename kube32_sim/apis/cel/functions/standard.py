@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any
 
 from kube32_sim.apis.cel.budget import charge_work
-from kube32_sim.apis.cel.functions.declarations import builtin, conversion_error
+from kube32_sim.apis.cel.functions.declarations import build_conversion_error, declare_builtin
 from kube32_sim.apis.cel.functions.times import ZERO_TIMESTAMP, format_time
 from kube32_sim.apis.cel.values import (
     MAX_INT,
@@ -23,11 +23,11 @@ from kube32_sim.apis.cel.values import (
     Timestamp,
     TypeValue,
     UInt,
+    are_equal,
     check_int,
     check_uint,
     contains,
-    equal,
-    type_name,
+    get_type_name,
 )
 
 _INTEGER = re.compile(r"([+-]?)(?=[0-9])0*+([0-9]{0,20})")
@@ -77,19 +77,19 @@ def _parse_integer(text: str, *, signed: bool) -> int:
         value = int(f"{match[1]}0{match[2]}")
         if MIN_INT <= value <= (MAX_INT if signed else MAX_UINT):
             return value if signed else UInt(value)
-    raise conversion_error("int" if signed else "uint")
+    raise build_conversion_error("int" if signed else "uint")
 
 
 def _parse_double(text: str) -> float:
     match = _DOUBLE.fullmatch(text)
     if match is None or (match[1] and math.isinf(float(text))):
-        raise conversion_error("double")
+        raise build_conversion_error("double")
     return float(text)
 
 
 def _parse_bool(text: str) -> bool:
     if text not in _BOOLEANS:
-        raise conversion_error("bool")
+        raise build_conversion_error("bool")
     return _BOOLEANS[text]
 
 
@@ -131,47 +131,47 @@ def _unwrap_optional(optional: OptionalValue) -> Any:
     return optional.value
 
 
-def _optional_of_non_zero(value: Any) -> OptionalValue:
-    is_zero = not value or equal(value, Duration(0)) or equal(value, ZERO_TIMESTAMP)
+def _wrap_if_non_zero(value: Any) -> OptionalValue:
+    is_zero = not value or are_equal(value, Duration(0)) or are_equal(value, ZERO_TIMESTAMP)
     return NONE if is_zero else OptionalValue(True, value)
 
 
 _ARITHMETIC = {"_+_": operator.add, "_-_": operator.sub, "_*_": operator.mul}
 
 BUILTINS = [
-    builtin("_==_", ("~A", "~B"), equal),
-    builtin("_!=_", ("~A", "~B"), lambda left, right: not equal(left, right)),
-    builtin("!_", ("bool",), operator.not_),
-    builtin("-_", ("int",), lambda value: check_int(-value)),
-    builtin("-_", ("double",), operator.neg),
+    declare_builtin("_==_", ("~A", "~B"), are_equal),
+    declare_builtin("_!=_", ("~A", "~B"), lambda left, right: not are_equal(left, right)),
+    declare_builtin("!_", ("bool",), operator.not_),
+    declare_builtin("-_", ("int",), lambda value: check_int(-value)),
+    declare_builtin("-_", ("double",), operator.neg),
     *(
-        builtin(name, (kind, kind), partial(_apply_checked, check, operation))
+        declare_builtin(name, (kind, kind), partial(_apply_checked, check, operation))
         for name, operation in {**_ARITHMETIC, "_/_": _divide, "_%_": _compute_remainder}.items()
         for kind, check in (("int", check_int), ("uint", check_uint))
     ),
-    *(builtin(name, ("double", "double"), operation) for name, operation in _ARITHMETIC.items()),
-    builtin("_/_", ("double", "double"), lambda a, b: a / b if b else a * math.copysign(math.inf, b)),
-    *(builtin("_+_", (kind, kind), _concatenate) for kind in ("string", "bytes", "list")),
-    builtin("@in", ("~A", "list"), lambda value, values: contains(values, value)),
-    builtin("@in", ("~A", "map"), lambda key, values: isinstance(key, str | int | float) and key in values),
-    *(builtin("size", (kind,), len) for kind in ("string", "bytes", "list", "map")),
-    builtin("type", ("~A",), lambda value: TypeValue(type_name(value))),
-    builtin("dyn", ("~A",), lambda value: value),
+    *(declare_builtin(name, ("double", "double"), operation) for name, operation in _ARITHMETIC.items()),
+    declare_builtin("_/_", ("double", "double"), lambda a, b: a / b if b else a * math.copysign(math.inf, b)),
+    *(declare_builtin("_+_", (kind, kind), _concatenate) for kind in ("string", "bytes", "list")),
+    declare_builtin("@in", ("~A", "list"), lambda value, values: contains(values, value)),
+    declare_builtin("@in", ("~A", "map"), lambda key, values: isinstance(key, str | int | float) and key in values),
+    *(declare_builtin("size", (kind,), len) for kind in ("string", "bytes", "list", "map")),
+    declare_builtin("type", ("~A",), lambda value: TypeValue(get_type_name(value))),
+    declare_builtin("dyn", ("~A",), lambda value: value),
     *(
-        builtin(name, (kind,), convert)
+        declare_builtin(name, (kind,), convert)
         for name, convert in (("int", _to_int), ("uint", check_uint), ("double", float))
         for kind in ("int", "uint", "double")
     ),
-    builtin("int", ("string",), partial(_parse_integer, signed=True)),
-    builtin("uint", ("string",), partial(_parse_integer, signed=False)),
-    builtin("double", ("string",), _parse_double),
-    builtin("bool", ("string",), _parse_bool),
-    builtin("bool", ("bool",), bool),
-    builtin("bytes", ("string",), _to_bytes),
-    builtin("bytes", ("bytes",), bytes),
-    builtin("optional.of", ("~A",), lambda value: OptionalValue(True, value)),
-    builtin("optional.ofNonZeroValue", ("~A",), _optional_of_non_zero),
-    builtin("optional.none", (), lambda: NONE),
-    builtin("hasValue", ("optional_type",), lambda optional: optional.present),
-    builtin("value", ("optional_type",), _unwrap_optional),
+    declare_builtin("int", ("string",), partial(_parse_integer, signed=True)),
+    declare_builtin("uint", ("string",), partial(_parse_integer, signed=False)),
+    declare_builtin("double", ("string",), _parse_double),
+    declare_builtin("bool", ("string",), _parse_bool),
+    declare_builtin("bool", ("bool",), bool),
+    declare_builtin("bytes", ("string",), _to_bytes),
+    declare_builtin("bytes", ("bytes",), bytes),
+    declare_builtin("optional.of", ("~A",), lambda value: OptionalValue(True, value)),
+    declare_builtin("optional.ofNonZeroValue", ("~A",), _wrap_if_non_zero),
+    declare_builtin("optional.none", (), lambda: NONE),
+    declare_builtin("hasValue", ("optional_type",), lambda optional: optional.present),
+    declare_builtin("value", ("optional_type",), _unwrap_optional),
 ]

@@ -9,7 +9,7 @@ from typing import Any
 from kube32_sim.apimachinery.managedfields.gotext import quote
 from kube32_sim.apis.cel.budget import charge_work
 from kube32_sim.apis.cel.functions.standard import to_string
-from kube32_sim.apis.cel.values import Duration, OpaqueValue, OptionalValue, Timestamp, TypeValue, type_name
+from kube32_sim.apis.cel.values import Duration, OpaqueValue, OptionalValue, Timestamp, TypeValue, get_type_name
 
 _CLAUSE = re.compile(r"%(?:\.([0-9]{1,9}))?(.?)", re.DOTALL)
 _SUPERSCRIPTS = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹", "+")
@@ -48,7 +48,7 @@ def format_string(template: str, values: list[Any]) -> str:
 
 
 def _format_clause(verb: str, precision: int, value: Any) -> str:
-    match verb, type_name(value):
+    match verb, get_type_name(value):
         case "s", "list" | "map" | "null_type" | "type":
             return _format_literal(value)
         case "s", _ if not isinstance(value, OpaqueValue | OptionalValue):
@@ -65,7 +65,7 @@ def _format_clause(verb: str, precision: int, value: Any) -> str:
         case "e", "double":
             mantissa, _, exponent = f"{value:e}".partition("e")
             return f"{mantissa}×10{exponent.translate(_SUPERSCRIPTS)}"
-    raise ValueError(f"error during formatting: {_TYPE_ERRORS[verb]}, was given {type_name(value)}")
+    raise ValueError(f"error during formatting: {_TYPE_ERRORS[verb]}, was given {get_type_name(value)}")
 
 
 def _format_literal(value: Any) -> str:

@@ -17,10 +17,10 @@ from kube32_sim.apis.apiextensions.structural.patterns import (
     find_all,
 )
 from kube32_sim.apis.cel.budget import charge_work
-from kube32_sim.apis.cel.functions.declarations import Overload, builtin, function, method
+from kube32_sim.apis.cel.functions.declarations import Overload, declare_builtin, declare_function, declare_method
 from kube32_sim.apis.cel.functions.string_format import format_string
 from kube32_sim.apis.cel.values import (
-    NO_OVERLOAD,
+    NO_OVERLOAD_MSG,
 )
 
 _STR, _INT, _STRINGS = "string", "int", "list<string>"
@@ -34,15 +34,15 @@ def _check_index(text: str, index: int) -> int:
     return index
 
 
-def _char_at(text: str, index: int) -> str:
+def _get_char_at(text: str, index: int) -> str:
     return text[_check_index(text, index) : index + 1]
 
 
-def _index_of(text: str, part: str, start: int = 0) -> int:
+def _find_index(text: str, part: str, start: int = 0) -> int:
     return text.find(part, _check_index(text, min(start, len(text))))
 
 
-def _last_index_of(text: str, part: str, start: int | None = None) -> int:
+def _find_last_index(text: str, part: str, start: int | None = None) -> int:
     if start is not None:
         if part and start >= len(text):
             return -1
@@ -51,7 +51,7 @@ def _last_index_of(text: str, part: str, start: int | None = None) -> int:
     return index if index < 0 else len(text) - len(part) - index
 
 
-def _substring(text: str, start: int, end: int | None = None) -> str:
+def _get_substring(text: str, start: int, end: int | None = None) -> str:
     if end is not None and start > end:
         raise ValueError(f"invalid substring range. start: {start}, end: {end}")
     return text[_check_index(text, start) : None if end is None else _check_index(text, end)]
@@ -60,7 +60,7 @@ def _substring(text: str, start: int, end: int | None = None) -> str:
 def _join(values: list[Any], separator: str = "") -> str:
     for value in values:
         if not isinstance(value, str):
-            raise ValueError(f"{NO_OVERLOAD}: join")
+            raise ValueError(f"{NO_OVERLOAD_MSG}: join")
     return separator.join(values)
 
 
@@ -112,33 +112,33 @@ def _escape_key(key: str) -> str:
 
 
 OVERLOADS: list[Overload] = [
-    method("charAt", "string_char_at_int", (_STR, _INT), _STR, _char_at),
-    method("format", "string_format", (_STR, "list<dyn>"), _STR, format_string),
-    method("indexOf", "string_index_of_string", (_STR, _STR), _INT, _index_of),
-    method("indexOf", "string_index_of_string_int", (_STR, _STR, _INT), _INT, _index_of),
-    method("join", "list_join", (_STRINGS,), _STR, _join),
-    method("join", "list_join_string", (_STRINGS, _STR), _STR, _join),
-    method("lastIndexOf", "string_last_index_of_string", (_STR, _STR), _INT, _last_index_of),
-    method("lastIndexOf", "string_last_index_of_string_int", (_STR, _STR, _INT), _INT, _last_index_of),
-    method("lowerAscii", "string_lower_ascii", (_STR,), _STR, lambda text: text.encode().lower().decode()),
-    method("replace", "string_replace_string_string", (_STR, _STR, _STR), _STR, _replace),
-    method("replace", "string_replace_string_string_int", (_STR, _STR, _STR, _INT), _STR, _replace),
-    method("split", "string_split_string", (_STR, _STR), _STRINGS, _split),
-    method("split", "string_split_string_int", (_STR, _STR, _INT), _STRINGS, _split),
-    method("substring", "string_substring_int", (_STR, _INT), _STR, _substring),
-    method("substring", "string_substring_int_int", (_STR, _INT, _INT), _STR, _substring),
-    method("trim", "string_trim", (_STR,), _STR, lambda text: text.strip(_WHITESPACE)),
-    method("upperAscii", "string_upper_ascii", (_STR,), _STR, lambda text: text.encode().upper().decode()),
-    function("strings.quote", "strings_quote", (_STR,), _STR, _quote),
-    method("find", "string_find_string", ("string", "string"), "string", _find),
-    method("findAll", "string_find_all_string", ("string", "string"), "list<string>", _find_all),
-    method("findAll", "string_find_all_string_int", ("string", "string", "int"), "list<string>", _find_all),
-    function("jsonpatch.escapeKey", "string_jsonpatch_escapeKey_string", ("string",), "string", _escape_key),
+    declare_method("charAt", "string_char_at_int", (_STR, _INT), _STR, _get_char_at),
+    declare_method("format", "string_format", (_STR, "list<dyn>"), _STR, format_string),
+    declare_method("indexOf", "string_index_of_string", (_STR, _STR), _INT, _find_index),
+    declare_method("indexOf", "string_index_of_string_int", (_STR, _STR, _INT), _INT, _find_index),
+    declare_method("join", "list_join", (_STRINGS,), _STR, _join),
+    declare_method("join", "list_join_string", (_STRINGS, _STR), _STR, _join),
+    declare_method("lastIndexOf", "string_last_index_of_string", (_STR, _STR), _INT, _find_last_index),
+    declare_method("lastIndexOf", "string_last_index_of_string_int", (_STR, _STR, _INT), _INT, _find_last_index),
+    declare_method("lowerAscii", "string_lower_ascii", (_STR,), _STR, lambda text: text.encode().lower().decode()),
+    declare_method("replace", "string_replace_string_string", (_STR, _STR, _STR), _STR, _replace),
+    declare_method("replace", "string_replace_string_string_int", (_STR, _STR, _STR, _INT), _STR, _replace),
+    declare_method("split", "string_split_string", (_STR, _STR), _STRINGS, _split),
+    declare_method("split", "string_split_string_int", (_STR, _STR, _INT), _STRINGS, _split),
+    declare_method("substring", "string_substring_int", (_STR, _INT), _STR, _get_substring),
+    declare_method("substring", "string_substring_int_int", (_STR, _INT, _INT), _STR, _get_substring),
+    declare_method("trim", "string_trim", (_STR,), _STR, lambda text: text.strip(_WHITESPACE)),
+    declare_method("upperAscii", "string_upper_ascii", (_STR,), _STR, lambda text: text.encode().upper().decode()),
+    declare_function("strings.quote", "strings_quote", (_STR,), _STR, _quote),
+    declare_method("find", "string_find_string", ("string", "string"), "string", _find),
+    declare_method("findAll", "string_find_all_string", ("string", "string"), "list<string>", _find_all),
+    declare_method("findAll", "string_find_all_string_int", ("string", "string", "int"), "list<string>", _find_all),
+    declare_function("jsonpatch.escapeKey", "string_jsonpatch_escapeKey_string", ("string",), "string", _escape_key),
 ]
 
 BUILTINS = [
-    builtin("contains", (_STR, _STR), str.__contains__),
-    builtin("startsWith", (_STR, _STR), str.startswith),
-    builtin("endsWith", (_STR, _STR), str.endswith),
-    builtin("matches", (_STR, _STR), _matches),
+    declare_builtin("contains", (_STR, _STR), str.__contains__),
+    declare_builtin("startsWith", (_STR, _STR), str.startswith),
+    declare_builtin("endsWith", (_STR, _STR), str.endswith),
+    declare_builtin("matches", (_STR, _STR), _matches),
 ]

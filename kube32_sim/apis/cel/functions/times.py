@@ -10,7 +10,7 @@ from functools import partial
 from zoneinfo import ZoneInfo
 
 from kube32_sim.apimachinery.util.durations import UNITS
-from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, builtin, conversion_error
+from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, build_conversion_error, declare_builtin
 from kube32_sim.apis.cel.values import MAX_INT, NANOS_PER_SECOND, Duration, Timestamp, check_int
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -35,11 +35,11 @@ def parse_timestamp(text: str) -> Timestamp:
     """Parse an RFC 3339 time, or raise `ValueError`."""
     match = _RFC3339.fullmatch(text)
     if match is None:
-        raise conversion_error(TIMESTAMP)
+        raise build_conversion_error(TIMESTAMP)
     try:
         whole = datetime.fromisoformat(match[1] + match[3])
     except ValueError:
-        raise conversion_error(TIMESTAMP) from None
+        raise build_conversion_error(TIMESTAMP) from None
     return Timestamp(from_datetime(whole).nanos + int((match[2] or "")[:9].ljust(9, "0")))
 
 
@@ -53,7 +53,7 @@ def parse_duration(text: str) -> Duration:
         position = match.end()
         if position == len(text) and nanos <= MAX_INT + (text[0] == "-"):
             return Duration(-nanos if text[0] == "-" else nanos)
-    raise conversion_error(DURATION)
+    raise build_conversion_error(DURATION)
 
 
 def format_time(value: Timestamp | Duration) -> str:
@@ -111,23 +111,23 @@ _TIMESTAMP_FIELDS: dict[str, Callable[[datetime], int]] = {
 _DURATION_UNITS = {"getHours": "h", "getMinutes": "m", "getSeconds": "s", "getMilliseconds": "ms"}
 
 BUILTINS = [
-    builtin("timestamp", ("string",), parse_timestamp),
-    builtin("timestamp", ("int",), lambda seconds: _new_timestamp(seconds * NANOS_PER_SECOND)),
-    builtin("timestamp", (TIMESTAMP,), lambda value: value),
-    builtin("duration", ("string",), parse_duration),
-    builtin("duration", (DURATION,), lambda value: value),
-    builtin("int", (TIMESTAMP,), lambda value: value.nanos // NANOS_PER_SECOND),
-    builtin("int", (DURATION,), lambda value: value.nanos),
-    builtin("-_", (DURATION,), lambda value: Duration(check_int(-value.nanos))),
-    builtin("_+_", (TIMESTAMP, DURATION), lambda a, b: _new_timestamp(a.nanos + b.nanos)),
-    builtin("_+_", (DURATION, TIMESTAMP), lambda a, b: _new_timestamp(a.nanos + b.nanos)),
-    builtin("_+_", (DURATION, DURATION), lambda a, b: Duration(check_int(a.nanos + b.nanos))),
-    builtin("_-_", (TIMESTAMP, DURATION), lambda a, b: _new_timestamp(a.nanos - b.nanos)),
-    builtin("_-_", (TIMESTAMP, TIMESTAMP), lambda a, b: Duration(check_int(a.nanos - b.nanos))),
-    builtin("_-_", (DURATION, DURATION), lambda a, b: Duration(check_int(a.nanos - b.nanos))),
-    *(builtin(name, (DURATION,), partial(_count_units, unit)) for name, unit in _DURATION_UNITS.items()),
+    declare_builtin("timestamp", ("string",), parse_timestamp),
+    declare_builtin("timestamp", ("int",), lambda seconds: _new_timestamp(seconds * NANOS_PER_SECOND)),
+    declare_builtin("timestamp", (TIMESTAMP,), lambda value: value),
+    declare_builtin("duration", ("string",), parse_duration),
+    declare_builtin("duration", (DURATION,), lambda value: value),
+    declare_builtin("int", (TIMESTAMP,), lambda value: value.nanos // NANOS_PER_SECOND),
+    declare_builtin("int", (DURATION,), lambda value: value.nanos),
+    declare_builtin("-_", (DURATION,), lambda value: Duration(check_int(-value.nanos))),
+    declare_builtin("_+_", (TIMESTAMP, DURATION), lambda a, b: _new_timestamp(a.nanos + b.nanos)),
+    declare_builtin("_+_", (DURATION, TIMESTAMP), lambda a, b: _new_timestamp(a.nanos + b.nanos)),
+    declare_builtin("_+_", (DURATION, DURATION), lambda a, b: Duration(check_int(a.nanos + b.nanos))),
+    declare_builtin("_-_", (TIMESTAMP, DURATION), lambda a, b: _new_timestamp(a.nanos - b.nanos)),
+    declare_builtin("_-_", (TIMESTAMP, TIMESTAMP), lambda a, b: Duration(check_int(a.nanos - b.nanos))),
+    declare_builtin("_-_", (DURATION, DURATION), lambda a, b: Duration(check_int(a.nanos - b.nanos))),
+    *(declare_builtin(name, (DURATION,), partial(_count_units, unit)) for name, unit in _DURATION_UNITS.items()),
     *(
-        builtin(name, args, partial(_get_field, getter))
+        declare_builtin(name, args, partial(_get_field, getter))
         for name, getter in _TIMESTAMP_FIELDS.items()
         for args in ((TIMESTAMP,), (TIMESTAMP, "string"))
     ),

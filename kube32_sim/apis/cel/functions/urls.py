@@ -7,7 +7,7 @@ import re
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote
 
-from kube32_sim.apis.cel.functions.declarations import URL, Overload, can_parse, function, method
+from kube32_sim.apis.cel.functions.declarations import URL, Overload, can_parse, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
 
 _SCHEME = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]*")
@@ -37,7 +37,7 @@ class GoUrl(NamedTuple):
         rest = self.host.partition("]")[2] if self.host.startswith("[") else self.host
         return rest.partition(":")[2]
 
-    def values(self) -> dict[str, list[str]]:
+    def parse_query(self) -> dict[str, list[str]]:
         """Return the decoded query parameters. As in Go, malformed parameters are skipped."""
         parameters: dict[str, list[str]] = {}
         for part in self.query.split("&"):
@@ -130,12 +130,14 @@ def _unwrap_url(value: OpaqueValue) -> GoUrl:
 
 
 OVERLOADS: list[Overload] = [
-    function("url", "string_to_url", ("string",), URL, _to_url),
-    function("isURL", "is_url_string", ("string",), "bool", lambda text: can_parse(parse_request_uri, text)),
-    method("getScheme", "url_get_scheme", (URL,), "string", lambda value: _unwrap_url(value).scheme),
-    method("getHost", "url_get_host", (URL,), "string", lambda value: _unwrap_url(value).host),
-    method("getHostname", "url_get_hostname", (URL,), "string", lambda value: _unwrap_url(value).hostname),
-    method("getPort", "url_get_port", (URL,), "string", lambda value: _unwrap_url(value).port),
-    method("getEscapedPath", "url_get_escaped_path", (URL,), "string", lambda value: _unwrap_url(value).path),
-    method("getQuery", "url_get_query", (URL,), "map<string, list<string>>", lambda value: _unwrap_url(value).values()),
+    declare_function("url", "string_to_url", ("string",), URL, _to_url),
+    declare_function("isURL", "is_url_string", ("string",), "bool", lambda text: can_parse(parse_request_uri, text)),
+    declare_method("getScheme", "url_get_scheme", (URL,), "string", lambda value: _unwrap_url(value).scheme),
+    declare_method("getHost", "url_get_host", (URL,), "string", lambda value: _unwrap_url(value).host),
+    declare_method("getHostname", "url_get_hostname", (URL,), "string", lambda value: _unwrap_url(value).hostname),
+    declare_method("getPort", "url_get_port", (URL,), "string", lambda value: _unwrap_url(value).port),
+    declare_method("getEscapedPath", "url_get_escaped_path", (URL,), "string", lambda value: _unwrap_url(value).path),
+    declare_method(
+        "getQuery", "url_get_query", (URL,), "map<string, list<string>>", lambda value: _unwrap_url(value).parse_query()
+    ),
 ]

@@ -22,14 +22,14 @@ The gates are ClusterTrustBundleProjection and PodCertificateRequest.
 _SOURCES_WITH_FILE_MODE = ("configMap", "secret", "downwardAPI", "projected")
 
 
-def default_pod(pod: JsonObject, explicit_requests: tuple[str, ...] = ()) -> None:
+def set_pod_defaults(pod: JsonObject, explicit_requests: tuple[str, ...] = ()) -> None:
     """Apply the pod spec defaults in place, along with the defaults that apply to Pods but not to templates.
 
     A container's missing requests default to its limits. For resources whose names start with a prefix in
     `explicit_requests`, this happens only if the container has no requests at all.
     """
     spec = pod.setdefault("spec", {})
-    default_pod_spec(spec)
+    set_pod_spec_defaults(spec)
     if spec["terminationGracePeriodSeconds"] < 0:
         spec["terminationGracePeriodSeconds"] = 1
     spec.setdefault("enableServiceLinks", True)
@@ -43,12 +43,12 @@ def default_pod(pod: JsonObject, explicit_requests: tuple[str, ...] = ()) -> Non
                 if not name.startswith(skipped):
                     requests.setdefault(name, quantity)
     if spec.get("hostNetwork"):
-        _default_host_ports(spec)
+        _set_default_host_ports(spec)
     if spec.get("resources"):
-        _default_pod_resources(spec)
+        _set_pod_resource_defaults(spec)
 
 
-def _default_host_ports(spec: JsonObject) -> None:
+def _set_default_host_ports(spec: JsonObject) -> None:
     """Default `hostPort` to `containerPort` for a pod on the host network."""
     for field in ("containers", "initContainers"):
         for container in spec.get(field) or ():
@@ -57,7 +57,7 @@ def _default_host_ports(spec: JsonObject) -> None:
                     port["hostPort"] = port.get("containerPort", 0)
 
 
-def _default_pod_resources(spec: JsonObject) -> None:
+def _set_pod_resource_defaults(spec: JsonObject) -> None:
     """Fill in missing values in the pod-level `spec.resources`, if it has any requests or limits.
 
     Huge pages without a pod-level request or limit get the containers' total limit. If the pod then has limits, CPU and
@@ -82,13 +82,13 @@ def _default_pod_resources(spec: JsonObject) -> None:
         del resources["requests"]
 
 
-def default_pod_template(template: JsonObject) -> None:
+def set_pod_template_defaults(template: JsonObject) -> None:
     """Apply the defaults of a PodTemplateSpec."""
     template.setdefault("metadata", {})
-    default_pod_spec(template.setdefault("spec", {}))
+    set_pod_spec_defaults(template.setdefault("spec", {}))
 
 
-def default_pod_spec(spec: JsonObject) -> None:
+def set_pod_spec_defaults(spec: JsonObject) -> None:
     """Apply the defaults that pods and pod templates share."""
     spec.setdefault("restartPolicy", "Always")
     spec.setdefault("terminationGracePeriodSeconds", 30)
@@ -96,21 +96,21 @@ def default_pod_spec(spec: JsonObject) -> None:
     spec.setdefault("securityContext", {})
     spec.setdefault("schedulerName", "default-scheduler")
     for container in spec.get("containers") or ():
-        default_container(container)
+        set_container_defaults(container)
     if "initContainers" in spec:
         for container in spec["initContainers"] or ():
-            default_container(container)
+            set_container_defaults(container)
     if "ephemeralContainers" in spec:
         for container in spec["ephemeralContainers"] or ():
-            default_container(container)
+            set_container_defaults(container)
     for volume in spec.get("volumes") or ():
-        default_volume(volume)
+        set_volume_defaults(volume)
     spec.pop("schedulingGroup", None)  # The GenericWorkload feature gate is off.
     if "serviceAccount" in spec or "serviceAccountName" in spec:
-        _default_service_account(spec)
+        _sync_service_account_name(spec)
 
 
-def _default_service_account(spec: JsonObject) -> None:
+def _sync_service_account_name(spec: JsonObject) -> None:
     """Sync `serviceAccountName`, which takes precedence, with its deprecated alias `serviceAccount`."""
     name = spec.get("serviceAccountName") or spec.get("serviceAccount")
     if name:
@@ -124,7 +124,7 @@ def _drop_stop_signal(container: JsonObject) -> None:
         container["lifecycle"] = lifecycle
 
 
-def default_container(container: JsonObject) -> None:
+def set_container_defaults(container: JsonObject) -> None:
     if "imagePullPolicy" not in container:
         container["imagePullPolicy"] = get_default_pull_policy(container.get("image", ""))
     container.setdefault("resources", {})
@@ -139,12 +139,12 @@ def default_container(container: JsonObject) -> None:
             reference.setdefault("optional", False)
     for kind in ("livenessProbe", "readinessProbe", "startupProbe"):
         if kind in container:
-            _default_probe(container[kind])
+            _set_probe_defaults(container[kind])
     if container.get("lifecycle") and "stopSignal" in container["lifecycle"]:
         _drop_stop_signal(container)
     for handler in (container.get("lifecycle") or {}).values():
         if isinstance(handler, dict) and "httpGet" in handler:
-            _default_http_get(handler["httpGet"])
+            _set_http_get_defaults(handler["httpGet"])
 
 
 def get_default_pull_policy(image: str) -> str:
@@ -170,7 +170,7 @@ def _has_uppercase_repository(image: str) -> bool:
     return any(letter.isupper() for letter in path.partition(":")[0])
 
 
-def _default_probe(probe: JsonObject) -> None:
+def _set_probe_defaults(probe: JsonObject) -> None:
     for field, value in (
         ("timeoutSeconds", 1),
         ("periodSeconds", 10),
@@ -180,19 +180,19 @@ def _default_probe(probe: JsonObject) -> None:
         if not probe.get(field):
             probe[field] = value
     if "httpGet" in probe:
-        _default_http_get(probe["httpGet"])
+        _set_http_get_defaults(probe["httpGet"])
     if "grpc" in probe:
         probe["grpc"].setdefault("service", "")
 
 
-def _default_http_get(action: JsonObject) -> None:
+def _set_http_get_defaults(action: JsonObject) -> None:
     if not action.get("path"):
         action["path"] = "/"
     if not action.get("scheme"):
         action["scheme"] = "HTTP"
 
 
-def default_volume(volume: JsonObject) -> None:
+def set_volume_defaults(volume: JsonObject) -> None:
     """Apply the defaults of a volume source. A volume without a source becomes an `emptyDir`."""
     if not (volume.keys() - {"name"}):
         volume["emptyDir"] = {}
@@ -201,12 +201,12 @@ def default_volume(volume: JsonObject) -> None:
         if field in volume:
             volume[field].setdefault("defaultMode", _DEFAULT_FILE_MODE)
     if "downwardAPI" in volume:
-        _default_downward_api_items(volume["downwardAPI"])
+        _set_downward_api_defaults(volume["downwardAPI"])
     for source in (volume.get("projected") or {}).get("sources") or ():
         if "serviceAccountToken" in source:
             source["serviceAccountToken"].setdefault("expirationSeconds", 3600)
         if "downwardAPI" in source:
-            _default_downward_api_items(source["downwardAPI"])
+            _set_downward_api_defaults(source["downwardAPI"])
         for kind in _DISABLED_PROJECTIONS:
             source.pop(kind, None)
     if "hostPath" in volume:
@@ -218,16 +218,16 @@ def default_volume(volume: JsonObject) -> None:
         claim = template.setdefault("spec", {})
         claim.setdefault("volumeMode", "Filesystem")
         (claim.get("resources") or {}).pop("claims", None)
-    _default_network_disks(volume)
+    _set_network_disk_defaults(volume)
 
 
-def _default_downward_api_items(source: JsonObject) -> None:
+def _set_downward_api_defaults(source: JsonObject) -> None:
     for item in source.get("items") or ():
         if reference := item.get("fieldRef"):
             reference.setdefault("apiVersion", "v1")
 
 
-def _default_network_disks(volume: JsonObject) -> None:
+def _set_network_disk_defaults(volume: JsonObject) -> None:
     if "iscsi" in volume:
         volume["iscsi"].setdefault("iscsiInterface", "default")
     if "rbd" in volume:

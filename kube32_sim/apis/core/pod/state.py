@@ -34,7 +34,7 @@ def is_active(pod: JsonObject) -> bool:
     return not is_terminating(pod) and not is_finished(pod)
 
 
-def ready_condition(pod: JsonObject) -> JsonObject | None:
+def find_true_ready_condition(pod: JsonObject) -> JsonObject | None:
     """Return the pod's Ready condition if its status is True, otherwise None."""
     for condition in pod.get("status", {}).get("conditions", ()):
         if condition["type"] == "Ready":
@@ -43,4 +43,4 @@ def ready_condition(pod: JsonObject) -> JsonObject | None:
 
 
 def is_ready(pod: JsonObject) -> bool:
-    return ready_condition(pod) is not None
+    return find_true_ready_condition(pod) is not None

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.base_strategies import reset_non_status_fields
-from kube32_sim.apis.core.pod.defaults import default_pod
+from kube32_sim.apis.core.pod.defaults import set_pod_defaults
 from kube32_sim.apis.core.pod.prepare import apply_app_armor_annotations, merge_label_keys
 from kube32_sim.apis.core.pod.resources import compute_qos_class
 from kube32_sim.apis.core.pod.validation.spec import validate_pod
@@ -24,19 +24,19 @@ TERMINAL_PHASES = ("Succeeded", "Failed")
 class PodStrategy(Strategy):
     """Write strategy for Pod objects."""
 
-    returns_deleted = True
-    explicit_requests: tuple[str, ...] = ()  # see `default_pod`
+    returns_deleted_object = True
+    explicit_requests: tuple[str, ...] = ()  # see `set_pod_defaults`
 
-    def default(self, obj: JsonObject) -> None:
-        default_pod(obj, self.explicit_requests)
-        self.default_status(obj)
+    def set_defaults(self, obj: JsonObject) -> None:
+        set_pod_defaults(obj, self.explicit_requests)
+        self.set_status_defaults(obj)
 
-    def default_status(self, obj: JsonObject) -> None:
+    def set_status_defaults(self, obj: JsonObject) -> None:
         status = obj.get("status")
         if status and ("podIP" in status or "podIPs" in status):
             sync_pod_ips(status)
 
-    def grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
+    def get_grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
         """Return the deletion grace period in seconds, which is 0 for an unscheduled or finished pod.
 
         For other pods it is `requested`, falling back to `terminationGracePeriodSeconds`. A negative value becomes 1.
@@ -102,7 +102,7 @@ class PodStrategy(Strategy):
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_pod_status(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         """Return the warnings for a new pod or a status update. Other updates produce no warnings."""
         if context.subresource == "status":
             return get_pod_status_warnings(obj)

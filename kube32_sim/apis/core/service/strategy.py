@@ -21,13 +21,13 @@ from kube32_sim.apis.ip_validation import is_ipv6, parse_ip
 class ServiceStrategy(SpecStrategy):
     """Write strategy for Service objects."""
 
-    create_on_update = True
-    returns_deleted = True
+    allow_create_on_update = True
+    returns_deleted_object = True
 
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = {"loadBalancer": {}}
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         affinity = spec.setdefault("sessionAffinity", "None")
         if affinity == "None":
             spec.pop("sessionAffinityConfig", None)
@@ -45,7 +45,7 @@ class ServiceStrategy(SpecStrategy):
             spec.setdefault("internalTrafficPolicy", "Cluster")
         if kind == "LoadBalancer":
             spec.setdefault("allocateLoadBalancerNodePorts", True)
-        _default_ip_modes(obj)
+        _set_default_ip_modes(obj)
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
@@ -65,7 +65,7 @@ class ServiceStrategy(SpecStrategy):
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
-        _default_ip_modes(obj)  # `default_spec` does not run if only the status was patched.
+        _set_default_ip_modes(obj)  # `set_spec_defaults` does not run if only the status was patched.
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_dns1123_label(name, prefix=prefix)
@@ -83,13 +83,13 @@ class ServiceStrategy(SpecStrategy):
         if not _needs_cluster_ip(obj["spec"]):  # Copy the spec: a status update shares it with the stored object.
             obj["spec"] = {key: value for key, value in obj["spec"].items() if key != "internalTrafficPolicy"}
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
             return warnings.get_load_balancer_warnings(obj)
         return warnings.get_service_warnings(obj)
 
 
-def _default_ip_modes(service: JsonObject) -> None:
+def _set_default_ip_modes(service: JsonObject) -> None:
     balancer = (service.get("status") or {}).get("loadBalancer") or {}
     if service["spec"].get("type") == "LoadBalancer" and balancer.get("ingress"):
         entries = [

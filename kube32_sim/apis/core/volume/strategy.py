@@ -6,23 +6,23 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.base_strategies import SpecStrategy
-from kube32_sim.apis.core.pod.defaults import default_volume
+from kube32_sim.apis.core.pod.defaults import set_volume_defaults
 from kube32_sim.apis.core.volume import validation
 
 
 class PersistentVolumeStrategy(SpecStrategy):
     """Write strategy for PersistentVolume objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
-    def default_status(self, obj: JsonObject) -> None:
-        self.default(obj)
+    def set_status_defaults(self, obj: JsonObject) -> None:
+        self.set_defaults(obj)
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         if not spec.get("persistentVolumeReclaimPolicy"):
             spec["persistentVolumeReclaimPolicy"] = "Retain"
         spec.setdefault("volumeMode", "Filesystem")
-        default_volume(spec)
+        set_volume_defaults(spec)
         status = obj.setdefault("status", {})
         if not status.get("phase"):
             status["phase"] = "Pending"
@@ -47,7 +47,7 @@ class PersistentVolumeStrategy(SpecStrategy):
         # Upstream validates the new volume twice, which duplicates its errors.
         return self.validate(obj, context) * 2 + validation.validate_persistent_volume_update(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return [] if context.subresource else validation.get_volume_warnings(obj)
 
 
@@ -58,12 +58,12 @@ def _with_default_phase(status: JsonObject) -> JsonObject:
 class PersistentVolumeClaimStrategy(SpecStrategy):
     """Write strategy for PersistentVolumeClaim objects."""
 
-    returns_deleted = True
+    returns_deleted_object = True
 
-    def default_status(self, obj: JsonObject) -> None:
-        self.default(obj)
+    def set_status_defaults(self, obj: JsonObject) -> None:
+        self.set_defaults(obj)
 
-    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("volumeMode", "Filesystem")
         status = obj.setdefault("status", {})
         if not status.get("phase"):
@@ -93,7 +93,7 @@ class PersistentVolumeClaimStrategy(SpecStrategy):
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_claim_status(obj.get("status") or {})
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource:
             return []
         return validation.get_deprecated_class_warnings(obj) + validation.get_claim_warnings(obj["spec"])

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from kube32_sim.apimachinery.quantity import add, parse_resource_list, sub
+from kube32_sim.apimachinery.quantity import add, parse_resource_list, subtract
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.resources import ResourceList
@@ -82,7 +82,7 @@ def _compute_increase(
     spec = quota.get("spec") or {}
     usage = compute_scoped_usage(spec, names, group_resource, obj)
     old_usage = {} if old is None else compute_scoped_usage(spec, names, group_resource, old)
-    delta = {name: sub(amount, old_usage.get(name, ZERO)) for name, amount in usage.items()}
+    delta = {name: subtract(amount, old_usage.get(name, ZERO)) for name, amount in usage.items()}
     return {name: amount for name, amount in delta.items() if amount.nanos > 0}
 
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import ApiError, forbidden
 from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import conversion
@@ -34,7 +34,7 @@ class PolicyConfigurationError(ValueError):
 def resolve_param_kind(kind: JsonObject, table: ResourceTable) -> ResourceType:
     """Return the resource type of a paramKind, or raise PolicyConfigurationError."""
     group, version = split_api_version(kind["apiVersion"])
-    resource_type = table.by_kind(group, version, kind["kind"])
+    resource_type = table.get_by_kind(group, version, kind["kind"])
     if resource_type is None or not resource_type.stored:
         gvk = f"{group}/{version}, Kind={kind['kind']}"
         raise PolicyConfigurationError(f"failed to find resource referenced by paramKind: '{gvk}'")
@@ -79,7 +79,7 @@ def _select_params(
     if reference.get("name"):
         obj = cluster.get(resource_type.group_resource, namespace, reference["name"])
         return [] if obj is None else [obj]
-    selector = label_selector(reference.get("selector"))
+    selector = compile_label_selector(reference.get("selector"))
     candidates = cluster.list(resource_type.group_resource, namespace)
     return [obj for obj in candidates if selector.matches(obj["metadata"].get("labels") or {})]
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from kube32_sim.apimachinery.authorization import Attributes, Authorizer
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
 from kube32_sim.apimachinery.errors import format_aggregate
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
@@ -20,7 +20,7 @@ from kube32_sim.apis.admissionregistration.expressions import (
     ExpressionCompiler,
     ExpressionError,
 )
-from kube32_sim.apis.cel.budget import MATCH_CONDITIONS_COST_LIMIT, OUT_OF_BUDGET, Budget
+from kube32_sim.apis.cel.budget import MATCH_CONDITIONS_COST_LIMIT, OUT_OF_BUDGET_MSG, EvaluationBudget
 from kube32_sim.apis.cel.messages import EvaluationError
 from kube32_sim.apis.cel.types import BOOL
 from kube32_sim.apis.cel.values import (
@@ -61,7 +61,7 @@ def _build_request(request: AdmissionRequest, resource_type: ResourceType) -> Js
         "requestKind": build_group_version_kind(request_kind),
         "requestResource": build_group_version_resource(request.resource_type),
         "operation": request.operation,
-        "userInfo": request.user.info(),
+        "userInfo": request.user.to_user_info(),
         "dryRun": request.dry_run,
     }
     optional = {
@@ -104,15 +104,15 @@ class EvaluationContext:
         self._values = build_request_variables(request, resource_type) | {"params": params}
         self._variables = variables or {}
         self._results: JsonObject = {}  # the value or EvaluationError of each variable that has been read
-        self.budget = Budget()
+        self.budget = EvaluationBudget()
 
     def evaluate(self, expression: Expression) -> Any:
         """Evaluate an expression. Raise ExpressionError if it fails or exhausts the budget."""
         try:
             return expression.evaluate(self._build_activation(expression), self.budget)
         finally:
-            if self.budget.exhausted:
-                raise BudgetExhaustedError(OUT_OF_BUDGET)
+            if self.budget.is_exhausted:
+                raise BudgetExhaustedError(OUT_OF_BUDGET_MSG)
 
     def _build_activation(self, expression: Expression) -> JsonObject:
         """Return the CEL variables for an expression."""
@@ -124,8 +124,8 @@ class EvaluationContext:
         variable = self._variables[name]
         if variable.program is None:
             raise EvaluationError(f'composited variable "{name}" fails to compile: {variable.compile_error}')
-        if self.budget.exhausted:
-            raise EvaluationError(OUT_OF_BUDGET)
+        if self.budget.is_exhausted:
+            raise EvaluationError(OUT_OF_BUDGET_MSG)
         if name not in self._results:
             try:
                 self._results[name] = variable.program.evaluate(self._build_activation(variable), self.budget)
@@ -144,9 +144,9 @@ class EvaluationContext:
         self._authorizer_value = AuthorizerValue(request.user, self._authorizer)
         resource_type, namespace = request.resource_type, get_namespace_name(request)
         gvr = resource_type.group, resource_type.version, resource_type.plural
-        attributes = Attributes("", *gvr, request.subresource, namespace, request.name)
+        attributes = AuthorizationAttributes("", *gvr, request.subresource, namespace, request.name)
         self._values["authorizer"] = self._authorizer_value.as_opaque()
-        self._values["authorizer.requestResource"] = self._authorizer_value.request_resource(attributes)
+        self._values["authorizer.requestResource"] = self._authorizer_value.build_request_resource_check(attributes)
 
 
 class MatchConditions:
@@ -172,7 +172,7 @@ class MatchConditions:
         """
         errors: list[str] = []
         matches = True
-        evaluation.budget = Budget(MATCH_CONDITIONS_COST_LIMIT)
+        evaluation.budget = EvaluationBudget(MATCH_CONDITIONS_COST_LIMIT)
         for expression in self._compile():
             try:
                 matches &= evaluation.evaluate(expression) is not False

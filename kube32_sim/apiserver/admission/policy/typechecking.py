@@ -28,9 +28,9 @@ from kube32_sim.apis.cel.types import (
     STRING,
     TIMESTAMP,
     CelType,
+    build_list_type,
+    build_map_type,
     build_object_type,
-    list_of,
-    map_of,
 )
 
 MAX_TYPES = 10  # stop collecting types once a single rule has matched this many
@@ -78,7 +78,7 @@ def _find_types_to_check(spec: JsonObject, table: ResourceTable) -> list[Resourc
     for rule in (spec.get("matchConstraints") or {}).get("resourceRules") or ():
         count = 0
         for group, version, plural in _expand_rule(rule):
-            resource_type = table.by_path(group, version, plural)
+            resource_type = table.get_by_path(group, version, plural)
             if resource_type is not None:
                 types[resource_type.group, resource_type.version, resource_type.kind] = resource_type
                 count += 1
@@ -100,7 +100,7 @@ def _build_params_cel_type(kind: JsonObject | None, table: ResourceTable) -> Cel
     if kind is None:
         return None
     group, version = split_api_version(kind["apiVersion"])
-    resource_type = table.by_kind(group, version, kind["kind"])
+    resource_type = table.get_by_kind(group, version, kind["kind"])
     return DYN if resource_type is None else _build_resource_cel_type(resource_type)
 
 
@@ -118,7 +118,7 @@ def _build_definition_cel_type(key: str) -> CelType:
 
 def _build_object_cel_type(key: str, ancestors: tuple[str, ...]) -> CelType:
     """Return the CEL type of a schema definition. A recursive reference to one of `ancestors` becomes dyn."""
-    definition = schema.definition(key)
+    definition = schema.get_definition(key)
     properties = definition.get("properties")
     if key in ancestors:
         return DYN
@@ -135,12 +135,12 @@ def _build_schema_cel_type(definition: Mapping[str, Any], ancestors: tuple[str, 
         key = key or schema.get_ref_key(part)
     if key is not None:
         return _build_object_cel_type(key, ancestors)
-    kind = schema.json_type(dict(definition))
+    kind = schema.get_json_type(dict(definition))
     if kind == "array":
-        return list_of(_build_schema_cel_type(definition.get("items") or {}, ancestors))
+        return build_list_type(_build_schema_cel_type(definition.get("items") or {}, ancestors))
     if kind == "object":
         values = definition.get("additionalProperties")
-        return map_of(_build_schema_cel_type(values, ancestors)) if isinstance(values, dict) else DYN
+        return build_map_type(_build_schema_cel_type(values, ancestors)) if isinstance(values, dict) else DYN
     if kind == "string":
         return _FORMATS.get(definition.get("format", ""), STRING)
     return _SCALAR_TYPES.get(kind or "", DYN)

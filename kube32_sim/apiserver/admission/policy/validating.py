@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import Expression, ExpressionError
-from kube32_sim.apis.cel.budget import OUT_OF_BUDGET, Budget
+from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG, EvaluationBudget
 from kube32_sim.apis.cel.types import BOOL, NULL, STRING
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
 from kube32_sim.apiserver.admission.policy.compiled import (
@@ -129,24 +129,24 @@ def _evaluate(policy: ValidatingPolicy, evaluation: EvaluationContext) -> tuple[
     except ExpressionError as error:
         return [Denial(str(error))], []
     denials: list[Denial] = []
-    evaluation.budget = Budget()
+    evaluation.budget = EvaluationBudget()
     for validation in policy.validations:
         try:
             if evaluation.evaluate(validation.expression) is not True:
                 denials.append(Denial(_evaluate_message(validation, evaluation), validation.reason))
         except ExpressionError as error:
             denials.append(Denial(str(error)))
-        if evaluation.budget.exhausted:
-            return [] if policy.fail_open else [Denial(OUT_OF_BUDGET)], []
+        if evaluation.budget.is_exhausted:
+            return [] if policy.fail_open else [Denial(OUT_OF_BUDGET_MSG)], []
     annotation_errors: list[Denial] = []
-    evaluation.budget = Budget()
+    evaluation.budget = EvaluationBudget()
     for annotation in policy.annotations:
         try:
             evaluation.evaluate(annotation)
         except ExpressionError as error:
             annotation_errors.append(Denial(str(error)))
-        if evaluation.budget.exhausted:
-            return [] if policy.fail_open else [Denial(OUT_OF_BUDGET)], []
+        if evaluation.budget.is_exhausted:
+            return [] if policy.fail_open else [Denial(OUT_OF_BUDGET_MSG)], []
     if policy.fail_open:
         return [denial for denial in denials if denial.reason != _EVALUATION_ERROR], []
     return denials, annotation_errors

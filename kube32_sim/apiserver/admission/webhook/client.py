@@ -225,7 +225,7 @@ class WebhookClient:
         selected = (
             pod for pod in store.list(("", "pods"), namespace) if spec["selector"].items() <= pod.labels.items()
         )
-        if not any(not pod.deleting and is_ready(pod.object()) for pod in selected):
+        if not any(not pod.deleting and is_ready(pod.get_object()) for pod in selected):
             return ""
         return f"its Service has only simulated pods; {_format_route_hint(namespace, name)}"
 

@@ -95,7 +95,9 @@ class WebhookConfigurations:
 
     def __init__(self, table: ResourceTable, store: Store, group_resource: GroupResource) -> None:
         self._table = table
-        self._configurations = {stored.name: compile_webhooks(stored.object()) for stored in store.list(group_resource)}
+        self._configurations = {
+            stored.name: compile_webhooks(stored.get_object()) for stored in store.list(group_resource)
+        }
         self._cache: dict[tuple[ResourceType, str, str], Sequence[Webhook]] = {}
         self._table_version = table.generation
         self.equivalents = EquivalentResourceMapper(table)
@@ -106,7 +108,7 @@ class WebhookConfigurations:
         if event.type == "DELETED":
             self._configurations.pop(event.stored.name, None)
         else:
-            self._configurations[event.stored.name] = compile_webhooks(event.stored.object())
+            self._configurations[event.stored.name] = compile_webhooks(event.stored.get_object())
         self._rebuild_webhook_list()
 
     def _rebuild_webhook_list(self) -> None:

@@ -204,9 +204,9 @@ class StoreWebhookDispatcher:
     ) -> review.AdmissionResponse:
         if not hook.version:
             raise review.InvalidResponseError(review.UNKNOWN_VERSIONS)
-        uid = self._ids.uid()
+        uid = self._ids.generate_uid()
         body = await run_with_conversions(review.build_review, uid, hook.version, request, resource_type)
-        with self._clock.external_wait():
+        with self._clock.track_external_wait():
             code, data = await self._client.call(hook.client_config, body, hook.timeout)
         return review.parse_response(code, data, uid, hook.version, mutating=mutating)
 

@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 import orjson
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.errors import ApiError, go_value
+from kube32_sim.apimachinery.errors import ApiError, format_go_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
+from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.request import (
     NAMESPACES,
@@ -53,7 +53,7 @@ def build_review(uid: str, version: str, request: AdmissionRequest, resource_typ
         "requestKind": build_group_version_kind(requested_type),
         "requestResource": build_group_version_resource(request.resource_type),
         "operation": request.operation,
-        "userInfo": request.user.info(),
+        "userInfo": request.user.to_user_info(),
         "object": request.get_versioned_object(resource_type),
         "oldObject": request.get_versioned_old_object(resource_type),
         "dryRun": request.dry_run,
@@ -117,7 +117,9 @@ def decode_review(code: int, data: bytes, group: str, kind: str) -> JsonObject:
 def _check_v1_response(review: JsonObject, response: JsonObject, uid: str) -> None:
     actual = response.get("uid", "")
     if actual != uid:
-        raise _build_invalid_response_error(f"expected response.uid={go_value(uid)}, got {go_value(actual)}")
+        raise _build_invalid_response_error(
+            f"expected response.uid={format_go_value(uid)}, got {format_go_value(actual)}"
+        )
     if review["apiVersion"] != f"{GROUP}/v1":
         expected = f"{GROUP}/v1, Kind={KIND}"
         raise _build_invalid_response_error(
@@ -172,7 +174,7 @@ def _check_patch_type(encoded: str, kind: object, *, mutating: bool) -> None:
     if kind == "":
         raise _build_invalid_response_error('webhook returned invalid response.patchType of ""')
     if encoded and kind != "JSONPatch":
-        raise InvalidResponseError(f"unsupported patch type {go_value(kind)}")
+        raise InvalidResponseError(f"unsupported patch type {format_go_value(kind)}")
 
 
 def _decode_patch(data: bytes) -> Any:
@@ -187,7 +189,9 @@ def _decode_patch(data: bytes) -> Any:
 
 
 def _format_type_error(value: object, path: str, kind: str) -> str:
-    return f"json: cannot unmarshal {json_type_name(value)} into Go struct field AdmissionReview.{path} of type {kind}"
+    return (
+        f"json: cannot unmarshal {get_json_type_name(value)} into Go struct field AdmissionReview.{path} of type {kind}"
+    )
 
 
 _STATUS_MESSAGES: Mapping[int, str] = {
@@ -212,22 +216,22 @@ def _format_http_error(code: int, data: bytes) -> str:
     if code in (403, 406, 415):
         return text
     if code >= 500:
-        return f"an error on the server ({go_value(text)}) has prevented the request from succeeding"
+        return f"an error on the server ({format_go_value(text)}) has prevented the request from succeeding"
     return f"the server responded with the status code {code} but did not return more information"
 
 
 def build_webhook_failure_error(name: str, reason: str) -> ApiError:
     """Build the error for a failed call to a webhook whose failurePolicy is Fail."""
-    return errors.internal_error(f"failed calling webhook {go_value(name)}: {reason}")
+    return errors.internal_error(f"failed calling webhook {format_go_value(name)}: {reason}")
 
 
 def build_dry_run_unsupported_error(name: str) -> ApiError:
-    return errors.bad_request(f"admission webhook {go_value(name)} does not support dry run")
+    return errors.bad_request(f"admission webhook {format_go_value(name)} does not support dry run")
 
 
 def build_patch_unsupported_error(name: str) -> ApiError:
     reason = "attempted to modify the object, which is not supported for this operation"
-    return errors.internal_error(f"admission webhook {go_value(name)} {reason}")
+    return errors.internal_error(f"admission webhook {format_go_value(name)} {reason}")
 
 
 def build_patch_failed_error(reason: str) -> ApiError:
@@ -240,7 +244,7 @@ def build_denied_error(name: str, status: JsonObject) -> ApiError:
     code, reason, details = status.get("code"), status.get("reason"), status.get("details")
     reason = reason if isinstance(reason, str) else ""
     message = status.get("message") or reason
-    text = f"admission webhook {go_value(name)} denied the request" + (
+    text = f"admission webhook {format_go_value(name)} denied the request" + (
         f": {message}" if message else " without explanation"
     )
     status_code = code if isinstance(code, int) and 400 <= code <= 599 else 400

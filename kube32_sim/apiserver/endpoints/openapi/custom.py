@@ -17,7 +17,7 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import OBJECT_META, definition
+from kube32_sim.apimachinery.schema import OBJECT_META, get_definition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVersion, build_custom_definition_key
 
@@ -165,8 +165,8 @@ def _build_list_schema(published: PublishedVersion, openapi_version: OpenAPIVers
 @cache
 def _get_standard_descriptions() -> Mapping[str, str]:
     """Return upstream's descriptions of apiVersion, kind and metadata."""
-    pod = definition("io.k8s.api.core.v1.Pod")["properties"]
-    listing = definition("io.k8s.api.coordination.v1.LeaseList")["properties"]
+    pod = get_definition("io.k8s.api.core.v1.Pod")["properties"]
+    listing = get_definition("io.k8s.api.coordination.v1.LeaseList")["properties"]
     return {
         "apiVersion": pod["apiVersion"]["description"],
         "kind": pod["kind"]["description"],

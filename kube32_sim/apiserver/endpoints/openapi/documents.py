@@ -16,7 +16,7 @@ from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.offload import on_event_loop
+from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apiserver.endpoints.discovery import list_sorted_group_versions
 from kube32_sim.apiserver.endpoints.openapi.custom import (
     GroupVersionKind,
@@ -110,7 +110,7 @@ class DocumentCache:
             self._bodies = {name: body for name, body in self._bodies.items() if name in unchanged}
             self._sources = sources
 
-    @on_event_loop
+    @run_on_event_loop
     def _read_sources(self) -> tuple[ResourceTable, Mapping[Hashable, Callable[[], JsonObject]]]:
         return self._live_table.copy(), self._crds.get_loaders()
 
@@ -150,10 +150,10 @@ class DocumentCache:
         for name in ("version", "api", "apis"):
             yield name, GIT_VERSION.encode()
         for group in list_sorted_group_versions(self._table):
-            if group and any(has_definition(resource_type) for resource_type in self._table.resource_types(group)):
+            if group and any(has_definition(resource_type) for resource_type in self._table.list_resource_types(group)):
                 yield f"apis/{group}", group.encode()
         for group, version in self._list_group_versions():
-            resource_types = self._table.resource_types(group, version)
+            resource_types = self._table.list_resource_types(group, version)
             source = [
                 (item.schema, item.plural, item.kind, item.namespaced, item.verbs, item.lenient)
                 for item in resource_types
@@ -177,7 +177,7 @@ class DocumentCache:
 
     def _list_published_versions(self, group: str, version: str) -> list[PublishedVersion]:
         versions = {kind: published for kind, published in self._custom.items() if kind[:2] == (group, version)}
-        for resource_type in self._table.resource_types(group, version):
+        for resource_type in self._table.list_resource_types(group, version):
             if not has_definition(resource_type):
                 versions.setdefault(
                     (resource_type.group, resource_type.version, resource_type.kind),
@@ -192,7 +192,7 @@ class DocumentCache:
             group, version = version, ""
         if not version:
             return self._build_discovery(name, group)
-        resource_types = self._table.resource_types(group, version)
+        resource_types = self._table.list_resource_types(group, version)
         custom = self._list_published_versions(group, version)
         paths = OperationBuilder(3, _map_to_list_keys(custom)).build_paths(resource_types)
         builtin = any(has_definition(resource_type) for resource_type in resource_types)
@@ -238,8 +238,10 @@ def _collect_definitions(
         key: schema for published in custom for key, schema in build_crd_definitions(published, openapi_version).items()
     }
     definitions = collect_definitions([*crd_definitions, *find_references(paths)], openapi_version, crd_definitions)
-    if leniency.VOLUME in definitions and any(resource_type.lenient for resource_type in resource_types):
-        definitions[leniency.VOLUME] = leniency.with_sd_volume_source(definitions[leniency.VOLUME])
+    if leniency.VOLUME_SCHEMA_KEY in definitions and any(resource_type.lenient for resource_type in resource_types):
+        definitions[leniency.VOLUME_SCHEMA_KEY] = leniency.with_sd_volume_source(
+            definitions[leniency.VOLUME_SCHEMA_KEY]
+        )
     return definitions
 
 

@@ -415,7 +415,7 @@ def _is_custom(resource_type: ResourceType) -> bool:
 def _returns_deleted_object(resource_type: ResourceType) -> bool:
     """Return whether upstream's OpenAPI declares that a delete returns the object rather than a Status."""
     strategy = resource_type.strategy
-    return strategy is not None and strategy.returns_deleted and resource_type.kind not in _FINALIZED_KINDS
+    return strategy is not None and strategy.returns_deleted_object and resource_type.kind not in _FINALIZED_KINDS
 
 
 def _get_response_media_types(route: _Route) -> tuple[str, ...]:

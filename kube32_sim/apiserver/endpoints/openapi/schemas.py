@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import get_all_definitions, json_type
+from kube32_sim.apimachinery.schema import get_all_definitions, get_json_type
 from kube32_sim.apimachinery.serializer.decode.types import GoStruct, GoType, get_struct
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -49,7 +49,7 @@ def get_field_default(struct: GoStruct, name: str) -> Any:
     explicit = _EXPLICIT_DEFAULTS.get(struct.name, {})
     if name in explicit:
         return explicit[name]
-    field = struct.field(name)
+    field = struct.get_field(name)
     if field is None or not field.always_written or (struct.top_level and name in _TYPE_META_FIELDS):
         return None
     return get_element_default(field.type)
@@ -214,7 +214,7 @@ class _SchemaConverter:
     def convert_definition(self, key: str, schema: JsonObject) -> JsonObject:
         override = _OVERRIDES.get((key, self._openapi_version), {})
         converted = {name: value for name, value in schema.items() if name not in ("properties", "type", "oneOf")}
-        kind = json_type(schema)
+        kind = get_json_type(schema)
         if kind is not None and "oneOf" not in override:
             converted["type"] = kind
         if "properties" in schema:
@@ -226,7 +226,7 @@ class _SchemaConverter:
 
     def _convert_field(self, struct: GoStruct, name: str, schema: JsonObject) -> JsonObject:
         is_type_meta = struct.top_level and name in _TYPE_META_FIELDS
-        field = struct.field(name)
+        field = struct.get_field(name)
         converted = self._convert_schema(schema, field.type if field else None)
         if is_type_meta:
             converted.pop("enum", None)
@@ -248,7 +248,7 @@ class _SchemaConverter:
                     for name, part in value.items()
                 }
             elif key == "type":
-                converted[key] = json_type(schema)
+                converted[key] = get_json_type(schema)
             elif key == "$ref":
                 converted[key] = self._build_reference(value[_DEFS_PREFIX_LENGTH:])
             else:

@@ -81,13 +81,13 @@ def _is_replaceable(existing: StoredObject, simulated_nodes: Collection[str]) ->
     if group_resource == _NODES or (group_resource == _LEASES and existing.namespace == _LEASE_NAMESPACE):
         return existing.name in simulated_nodes
     if group_resource == ("storage.k8s.io", "storageclasses"):
-        return (existing.name, existing.object().get("provisioner")) == (STANDARD_CLASS, LOCAL_PROVISIONER)
+        return (existing.name, existing.get_object().get("provisioner")) == (STANDARD_CLASS, LOCAL_PROVISIONER)
     if group_resource == _ADDRESSES:
-        parent = existing.object()["spec"].get("parentRef") or {}
+        parent = existing.get_object()["spec"].get("parentRef") or {}
         return (parent.get("namespace"), parent.get("name")) == ("default", "kubernetes")
     group, label, value = _RBAC_BOOTSTRAP_LABEL
     return group_resource[0] == group and existing.labels.get(label) == value
 
 
 def _has_same_spec(new: ValidatedObject, existing: StoredObject) -> bool:
-    return bool(orjson.loads(new.raw).get("spec") == existing.object().get("spec"))
+    return bool(orjson.loads(new.raw).get("spec") == existing.get_object().get("spec"))

@@ -186,7 +186,9 @@ class SnapshotResource:
             raise _build_invalid_error(field_errors)
         if sum(other.size for other in self._sessions.values()) > MAX_BYTES:
             self._drop_session(name)
-            raise errors.too_large(f"staged snapshots exceed {MAX_BYTES} bytes; load fewer objects at a time")
+            raise errors.request_entity_too_large(
+                f"staged snapshots exceed {MAX_BYTES} bytes; load fewer objects at a time"
+            )
         if spec.get("more"):
             return _build_response(name, "Staged", ImportResult())
         self._drop_session(name)
@@ -219,7 +221,7 @@ class SnapshotResource:
                 self._drop_session(next(iter(self._sessions)))
             registry = self._registry
             validator = ImportValidator(
-                registry.table, registry.lookup, registry.clock.timestamp(), self._computed, self._max_bytes
+                registry.table, registry.lookup, registry.clock.now_rfc3339(), self._computed, self._max_bytes
             )
             self._sessions[name] = _ImportSession(
                 validator, WorkloadConverter(keep_replica_sets=self._keep_replica_sets)
@@ -286,7 +288,7 @@ class SnapshotResource:
             return []
         clock.jump_forward(ceil(time))  # Keep timers on whole seconds, as on a new clock.
         await self._registry.store.persist_time(clock.now())
-        return [f"the virtual clock was set to {clock.timestamp()}, the time of the snapshot"]
+        return [f"the virtual clock was set to {clock.now_rfc3339()}, the time of the snapshot"]
 
 
 def _estimate_size(encoded: EncodedObject) -> int:

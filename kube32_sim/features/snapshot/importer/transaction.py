@@ -142,7 +142,7 @@ class ImportTransaction:
         self._board_pods = index_external_board_pods(objects)
         self._converter = converter if options.foreign else None
         self._options = options
-        self._now = registry.clock.timestamp()
+        self._now = registry.clock.now_rfc3339()
         self._uids: dict[str, str] = {}  # UID in the snapshot -> UID in this cluster
         self._snapshot_uids: set[str] = set()
         self._to_replace: dict[tuple[GroupResource, str], str] = {}
@@ -182,7 +182,7 @@ class ImportTransaction:
         """Return the objects to store. Raises ApiError 409 for conflicts that the policy does not resolve."""
         options, accepted, conflicts = self._options, list[ValidatedObject](), list[FieldError]()
         skipped: Counter[str] = Counter()
-        served = frozenset(self._registry.table.group_resources())
+        served = frozenset(self._registry.table.list_group_resources())
         for validated in objects:
             group_resource = validated.resource_type.group_resource
             existing = self._store.get(group_resource, validated.key) if group_resource in served else None
@@ -217,7 +217,7 @@ class ImportTransaction:
             return
         imported, conflicts = {validated.key for validated in services}, list[FieldError]()
         existing = (stored for stored in self._store.list(SERVICES) if stored.key not in imported)
-        holders = {address: stored.key for stored in existing for address in get_cluster_ips(stored.object())}
+        holders = {address: stored.key for stored in existing for address in get_cluster_ips(stored.get_object())}
         for validated in services:
             for address in sorted(get_cluster_ips({"spec": {}, **orjson.loads(validated.raw)})):
                 if holders.setdefault(address, validated.key) != validated.key:
@@ -229,7 +229,7 @@ class ImportTransaction:
 
     def _filter_served(self, objects: Sequence[ValidatedObject]) -> list[ValidatedObject]:
         """Drop custom resources whose CRD is not served because of a naming conflict."""
-        served = frozenset(self._registry.table.group_resources())
+        served = frozenset(self._registry.table.list_group_resources())
         unserved = Counter(obj.resource_type.kind for obj in objects if obj.resource_type.group_resource not in served)
         self._result.notes += [
             f"{kind}: skipped {pluralize(n, 'object')} because the CRD has a naming conflict"
@@ -243,14 +243,14 @@ class ImportTransaction:
         if not uid:
             return
         self._snapshot_uids.add(uid)
-        other = self._store.by_uid(uid)
+        other = self._store.get_by_uid(uid)
         identity = (validated.resource_type.group_resource, validated.key)
         if (
             other is not None
             and (other.group_resource, other.key) != identity
             and (other.group_resource, other.key) not in self._to_replace
         ):
-            self._uids.setdefault(uid, self._registry.ids.uid())
+            self._uids.setdefault(uid, self._registry.ids.generate_uid())
 
     def _find_missing_namespaces(self, objects: Sequence[ValidatedObject]) -> list[str]:
         included = {validated.key for validated in objects if validated.resource_type.group_resource == NAMESPACES}
@@ -285,7 +285,9 @@ class ImportTransaction:
                 await self._store.delete(group_resource, key, lambda current: None)
         for name in namespaces:
             with suppress(KeyExistsError):
-                await self._store.create(NAMESPACES, name, _build_namespace(name, self._registry.ids.uid(), self._now))
+                await self._store.create(
+                    NAMESPACES, name, _build_namespace(name, self._registry.ids.generate_uid(), self._now)
+                )
                 self._result.loaded += 1
         if not self._store.optimistic:
             objects.reverse()
@@ -414,7 +416,7 @@ class ImportTransaction:
         if self._converter is not None:
             self._converter.convert(validated.resource_type, obj)
         metadata = obj["metadata"]
-        metadata["uid"] = self._uids.get(validated.uid, validated.uid) or self._registry.ids.uid()
+        metadata["uid"] = self._uids.get(validated.uid, validated.uid) or self._registry.ids.generate_uid()
         owners = metadata.get("ownerReferences")
         if owners:
             remaining = [self._remap_owner(owner) for owner in owners if self._owner_exists(owner)]
@@ -438,8 +440,8 @@ class ImportTransaction:
         if self._options.complete or owner["uid"] in self._snapshot_uids or owner["uid"] in self._uids:
             return True
         group, _, version = owner["apiVersion"].rpartition("/")
-        served = self._registry.table.by_kind(group, version, owner["kind"]) is not None
-        return not served or self._store.by_uid(owner["uid"]) is not None
+        served = self._registry.table.get_by_kind(group, version, owner["kind"]) is not None
+        return not served or self._store.get_by_uid(owner["uid"]) is not None
 
     def _adopt_node(self, node: JsonObject) -> None:
         name = node["metadata"]["name"]

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.leniency import run_validation
-from kube32_sim.apimachinery.meta import build_field_reader, object_key
+from kube32_sim.apimachinery.meta import build_field_reader, get_object_key
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
@@ -126,7 +126,7 @@ class ImportValidator:
         if not resource_type.namespaced:
             metadata.pop("namespace", None)
         metadata.setdefault("creationTimestamp", self.now)
-        resource_type.strategy.default(obj)
+        resource_type.strategy.set_defaults(obj)
         if resource_type.custom is not None:
             obj = resource_type.custom.to_storage(obj)
             metadata = obj["metadata"]
@@ -136,7 +136,7 @@ class ImportValidator:
         if resource_type.custom is not None:
             obj = resource_type.custom.with_version_marker(obj)
         storage_type = (
-            self.table.by_group_resource(resource_type.group_resource)
+            self.table.get_by_group_resource(resource_type.group_resource)
             if resource_type.custom is None
             else resource_type
         )
@@ -151,7 +151,7 @@ class ImportValidator:
         if len(raw) > self.max_bytes:
             reason = f"the object is {len(raw)} bytes, which exceeds the limit of {self.max_bytes} (--max-object-bytes)"
             raise InvalidObjectError([FieldError("FieldValueTooLong", "", reason)])
-        key = object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
+        key = get_object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
         # The selectable fields of a custom resource depend on the CRD that ends up being served.
         reusable = encoded if resource_type.custom is None else None
         return ValidatedObject(storage_type, key, encoded.uid, raw, line, encoded.owners, reusable), obj
@@ -179,9 +179,9 @@ class ImportValidator:
     def _resolve_type(self, api_version: str, kind: str) -> ResourceType:
         group, _, version = api_version.rpartition("/")
         gvk = (group, version, kind)
-        resource_type = self.custom.get(gvk) or self.table.by_kind(*gvk)
+        resource_type = self.custom.get(gvk) or self.table.get_by_kind(*gvk)
         if resource_type is None:
-            versions = [served.version for served in self.table.resource_types(group) if served.kind == kind]
+            versions = [served.version for served in self.table.list_resource_types(group) if served.kind == kind]
             hint = f" in this API version, only in {' and '.join(versions)}" if versions else ""
             raise SkippedObjectError(f"{kind} ({api_version})", f"the simulator does not serve this type{hint}")
         if not resource_type.stored:
@@ -225,9 +225,9 @@ class ImportValidator:
 
     def _register_crd(self, crd: JsonObject) -> None:
         from kube32_sim.apis.apiextensions.resource_types import build_resource_types  # Slow to import.
-        from kube32_sim.apis.apiextensions.version import CustomType
+        from kube32_sim.apis.apiextensions.version import CrdState
 
-        for resource_type in build_resource_types(crd, CustomType(crd["metadata"]["name"])):
+        for resource_type in build_resource_types(crd, CrdState(crd["metadata"]["name"])):
             self.custom[resource_type.group, resource_type.version, resource_type.kind] = resource_type
             self._types.pop((resource_type.api_version, resource_type.kind), None)
 

@@ -7,7 +7,7 @@ from math import log
 
 import numpy as np
 
-from kube32_sim.apimachinery.selectors import LabelSelector, Requirement, label_selector
+from kube32_sim.apimachinery.selectors import LabelSelector, Requirement, compile_label_selector
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.kubernetes.constraints import SpreadConstraint, intern_selector
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
@@ -91,7 +91,7 @@ def _build_default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
         if kind == "ReplicationController":
             labels |= selector
         else:
-            requirements = label_selector(selector).requirements
+            requirements = compile_label_selector(selector).requirements
     if not labels and not requirements:
         return []
     combined = intern_selector(*requirements, *(Requirement(key, "=", (value,)) for key, value in labels.items()))

@@ -17,7 +17,7 @@ async def cluster() -> AsyncIterator[Cluster]:
         ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", clock="virtual")
     ) as started:
         yield started
-        started.store.check()
+        started.store.check_consistency()
 
 
 @pytest_asyncio.fixture
@@ -25,4 +25,4 @@ async def scheduling() -> AsyncIterator[Cluster]:
     """A cluster that runs only the scheduler."""
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual")) as started:
         yield started
-        started.store.check()
+        started.store.check_consistency()

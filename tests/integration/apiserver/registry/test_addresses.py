@@ -78,7 +78,7 @@ async def test_headless_and_externalname_services_have_no_ipaddress(cluster: Clu
 
 
 async def test_dry_run_and_rejected_create_allocate_no_address(cluster: Cluster) -> None:
-    resource_type = cluster.registry.table.by_path("", "v1", "services")
+    resource_type = cluster.registry.table.get_by_path("", "v1", "services")
     assert resource_type is not None
     before = cluster.store.revision
     await cluster.registry.create(WriteRequest(resource_type, "default", "", dry_run=True), service("a"))

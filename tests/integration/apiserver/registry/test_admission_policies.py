@@ -20,7 +20,7 @@ MAP_RULES = [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"]
 
 
 def get_resource_type(cluster: Cluster, plural: str, group: str = "") -> ResourceType:
-    resource_type = cluster.registry.table.by_path(group, "v1", plural)
+    resource_type = cluster.registry.table.get_by_path(group, "v1", plural)
     assert resource_type is not None
     return resource_type
 

@@ -68,7 +68,9 @@ async def test_terminating_crd_is_removed_with_its_last_object(cluster: Cluster)
     assert (await expect_error(cluster.client.list(WIDGETS))).code == 404
     assert (await expect_error(cluster.client.get(API_SERVICES, "", "v1.example.com"))).code == 404
 
-    assert cluster.registry.table.by_group_resource(("example.com", "widgets")).custom is None, "the schema is released"
+    assert cluster.registry.table.get_by_group_resource(("example.com", "widgets")).custom is None, (
+        "the schema is released"
+    )
 
     await create_crd(cluster, scope="Cluster")
     assert (await cluster.client.list(WIDGETS)).items == []
@@ -96,7 +98,7 @@ async def test_crd_does_not_shadow_builtin_resource(cluster: Cluster, plural: st
     await cluster.client.delete(CRDS, "", f"{plural}.{group}")
     assert (await expect_error(cluster.client.get(CRDS, "", f"{plural}.{group}"))).code == 404
     assert (await cluster.client.get(leases, "default", "a"))["kind"] == "Lease"
-    lease = cluster.registry.table.by_kind(group, "v1", "Lease")
+    lease = cluster.registry.table.get_by_kind(group, "v1", "Lease")
     assert lease is not None
     assert lease.plural == "leases"
 
@@ -222,7 +224,7 @@ async def test_custom_resources_are_deleted_with_namespace_or_owner() -> None:
         assert (await cluster.client.list(WIDGETS)).items == []
         assert (await expect_error(cluster.client.get(NAMESPACES, "", "ns"))).code == 404
         assert (await expect_error(cluster.client.get(MAPS, "default", "owned"))).code == 404
-        cluster.store.check()
+        cluster.store.check_consistency()
 
 
 SPEC_WITH_RULES = {

@@ -29,7 +29,7 @@ async def is_deleted(client: Client, name: str, resource: Any = MAPS) -> bool:
 
 
 def event_types(cluster: Cluster, since: int, plural: str) -> list[str]:
-    return [event.type for event in cluster.store.events_since(("", plural), since)]
+    return [event.type for event in cluster.store.list_events_since(("", plural), since)]
 
 
 async def test_object_remains_until_last_finalizer_is_removed(cluster: Cluster) -> None:
@@ -40,7 +40,7 @@ async def test_object_remains_until_last_finalizer_is_removed(cluster: Cluster) 
     start = cluster.store.revision
     await client.delete(MAPS, "default", "a")
     marked = await client.get(MAPS, "default", "a")
-    assert marked["metadata"]["deletionTimestamp"] == cluster.clock.timestamp()
+    assert marked["metadata"]["deletionTimestamp"] == cluster.clock.now_rfc3339()
     assert marked["metadata"]["deletionGracePeriodSeconds"] == 0
     revision = cluster.store.revision
     await client.delete(MAPS, "default", "a")
@@ -155,7 +155,7 @@ async def test_deletion_timestamp_is_capped_at_year_9999(cluster: Cluster) -> No
 
 
 def collection_request(cluster: Cluster, group_resource: tuple[str, str]) -> WriteRequest:
-    return WriteRequest(cluster.registry.table.by_group_resource(group_resource), "default")
+    return WriteRequest(cluster.registry.table.get_by_group_resource(group_resource), "default")
 
 
 async def test_deletecollection_skips_objects_deleted_or_created_after_listing(cluster: Cluster) -> None:
@@ -186,7 +186,9 @@ async def test_deletecollection_deletes_bound_pods_gracefully(cluster: Cluster) 
     await bound_pod(cluster)
     await cluster.client.create(PODS, "default", pod("unbound"))
     listed = cluster.store.list(("", "pods"), "default")
-    await cluster.registry.delete_collection(collection_request(cluster, ("", "pods")), listed, DeleteOptions(grace=7))
+    await cluster.registry.delete_collection(
+        collection_request(cluster, ("", "pods")), listed, DeleteOptions(grace_period_seconds=7)
+    )
     remaining = (await cluster.client.list(PODS, "default")).items
     assert [(p["metadata"]["name"], p["metadata"]["deletionGracePeriodSeconds"]) for p in remaining] == [("p", 7)]
 
@@ -211,9 +213,9 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
             await asyncio.sleep(0)
 
     await asyncio.gather(*(write(number) for number in range(8)))
-    cluster.store.check()
+    cluster.store.check_consistency()
     alive: set[str] = set()
-    for event in cluster.store.events_since(("", "configmaps"), start):
+    for event in cluster.store.list_events_since(("", "configmaps"), start):
         name = event.stored.name
         assert (name in alive) == (event.type != "ADDED")
         if event.type == "DELETED":
@@ -226,7 +228,7 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
 @pytest.mark.parametrize("condition", [DeleteOptions(uid=""), DeleteOptions(resource_version="")])
 async def test_empty_precondition_never_matches(cluster: Cluster, condition: DeleteOptions) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
-    request = WriteRequest(cluster.registry.table.by_group_resource(("", "configmaps")), "default", "a")
+    request = WriteRequest(cluster.registry.table.get_by_group_resource(("", "configmaps")), "default", "a")
     error = await expect_error(cluster.registry.delete(request, condition))
     assert error.code == 409
     assert "in the precondition ()" in error.message

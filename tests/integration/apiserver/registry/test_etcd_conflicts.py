@@ -46,8 +46,8 @@ async def add_node(cluster: Cluster, name: str) -> None:
 def pods_by_node(cluster: Cluster) -> dict[str, list[str]]:
     pods: dict[str, list[str]] = {name: [] for name in NAMES}
     for stored in cluster.store.list_unordered(("", "pods")):
-        if stored.value("spec.nodeName"):
-            pods[stored.value("spec.nodeName")].append(stored.name)
+        if stored.get_field_value("spec.nodeName"):
+            pods[stored.get_field_value("spec.nodeName")].append(stored.name)
     return pods
 
 

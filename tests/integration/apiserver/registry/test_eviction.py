@@ -141,7 +141,7 @@ async def test_eviction_updates_budget_status(cluster: Cluster) -> None:
 
     await evict(cluster, "p0")
     status = (await cluster.client.get(BUDGETS, "default", "b"))["status"]
-    now = cluster.clock.timestamp()
+    now = cluster.clock.now_rfc3339()
     assert (status["disruptionsAllowed"], status["disruptedPods"]) == (1, {"p0": now})
     assert [condition["status"] for condition in status["conditions"]] == ["True", "True"]
 
@@ -172,7 +172,7 @@ async def test_unready_pod_eviction_follows_unhealthy_pod_policy(cluster: Cluste
 
 async def test_eviction_is_rejected_when_disrupted_pods_map_is_too_big(cluster: Cluster) -> None:
     await create_pods_with_budget(cluster, allowed=3)
-    now = cluster.clock.timestamp()
+    now = cluster.clock.now_rfc3339()
     await patch_budget_status(cluster, disruptedPods={f"gone-{number}": now for number in range(2000)})
     await evict(cluster, "p0")
     error = await expect_error(evict(cluster, "p1"))
@@ -197,7 +197,7 @@ async def test_dry_run_checks_budget_without_writing(cluster: Cluster) -> None:
     before = cluster.store.revision
     await evict(cluster, "p0", dryRun=["All"])
     await evict(cluster, "p1", dryRun=["All"])
-    resource_type = cluster.registry.table.by_path("", "v1", "pods")
+    resource_type = cluster.registry.table.get_by_path("", "v1", "pods")
     assert resource_type is not None
     in_query = WriteRequest(resource_type, "default", "p2", "eviction", dry_run=True)
     await eviction.evict(cluster.registry, in_query, {"metadata": {"name": "p2"}})

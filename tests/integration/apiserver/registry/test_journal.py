@@ -90,7 +90,7 @@ async def test_journal_ignores_rejected_and_dry_run_requests(
     with pytest.raises(ApiError):
         await client.delete(PODS, "default", "p", options={"preconditions": {"uid": "other"}})
     await client.delete(PODS, "default", "p", options={"dryRun": ["All"]})
-    resource_type = cluster.registry.table.by_group_resource(("", "pods"))
+    resource_type = cluster.registry.table.get_by_group_resource(("", "pods"))
     await cluster.registry.create(WriteRequest(resource_type, "default", "q", dry_run=True), pod("q"))
     assert pop_entries() == []
 
@@ -144,7 +144,7 @@ async def test_journal_truncates_large_changes(cluster: Cluster, pop_entries: Ca
 
 async def test_journal_keeps_newest_entries_and_updates_since(cluster: Cluster) -> None:
     journal = Journal(cluster.clock, max_entries=3)
-    resource_type = cluster.registry.table.by_group_resource(("", "pods"))
+    resource_type = cluster.registry.table.get_by_group_resource(("", "pods"))
     assert journal.complete_since == cluster.clock.now()
     for number in range(5):
         created = await cluster.client.create(PODS, "default", pod(f"p{number}"))

@@ -13,7 +13,7 @@ from kube32_sim.apiserver.registry.lists import build_selection, list_page
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")
-CONFIG_MAP_TYPE = build_builtin_table().by_group_resource(MAPS)
+CONFIG_MAP_TYPE = build_builtin_table().get_by_group_resource(MAPS)
 SELECTORS = ("", "a=1", "a==1,b=2", "b!=1", "a=1,b!=2", "a in (1)", "a=", "c=1", "b,a=2", "!a")
 
 
@@ -56,6 +56,6 @@ async def test_label_list_matches_full_scan(store: MemoryStore, namespace: str, 
 @pytest.mark.parametrize("namespace", ["", "n", "m", "nn", "absent"])
 async def test_remaining_count_excludes_returned_items(store: MemoryStore, namespace: str) -> None:
     total = len(store.list(MAPS, namespace))
-    assert store.count_in(MAPS, namespace) == total
+    assert store.count_in_namespace(MAPS, namespace) == total
     page = list_page(store, CONFIG_MAP_TYPE, build_selection(CONFIG_MAP_TYPE, namespace), limit=3)
     assert page.remaining == (total - 3 if total > 3 else None)

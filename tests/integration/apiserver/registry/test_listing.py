@@ -16,7 +16,7 @@ from kube32_sim.apiserver.registry.lists import Page, build_selection, list_page
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")
-CONFIG_MAP_TYPE = build_builtin_table().by_group_resource(MAPS)
+CONFIG_MAP_TYPE = build_builtin_table().get_by_group_resource(MAPS)
 
 
 @pytest.fixture
@@ -88,7 +88,7 @@ async def test_expired_token_error_includes_token_for_current_revision(store: Me
         page(store, "a", limit=1, continue_token=first.continue_token)
     assert (caught.value.code, caught.value.reason) == (410, "Expired")
     assert caught.value.message.startswith("The provided continue parameter is too old")
-    fresh_token = caught.value.status()["metadata"]["continue"]
+    fresh_token = caught.value.to_status()["metadata"]["continue"]
     second = page(store, "a", limit=2, continue_token=fresh_token)
     assert (keys(second), second.revision) == (["a/d", "a/e"], store.revision)
     third = page(store, "a", limit=2, continue_token=second.continue_token)

@@ -39,7 +39,7 @@ async def set_container_state(
 
 
 def read_log(cluster: Cluster, **options: Any) -> logs.ContainerLog | None:
-    resource_type = cluster.registry.table.by_path("", "v1", "pods")
+    resource_type = cluster.registry.table.get_by_path("", "v1", "pods")
     assert resource_type is not None
     return logs.read(cluster.registry, WriteRequest(resource_type, "default", "p", "log"), LogOptions(**options))
 

@@ -62,7 +62,7 @@ async def test_concurrent_creates_do_not_exceed_quota(quota_cluster: Cluster) ->
 
 async def test_dry_run_checks_quota_without_consuming_it(quota_cluster: Cluster) -> None:
     await create_quota(quota_cluster, pods="1")
-    resource_type = quota_cluster.registry.table.by_path("", "v1", "pods")
+    resource_type = quota_cluster.registry.table.get_by_path("", "v1", "pods")
     assert resource_type is not None
     request = WriteRequest(resource_type, "default", "", dry_run=True)
 

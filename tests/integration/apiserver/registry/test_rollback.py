@@ -50,7 +50,7 @@ async def test_rolled_back_endpoints_are_recomputed(
 
         def running() -> bool:
             stored = store.get(("", "pods"), "default/one")
-            return stored is not None and stored.object()["status"].get("phase") == "Running"
+            return stored is not None and stored.get_object()["status"].get("phase") == "Running"
 
         await eventually(running, "the pod runs")
         await store.wait_until_durable(store.revision)

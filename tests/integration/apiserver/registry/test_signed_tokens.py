@@ -73,7 +73,9 @@ def test_token_format_is_stable_and_verification_ignores_real_time(payload: Json
     """Tokens outlive upgrades, so build one without PyJWT, as earlier releases did."""
     key = service_account_tokens.PROCESS_SIGNING_KEY
     header = {"alg": "RS256", "kid": key.id}
-    signature = key.private.sign(forge_token(header, payload).removesuffix(".").encode(), padding.PKCS1v15(), SHA256())
+    signature = key.private_key.sign(
+        forge_token(header, payload).removesuffix(".").encode(), padding.PKCS1v15(), SHA256()
+    )
     token = forge_token(header, payload, base64.urlsafe_b64encode(signature).rstrip(b"=").decode())
     assert service_account_tokens.verify_token(token) == payload
     assert service_account_tokens.sign_token(payload) == token

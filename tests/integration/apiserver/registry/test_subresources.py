@@ -27,7 +27,7 @@ async def expect_error(call: Awaitable[Any]) -> ApiError:
 def write_request(
     cluster: Cluster, resource: Resource, name: str, subresource: str = "", namespace: str = "default"
 ) -> WriteRequest:
-    resource_type = cluster.registry.table.by_path(resource.group, resource.version, resource.plural)
+    resource_type = cluster.registry.table.get_by_path(resource.group, resource.version, resource.plural)
     assert resource_type is not None
     return WriteRequest(resource_type, namespace if resource_type.namespaced else "", name, subresource)
 
@@ -59,7 +59,7 @@ async def test_only_one_concurrent_binding_succeeds(cluster: Cluster) -> None:
     bound = await cluster.client.get(PODS, "default", "p")
     assert bound["spec"]["nodeName"] == f"n{winners[0]}"
     assert [c["type"] for c in bound["status"]["conditions"]] == ["PodScheduled"]
-    assert [p.name for p in cluster.store.by_field(("", "pods"), "spec.nodeName", f"n{winners[0]}")] == ["p"]
+    assert [p.name for p in cluster.store.list_by_field(("", "pods"), "spec.nodeName", f"n{winners[0]}")] == ["p"]
 
 
 ZONE, REGION = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"
@@ -100,7 +100,7 @@ async def test_invalid_bindings_are_rejected(cluster: Cluster) -> None:
         body = {**binding("p", "n1"), "metadata": metadata}
         mismatched = cluster.client.create(PODS, "default", body, subresource="binding", name="p")
         assert (await expect_error(mismatched)).code == 400, metadata
-    assert [p.name for p in cluster.store.by_field(("", "pods"), "spec.nodeName", "n1")] == []
+    assert [p.name for p in cluster.store.list_by_field(("", "pods"), "spec.nodeName", "n1")] == []
 
 
 @pytest.mark.parametrize(("key", "label"), [("uid", "UID"), ("resourceVersion", "ResourceVersion")])
@@ -233,7 +233,7 @@ def test_status_cases_cover_kinds_with_status_subresource(cluster: Cluster) -> N
     with_status = {
         (resource_type.api_version, resource_type.plural)
         for resource_type in cluster.registry.table
-        if resource_type.stored and resource_type.subresource("status")
+        if resource_type.stored and resource_type.get_subresource("status")
     }
     seen = {(version.lstrip("/"), plural) for version, plural, _, _ in KINDS}
     others = {"certificatesigningrequests", "validatingadmissionpolicies", "resourceclaims"}

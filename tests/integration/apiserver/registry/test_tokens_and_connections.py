@@ -25,7 +25,7 @@ ENDPOINTS = Resource("", "v1", "endpoints")
 
 
 def write_request(cluster: Cluster, plural: str, name: str, subresource: str) -> WriteRequest:
-    resource_type = cluster.registry.table.by_path("", "v1", plural)
+    resource_type = cluster.registry.table.get_by_path("", "v1", plural)
     assert resource_type is not None
     return WriteRequest(resource_type, "default" if resource_type.namespaced else "", name, subresource)
 
@@ -194,7 +194,7 @@ async def test_legacy_bindings_resource_binds_pod(cluster: Cluster) -> None:
 
 
 async def test_local_access_review_uses_path_namespace(cluster: Cluster) -> None:
-    resource_type = cluster.registry.table.by_path("authorization.k8s.io", "v1", "localsubjectaccessreviews")
+    resource_type = cluster.registry.table.get_by_path("authorization.k8s.io", "v1", "localsubjectaccessreviews")
     assert resource_type is not None
     tokens = BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup)
     spec = {"user": "u", "resourceAttributes": {"verb": "get", "resource": "pods", "namespace": "default"}}

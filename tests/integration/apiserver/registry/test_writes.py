@@ -24,7 +24,7 @@ from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service
 def write_request(
     cluster: Cluster, resource: Resource, name: str = "", subresource: str = "", *, dry_run: bool = False
 ) -> WriteRequest:
-    resource_type = cluster.registry.table.by_path(resource.group, resource.version, resource.plural)
+    resource_type = cluster.registry.table.get_by_path(resource.group, resource.version, resource.plural)
     assert resource_type is not None
     return WriteRequest(resource_type, "default" if resource_type.namespaced else "", name, subresource, dry_run)
 
@@ -93,7 +93,7 @@ def capture_state(cluster: Cluster) -> tuple[Any, ...]:
         cluster.store.revision,
         [
             stored.raw
-            for group_resource in cluster.store.group_resources()
+            for group_resource in cluster.store.list_group_resources()
             for stored in cluster.store.list(group_resource)
         ],
         dict(allocators._taken),
@@ -249,12 +249,12 @@ class ScriptedIdGenerator:
 
     def __init__(self, real: Any, *suffixes: str) -> None:
         self._suffixes = list(suffixes)
-        self.uid = real.uid
+        self.generate_uid = real.uid
 
     def name_override(self, group_resource: object, obj: object) -> str:
         return ""
 
-    def suffix(self, length: int = 5, alphabet: str = "") -> str:
+    def generate_suffix(self, length: int = 5, alphabet: str = "") -> str:
         return self._suffixes.pop(0)
 
 

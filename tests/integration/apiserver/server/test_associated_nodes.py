@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from multidict import CIMultiDict, CIMultiDictProxy
 
-from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Attributes
+from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
@@ -13,10 +13,10 @@ from kube32_sim.apiserver.authentication.impersonation import NODE_NAME_KEY, imp
 from tests.support.rbac import binding, rule
 
 AGENT = User("system:serviceaccount:ns:agent", extra={NODE_NAME_KEY: ["a"]})
-LIST = Attributes("list", "", "v1", "pods")
+LIST = AuthorizationAttributes("list", "", "v1", "pods")
 
 
-def impersonate_user(name: str, agent: User = AGENT, attributes: Attributes = LIST) -> User:
+def impersonate_user(name: str, agent: User = AGENT, attributes: AuthorizationAttributes = LIST) -> User:
     policy = RbacAuthorizer()
     rules = [
         rule("impersonate:associated-node", "nodes", "authentication.k8s.io", names="*"),
@@ -42,7 +42,9 @@ def test_service_account_can_impersonate_associated_node() -> None:
         ("a", AGENT, LIST),
     ],
 )
-def test_impersonation_with_other_node_or_verb_is_denied(name: str, agent: User, attributes: Attributes) -> None:
+def test_impersonation_with_other_node_or_verb_is_denied(
+    name: str, agent: User, attributes: AuthorizationAttributes
+) -> None:
     with pytest.raises(ApiError, match='cannot impersonate resource "users"'):
         impersonate_user(name, agent, attributes)
 

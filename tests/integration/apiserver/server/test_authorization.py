@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery import paths
-from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.authorization import build_attributes
 from kube32_sim.client import PODS, Resource
@@ -73,27 +73,32 @@ async def allow(cluster: Cluster, name: str, subject: str, *rules: JsonObject, n
 @pytest.mark.parametrize(
     ("method", "path", "attrs"),
     [
-        ("GET", "/api/v1/pods", Attributes("list", "", "v1", "pods")),
-        ("HEAD", "/api/v1/pods", Attributes("list", "", "v1", "pods")),
-        ("GET", "/api/v1/namespaces/a/pods/p", Attributes("get", "", "v1", "pods", "", "a", "p")),
-        ("HEAD", "/api/v1/namespaces/a/pods/p", Attributes("get", "", "v1", "pods", "", "a", "p")),
-        ("GET", "/api/v1/namespaces/a/pods/p/log", Attributes("get", "", "v1", "pods", "log", "a", "p")),
-        ("GET", "/api/v1/pods?watch=1", Attributes("watch", "", "v1", "pods")),
-        ("GET", "/api/v1/watch/namespaces/a/pods", Attributes("watch", "", "v1", "pods", "", "a")),
-        ("GET", "/api/v1/pods?fieldSelector=metadata.name%3Dp", Attributes("list", "", "v1", "pods", name="p")),
-        ("DELETE", "/api/v1/namespaces/a/pods", Attributes("deletecollection", "", "v1", "pods", "", "a")),
-        ("POST", "/api/v1/namespaces/a/pods/p/binding", Attributes("create", "", "v1", "pods", "binding", "a", "p")),
+        ("GET", "/api/v1/pods", AuthorizationAttributes("list", "", "v1", "pods")),
+        ("HEAD", "/api/v1/pods", AuthorizationAttributes("list", "", "v1", "pods")),
+        ("GET", "/api/v1/namespaces/a/pods/p", AuthorizationAttributes("get", "", "v1", "pods", "", "a", "p")),
+        ("HEAD", "/api/v1/namespaces/a/pods/p", AuthorizationAttributes("get", "", "v1", "pods", "", "a", "p")),
+        ("GET", "/api/v1/namespaces/a/pods/p/log", AuthorizationAttributes("get", "", "v1", "pods", "log", "a", "p")),
+        ("GET", "/api/v1/pods?watch=1", AuthorizationAttributes("watch", "", "v1", "pods")),
+        ("GET", "/api/v1/watch/namespaces/a/pods", AuthorizationAttributes("watch", "", "v1", "pods", "", "a")),
+        ("GET", "/api/v1/pods?fieldSelector=metadata.name%3Dp",
+         AuthorizationAttributes("list", "", "v1", "pods", name="p")),
+        ("DELETE", "/api/v1/namespaces/a/pods", AuthorizationAttributes("deletecollection", "", "v1", "pods", "", "a")),
+        ("POST", "/api/v1/namespaces/a/pods/p/binding",
+         AuthorizationAttributes("create", "", "v1", "pods", "binding", "a", "p")),
         ("PUT", "/apis/apps/v1/namespaces/a/deployments/d/scale",
-         Attributes("update", "apps", "v1", "deployments", "scale", "a", "d")),
-        ("PATCH", "/api/v1/namespaces/a", Attributes("patch", "", "v1", "namespaces", "", "a", "a")),
-        ("PUT", "/api/v1/namespaces/a/status", Attributes("update", "", "v1", "namespaces", "status", "a", "a")),
-        ("OPTIONS", "/api/v1/pods", Attributes("", "", "v1", "pods")),
-        ("GET", "/apis/apps/v1", Attributes("get", path="/apis/apps/v1")),
-        ("POST", "/version", Attributes("post", path="/version")),
-        ("GET", "/openapi/v3/api/v1", Attributes("get", path="/openapi/v3/api/v1")),
+         AuthorizationAttributes("update", "apps", "v1", "deployments", "scale", "a", "d")),
+        ("PATCH", "/api/v1/namespaces/a", AuthorizationAttributes("patch", "", "v1", "namespaces", "", "a", "a")),
+        ("PUT", "/api/v1/namespaces/a/status",
+         AuthorizationAttributes("update", "", "v1", "namespaces", "status", "a", "a")),
+        ("OPTIONS", "/api/v1/pods", AuthorizationAttributes("", "", "v1", "pods")),
+        ("GET", "/apis/apps/v1", AuthorizationAttributes("get", path="/apis/apps/v1")),
+        ("POST", "/version", AuthorizationAttributes("post", path="/version")),
+        ("GET", "/openapi/v3/api/v1", AuthorizationAttributes("get", path="/openapi/v3/api/v1")),
     ],
 )  # fmt: skip
-def test_request_is_converted_to_authorization_attributes(method: str, path: str, attrs: Attributes) -> None:
+def test_request_is_converted_to_authorization_attributes(
+    method: str, path: str, attrs: AuthorizationAttributes
+) -> None:
     bare, _, query = path.partition("?")
     parameters = paths.parse_query(query)
     assert build_attributes(paths.parse(method, bare, parameters), parameters) == attrs

@@ -251,7 +251,7 @@ async def test_long_advance_allows_other_requests_and_stops_on_disconnect(
     stopped_at = await elapsed_seconds(virtual)
     assert (await virtual("POST", ADVANCE, advance("1s"))).status == 201
     assert await elapsed_seconds(virtual) == stopped_at + 1
-    virtual_cluster.store.check()
+    virtual_cluster.store.check_consistency()
 
 
 async def start_long_advance(cluster: Cluster) -> RawConnection:

@@ -57,7 +57,7 @@ async def test_queue_timeout_or_overflow_returns_429() -> None:
     seats.free_seats -= 1
     with pytest.raises(ApiError) as caught:
         await seats.wait()
-    status = caught.value.status()
+    status = caught.value.to_status()
     assert (status["code"], status["reason"], status["details"]) == (429, "TooManyRequests", {"retryAfterSeconds": 1})
     assert "1 are in flight (--max-requests-inflight)" in status["message"]
     assert caught.value.headers == (("Retry-After", "1"),)

@@ -170,7 +170,7 @@ def test_bookmark_object_is_the_go_zero_value(bare: Cluster) -> None:
         ("rbac.authorization.k8s.io", "v1", "roles"): {"rules": None},
         ("networking.k8s.io", "v1", "networkpolicies"): {"spec": {"podSelector": {}}},
     }.items():
-        resource_type = table.by_path(*path)
+        resource_type = table.get_by_path(*path)
         assert resource_type is not None
         bookmark = json.loads(variant.encode_bookmark(resource_type, {"resourceVersion": "1"}))
         identity = {

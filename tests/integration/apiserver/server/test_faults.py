@@ -158,7 +158,7 @@ async def test_fault_after_write_persists_the_object(
     assert await exists(bare, "a")
     await wire("DELETE", SCENARIO)
     assert (await create(wire, "a")).json()["reason"] == "AlreadyExists"
-    bare.store.check()
+    bare.store.check_consistency()
 
 
 async def test_reset_closes_connection_without_writing(
@@ -274,7 +274,7 @@ async def test_watch_and_after_write_faults_work_with_sqlite(tmp_path: Path, end
         assert [event["object"].get("metadata", {}).get("name") for event in seen[:2]] == ["a", "b"]
         assert [event["type"] for event in seen[2:]] == ["ERROR"] * (ending == "Expired")
         assert await exists(cluster, "c")
-        cluster.store.check()
+        cluster.store.check_consistency()
 
 
 async def test_watch_fault_resets_connection(wire: RawConnection, other: RawConnection) -> None:
@@ -359,13 +359,13 @@ async def test_http_kubelet_recovers_from_faults() -> None:
 
             def is_running() -> bool:
                 stored = cluster.store.get(("", "pods"), "default/p")
-                return stored is not None and stored.object()["status"]["phase"] == "Running"
+                return stored is not None and stored.get_object()["status"]["phase"] == "Running"
 
             await eventually(is_running, "the pod runs")
             await kubelet.stop()
         counts = {item["name"]: item["hit"] for item in next(iter(cluster.faults.list_objects()))["status"]["rules"]}
         assert all(counts[name] for name in ("broken", "lost", "reset")), counts
-        cluster.store.check()
+        cluster.store.check_consistency()
 
 
 async def test_in_process_controllers_and_kubelets_are_exempt() -> None:
@@ -425,7 +425,7 @@ async def run_requests(seed: int) -> tuple[list[int], JsonObject]:
                 if number % 10 == 0:
                     await cluster.advance(1)
             status = (await wire("GET", SCENARIO)).json()["status"]
-        cluster.store.check()
+        cluster.store.check_consistency()
     return statuses, status
 
 

@@ -136,10 +136,10 @@ async def fuzz(seed: int, count: int, controllers: str, caplog: Any, profile: st
                 await cluster.clock.advance(1.0)
         await client.close()
         await cluster.clock.advance(60.0)
-        cluster.store.check()
+        cluster.store.check_consistency()
         inflight = handler_of(cluster).inflight
         assert (inflight.reads.free_seats, inflight.writes.free_seats, len(inflight.deadlines)) == (400, 200, 0)
-        assert cluster.broadcaster.count() >= len(wires), "a watcher was cut off"
+        assert cluster.broadcaster.count_watchers() >= len(wires), "a watcher was cut off"
         assert not any(reader.done() for reader in readers)
         await cluster.stop()
         await asyncio.gather(*readers)

@@ -144,7 +144,7 @@ async def fuzz(seeds: range, caplog: Any) -> None:
         await eventually(lambda: not connections_of(cluster), "no connection left")
         await eventually(lambda: len(asyncio.all_tasks()) <= tasks, "no task left")
         inflight = handler.inflight
-        assert (len(handler.streams), len(inflight.deadlines), cluster.broadcaster.count()) == (0, 0, 0)
+        assert (len(handler.streams), len(inflight.deadlines), cluster.broadcaster.count_watchers()) == (0, 0, 0)
         assert (inflight.reads.free_seats, inflight.writes.free_seats, inflight.body_budget.free_bytes) == (
             400,
             200,

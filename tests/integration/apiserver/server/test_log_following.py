@@ -73,12 +73,12 @@ async def test_empty_log_can_be_followed(bare: Cluster, wire: RawConnection) -> 
 
 async def test_client_disconnect_removes_watcher(bare: Cluster) -> None:
     await run_pod(bare)
-    before = bare.broadcaster.count()
+    before = bare.broadcaster.count_watchers()
     async with connected(bare.port) as wire:
         await wire.send_request("GET", f"{PATH}/log?follow=true")
         await wire.read_head()
-        assert bare.broadcaster.count() == before + 1
-    await eventually(lambda: bare.broadcaster.count() == before, "the watcher is removed")
+        assert bare.broadcaster.count_watchers() == before + 1
+    await eventually(lambda: bare.broadcaster.count_watchers() == before, "the watcher is removed")
 
 
 async def test_terminated_container_log_returns_immediately(bare: Cluster, wire: RawConnection) -> None:

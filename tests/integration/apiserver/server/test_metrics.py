@@ -99,7 +99,7 @@ async def test_watches_and_watch_events_are_counted(bare: Cluster, wire: RawConn
         assert page.sum("apiserver_longrunning_requests", verb="WATCH") == 1
         assert page.sum("apiserver_watch_events_total", resource="pods", group="") == 2
         assert page.sum("apiserver_request_duration_seconds_count", verb="WATCH") == 0
-    await eventually(lambda: bare.broadcaster.count() == 0, "the watch has ended")
+    await eventually(lambda: bare.broadcaster.count_watchers() == 0, "the watch has ended")
     assert (await scrape(wire)).sum("apiserver_longrunning_requests", verb="WATCH") == 0
     assert (await scrape(wire)).sum("apiserver_request_duration_seconds_count", verb="WATCH") == 0
 

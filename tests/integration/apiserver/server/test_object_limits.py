@@ -133,7 +133,7 @@ async def test_generate_name_exhaustion_returns_retryable_conflict(
     bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tries: list[int] = []
-    monkeypatch.setattr(IdGenerator, "suffix", lambda self, length, *_: tries.append(length) or "xxxxx")
+    monkeypatch.setattr(IdGenerator, "generate_suffix", lambda self, length, *_: tries.append(length) or "xxxxx")
     manifest = config_map("")
     manifest["metadata"] = {"generateName": "a-"}
     assert (await wire("POST", MAPS, manifest)).status == 201

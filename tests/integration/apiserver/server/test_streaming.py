@@ -131,7 +131,7 @@ async def test_concurrent_writes_cause_no_lost_or_duplicate_events(bare: Cluster
 
             readers.append((query, initial_state, group.create_task(reader())))
         await writing
-        await eventually(lambda: bare.broadcaster.count() == 12, "12 open watches")
+        await eventually(lambda: bare.broadcaster.count_watchers() == 12, "12 open watches")
         await put(bare, "the-end", app="x")
     final = await bare.client.list(MAPS, "default", label_selector=selector.partition("=")[2])
     expected = {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for o in final.items}
@@ -214,15 +214,15 @@ async def test_timeout_seconds_ends_the_stream_and_leaves_the_connection_usable(
     await put(bare, "a")
     stream = await wire.watch(f"{PATH}?watch=true&timeoutSeconds=30&allowWatchBookmarks=true")
     await skip_time(29)
-    assert bare.broadcaster.count() == 1
+    assert bare.broadcaster.count_watchers() == 1
     await skip_time(1)
     await iterate(8)
-    assert bare.broadcaster.count() == 0
+    assert bare.broadcaster.count_watchers() == 0
     events = await drain(stream)
     assert type_and_name(events[0]) == ("ADDED", "a")
     assert events[-1]["type"] == "BOOKMARK"
     assert (await wire("GET", "/healthz")).body == b"ok"
-    assert bare.broadcaster.count() == 0
+    assert bare.broadcaster.count_watchers() == 0
 
 
 async def test_nothing_is_written_after_the_end_of_a_stream(bare: Cluster) -> None:
@@ -243,10 +243,10 @@ async def test_disconnect_removes_watcher(bare: Cluster) -> None:
     async with connected(bare.port) as one, connected(bare.port) as two:
         await one.watch(f"{PATH}?watch=true")
         await two.watch(f"{PATH}?watch=true", Accept=TABLE)
-        await eventually(lambda: bare.broadcaster.count() == 2, "2 open watches")
+        await eventually(lambda: bare.broadcaster.count_watchers() == 2, "2 open watches")
         one.abort()
         two.abort()
-        await eventually(lambda: bare.broadcaster.count() == 0, "0 open watches")
+        await eventually(lambda: bare.broadcaster.count_watchers() == 0, "0 open watches")
     assert not bare.broadcaster.has_watchers(("", "configmaps"))
 
 
@@ -270,13 +270,13 @@ async def assert_only_stalled_watcher_is_dropped(bare: Cluster, wire: RawConnect
     start = bare.store.revision
     async with connected(bare.port, receive_buffer=4096) as stalled:
         await stalled.send_request("GET", f"{PATH}?watch=true")
-        await eventually(lambda: bare.broadcaster.count() == 1, "1 open watches")
+        await eventually(lambda: bare.broadcaster.count_watchers() == 1, "1 open watches")
         await iterate(200)  # Enough for the initial events to fill the socket buffers.
         events = await wire.watch(f"{PATH}?watch=true&resourceVersion={start}")
         for number in range(100):
             await put(bare, f"m{number}", 60_000)
             assert type_and_name(await anext(events)) == ("ADDED", f"m{number}")
-        await eventually(lambda: bare.broadcaster.count() == 1, "1 open watches")
+        await eventually(lambda: bare.broadcaster.count_watchers() == 1, "1 open watches")
         await put(bare, "after")
         assert type_and_name(await anext(events)) == ("ADDED", "after")
         await stalled.read_head()
@@ -293,11 +293,11 @@ async def test_shutdown_ends_streams_without_waiting_for_stalled_readers(
     async with connected(bare.port, receive_buffer=4096) as stalled:
         await stalled.send_request("GET", f"{PATH}?watch=true")
         events = await wire.watch(f"{PATH}?watch=true&resourceVersion={bare.store.revision}")
-        await eventually(lambda: bare.broadcaster.count() == 2, "2 open watches")
+        await eventually(lambda: bare.broadcaster.count_watchers() == 2, "2 open watches")
         async with asyncio.timeout(app.SHUTDOWN_SECONDS):  # On the paced clock of `bare`.
             await bare.stop()
         assert await drain(events) == []
-    assert bare.broadcaster.count() == 0
+    assert bare.broadcaster.count_watchers() == 0
 
 
 async def test_watch_from_compacted_revision_returns_expired_event(bare: Cluster, wire: RawConnection) -> None:
@@ -420,7 +420,7 @@ async def test_event_history_does_not_retain_encoded_frames(bare: Cluster) -> No
         await put(bare, "a", 1_000)
         await anext(first)
         await anext(second)
-    event = bare.store.events_since(("", "configmaps"), bare.store.revision - 1)[-1]
+    event = bare.store.list_events_since(("", "configmaps"), bare.store.revision - 1)[-1]
     retained = [
         getattr(event, slot) for slot in event.__slots__ if isinstance(getattr(event, slot), bytes | dict | list)
     ]

@@ -67,7 +67,7 @@ async def test_encoding_error_disconnects_only_watchers_of_that_encoding(harness
     await harness.settle()
     assert harness.disconnected == ["one", "two"]
     assert seen == ["a", "b", "c"]
-    assert harness.broadcaster.count() == 1
+    assert harness.broadcaster.count_watchers() == 1
     assert "failed to encode a watch event for configmaps a/b" in caplog.text
 
 
@@ -104,10 +104,10 @@ async def test_history_size_limit_counts_deleted_objects(harness: WatchHarness) 
         obj = {"metadata": {"name": "a", "namespace": "a", "uid": str(number)}, "data": {"k": "x" * 1000}}
         await store.create(MAPS, "a/a", obj)
         await store.delete(MAPS, "a/a", lambda _: None)
-        store.check()
+        store.check_consistency()
     retained = {
         id(s): len(s.raw)
-        for e in store.events_since(MAPS, store.oldest_revision(MAPS))
+        for e in store.list_events_since(MAPS, store.get_oldest_revision(MAPS))
         for s in (e.stored, e.previous)
         if s
     }

@@ -19,7 +19,7 @@ async def test_throttle_admits_limited_writes_per_iteration_in_order() -> None:
     throttle, started = WriteThrottle(3), []
 
     async def write(number: int) -> None:
-        await throttle.take()
+        await throttle.acquire()
         started.append(number)
 
     waiting = [asyncio.create_task(write(number)) for number in range(10)]
@@ -39,7 +39,7 @@ async def test_writes_admitted_together_are_all_processed_before_any_responds() 
     throttle, steps = WriteThrottle(3), []
 
     async def write(number: int) -> None:
-        await throttle.take()
+        await throttle.acquire()
         steps.append(f"process {number}")
         await throttle.wait_for_batch()
         steps.append(f"respond {number}")

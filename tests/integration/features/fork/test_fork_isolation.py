@@ -30,7 +30,7 @@ def dump_store(cluster: Cluster) -> dict[tuple[object, str], bytes]:
     store = cluster.store
     return {
         (group_resource, item.key): item.raw
-        for group_resource in store.group_resources()
+        for group_resource in store.list_group_resources()
         for item in store.list(group_resource)
     }
 
@@ -70,8 +70,8 @@ async def test_random_writes_do_not_cross_between_fork_and_parent(seed: int) -> 
             fork_contents = dump_store(fork)
             await churn(cluster, random.Random(seed + 200), 60, "original")
             assert dump_store(fork) == fork_contents
-            fork.store.check()  # type: ignore[attr-defined]
-            cluster.store.check()  # type: ignore[attr-defined]
+            fork.store.check_consistency()  # type: ignore[attr-defined]
+            cluster.store.check_consistency()  # type: ignore[attr-defined]
 
 
 async def test_forking_does_not_change_parent_behavior() -> None:
@@ -122,9 +122,13 @@ async def test_forks_of_different_states_generate_different_uids() -> None:
 
 async def test_forked_id_generator_depends_on_parent_and_label() -> None:
     first, second = IdGenerator(), IdGenerator()
-    assert first.fork("x").uid() == first.fork("x").uid() != first.fork("y").uid()
-    assert first.fork("x").uid() != second.fork("x").uid()
-    assert first.fork("x").fork("x").uid() == first.fork("x").fork("x").uid() != first.fork("x").uid()
+    assert first.fork("x").generate_uid() == first.fork("x").generate_uid() != first.fork("y").generate_uid()
+    assert first.fork("x").generate_uid() != second.fork("x").generate_uid()
+    assert (
+        first.fork("x").fork("x").generate_uid()
+        == first.fork("x").fork("x").generate_uid()
+        != first.fork("x").generate_uid()
+    )
 
 
 async def test_fork_serves_watches_and_lists_from_parent_revisions() -> None:
@@ -186,7 +190,7 @@ async def test_crds_are_inherited_and_then_independent(caplog: pytest.LogCapture
             assert [item["metadata"]["name"] for item in (await cluster.client.list(things, "default")).items] == [
                 "one"
             ]
-            fork.store.check()  # type: ignore[attr-defined]
+            fork.store.check_consistency()  # type: ignore[attr-defined]
     assert not [record for record in caplog.records if record.levelname == "ERROR"]
 
 
@@ -226,7 +230,7 @@ async def test_deleted_fork_leaks_no_tasks_listeners_or_store() -> None:
 
 
 def _fork_resource_type(cluster: Cluster) -> Any:
-    return cluster.registry.table.by_path("sim.kube32.io", "v1alpha1", "forks")
+    return cluster.registry.table.get_by_path("sim.kube32.io", "v1alpha1", "forks")
 
 
 def _select_all() -> Any:
@@ -240,14 +244,14 @@ async def test_cloned_store_shares_objects_but_not_deletions() -> None:
         await cluster.client.create(MAPS, "default", config_map("shared"))
         store = cluster.store
         clone = clone_store(store, cluster.registry.table, VirtualClock(store._clock.now()))  # type: ignore
-        clone.check()
+        clone.check_consistency()
         key = MAPS.group, MAPS.plural
         assert clone.get(key, "default/shared") is store.get(key, "default/shared")
         assert clone.revision == store.revision
         await clone.delete(key, "default/shared", lambda _: None)
         assert store.get(key, "default/shared") is not None
-        store.check()  # type: ignore[attr-defined]
-        clone.check()
+        store.check_consistency()  # type: ignore[attr-defined]
+        clone.check_consistency()
 
 
 async def test_node_deleted_before_kubelets_start_is_not_recreated() -> None:

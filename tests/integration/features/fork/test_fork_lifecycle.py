@@ -123,7 +123,7 @@ async def test_fork_takes_over_nodes_of_remote_kubelets() -> None:
 
         def is_running() -> bool:
             stored = cluster.store.get(("", "pods"), "default/p")
-            return stored is not None and stored.object()["status"]["phase"] == "Running"
+            return stored is not None and stored.get_object()["status"]["phase"] == "Running"
 
         await eventually(is_running, "the pod runs")
         async with cluster.fork() as fork:
@@ -201,7 +201,7 @@ async def test_fork_of_etcd_replica_runs_standalone_in_memory(etcd: Etcd) -> Non
             await fork.advance("60s")
             assert (await fork.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
             assert (await fork.client.get(MAPS, "default", "before"))["metadata"]["name"] == "before"
-            fork.store.check()  # type: ignore[attr-defined]
+            fork.store.check_consistency()  # type: ignore[attr-defined]
         assert cluster.store.get(("", "pods"), "default/p") is None
 
 

@@ -64,7 +64,7 @@ async def cluster() -> AsyncIterator[Cluster]:
 
 def fingerprint(cluster: Cluster) -> bytes:
     """Serialize the store revision and the scheduler cache, which a preview must not change."""
-    cluster.store.check()
+    cluster.store.check_consistency()
     scheduler: Any = cluster.hooks._binder._scheduler
     nodes = {
         name: (node.free, node.capacity, node.unschedulable_reason)

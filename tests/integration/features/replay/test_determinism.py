@@ -90,7 +90,7 @@ async def test_json_patch_is_replayed_without_uid_and_resource_version(path: Pat
 
 def _config_map_data(cluster: Cluster) -> Any:
     stored = cluster.store.get(("", "configmaps"), "default/one")
-    return stored.object().get("data") if stored is not None else None
+    return stored.get_object().get("data") if stored is not None else None
 
 
 async def test_protobuf_subresource_bodies_and_delete_options_are_recorded(path: Path) -> None:

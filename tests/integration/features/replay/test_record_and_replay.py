@@ -112,7 +112,7 @@ def _deployment_path(name: str) -> str:
 
 
 def _data(cluster: Cluster, prefix: str) -> dict[str, Any]:
-    stored = (item.object() for item in cluster.store.list(("", "configmaps"), "default"))
+    stored = (item.get_object() for item in cluster.store.list(("", "configmaps"), "default"))
     (match,) = [item for item in stored if item["metadata"]["name"].startswith(prefix)]
     return dict(match["data"])
 

@@ -64,20 +64,20 @@ async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared:
     group_resource = PODS if obj["kind"] == "Pod" else MAPS
     stored = cluster.store.get(group_resource, "default/a")
     assert stored is not None
-    resource_type = build_builtin_table().by_group_resource(group_resource)
+    resource_type = build_builtin_table().get_by_group_resource(group_resource)
     values = build_field_reader(resource_type)(stored.copy())
     expected = StoredObject(
         group_resource, "default/a", stored.copy(), stored.revision, resource_type.fields, values, DecodeCache()
     )
     assert stored.raw == expected.raw
-    assert stored.metadata_raw() == expected.metadata_raw()
-    assert orjson.loads(stored.metadata_raw())["uid"] == UID
-    assert (stored.attributes(), stored.namespace, stored.name) == (
-        expected.attributes(),
+    assert stored.get_raw_metadata() == expected.get_raw_metadata()
+    assert orjson.loads(stored.get_raw_metadata())["uid"] == UID
+    assert (stored.get_attributes(), stored.namespace, stored.name) == (
+        expected.get_attributes(),
         expected.namespace,
         expected.name,
     )
-    cluster.store.check()  # type: ignore[attr-defined]
+    cluster.store.check_consistency()  # type: ignore[attr-defined]
 
 
 async def test_identical_labels_are_shared(cluster: Cluster) -> None:
@@ -123,4 +123,4 @@ async def test_replace_decodes_only_when_uid_is_unchanged(cluster: Cluster, prep
     assert (result.loaded, result.replaced, prepared) == (1, 1, ["default/a"])
     stored = cluster.store.get(MAPS, "default/a")
     assert stored is not None
-    assert (stored.uid, stored.object()["data"]) == (OTHER, {"a": "b"})
+    assert (stored.uid, stored.get_object()["data"]) == (OTHER, {"a": "b"})

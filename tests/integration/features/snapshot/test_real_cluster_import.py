@@ -65,7 +65,7 @@ async def test_import_rounds_clock_up_to_whole_second(cluster: Cluster, tmp_path
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "n"}}
     file.write_text("\n".join(map(json.dumps, (header, namespace))))
     await load_files(cluster, str(file))
-    assert cluster.clock.timestamp() == "2026-03-02T10:15:04Z"
+    assert cluster.clock.now_rfc3339() == "2026-03-02T10:15:04Z"
     assert cluster.clock.now() == int(cluster.clock.now())
 
 

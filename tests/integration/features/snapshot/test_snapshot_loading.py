@@ -139,7 +139,7 @@ async def test_replace_overwrites_existing_object(cluster: Cluster) -> None:
     )
     assert second_result.replaced == 1
     assert (await find_config_map(cluster, "old") or {})["data"] == {"new": "1"}
-    cluster.store.check()  # type: ignore[attr-defined]
+    cluster.store.check_consistency()  # type: ignore[attr-defined]
 
 
 async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
@@ -151,7 +151,7 @@ async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
     assert new is not None
     assert loaded is not None
     assert loaded["metadata"]["ownerReferences"][0]["uid"] == new["metadata"]["uid"] != uid
-    cluster.store.check()  # type: ignore[attr-defined]
+    cluster.store.check_consistency()  # type: ignore[attr-defined]
 
 
 async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(cluster: Cluster) -> None:
@@ -202,7 +202,7 @@ async def test_dry_run_loads_nothing(cluster: Cluster) -> None:
     result = await load_objects(cluster, [config_map("a", "elsewhere")], {"time": "2027-01-01T00:00:00Z"}, dry_run=True)
     assert result.loaded == 2
     assert cluster.store.revision == revision
-    assert cluster.clock.timestamp() == "2026-01-01T00:00:00Z"
+    assert cluster.clock.now_rfc3339() == "2026-01-01T00:00:00Z"
 
 
 async def test_service_without_cluster_ip_is_allocated_one(cluster: Cluster) -> None:

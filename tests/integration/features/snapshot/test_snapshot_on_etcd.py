@@ -30,7 +30,7 @@ async def test_leader_runs_loaded_nodes_and_objects_persist(etcd: Etcd) -> None:
 
         def renewed() -> bool:
             lease = cluster.store.get(LEASES, "kube-node-lease/kind-worker")
-            return lease is not None and lease.object()["spec"]["renewTime"] > "2026-03-03"
+            return lease is not None and lease.get_object()["spec"]["renewTime"] > "2026-03-03"
 
         await eventually(renewed, "the lease of a loaded node is renewed")
         pods = {pod["metadata"]["name"] for pod in (await cluster.client.list(PODS, "kube-system")).items}

@@ -62,7 +62,7 @@ async def test_round_trip_preserves_all_objects() -> None:
     async with Cluster(**BARE) as second:
         result = await load_objects(second, saved[1:], saved[0]["spec"], leave_nodes=True)
         resaved = await save_all(second)
-        second.store.check()  # type: ignore[attr-defined]
+        second.store.check_consistency()  # type: ignore[attr-defined]
         assert resaved[0]["spec"]["time"] == saved[0]["spec"]["time"]
     skipped = [note for note in result.notes if "skipped" in note or "dropped" in note]
     assert [note.split()[0] for note in skipped] == ["Endpoints", "EndpointSlice"]
@@ -94,7 +94,7 @@ async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
         await second.advance("330s")
         remaining = {node for name, node in (await pod_nodes(second)).items() if name.startswith("web")}
         assert remaining == {healthy}
-        second.store.check()  # type: ignore[attr-defined]
+        second.store.check_consistency()  # type: ignore[attr-defined]
 
 
 async def pod_nodes(cluster: Cluster) -> dict[str, str]:

@@ -20,7 +20,7 @@ async def collect_chains(seed: int) -> list[str]:
 
         def record_node(event: object) -> None:
             stored = event.stored  # type: ignore[attr-defined]
-            if node := stored.value("spec.nodeName"):
+            if node := stored.get_field_value("spec.nodeName"):
                 nodes[stored.uid] = node
 
         cluster.store.subscribe(record_node, [POD_GROUP_RESOURCE])

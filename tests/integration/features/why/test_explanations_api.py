@@ -207,7 +207,7 @@ async def test_causes_are_recorded_on_etcd(etcd: Etcd) -> None:
 
         def bound() -> str:
             pods = cluster.store.list(("", "pods"), "default")
-            return next((item.name for item in pods if item.value("spec.nodeName")), "")
+            return next((item.name for item in pods if item.get_field_value("spec.nodeName")), "")
 
         await eventually(lambda: bool(bound()), "the pod is bound")
         await eventually(

@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.managedfields.fieldset import (
+    build_set_from_path,
     difference,
     format_path,
-    from_path,
     has_path,
     intersection,
     iter_paths,
@@ -27,7 +27,7 @@ MEMBERS = st.frozensets(PATHS, max_size=8)
 def build_set(members):
     fields = {}
     for path in sorted(members):
-        fields = union(fields, from_path(path))
+        fields = union(fields, build_set_from_path(path))
     return fields
 
 

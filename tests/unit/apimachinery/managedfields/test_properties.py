@@ -58,7 +58,7 @@ def values(shape: Shape) -> st.SearchStrategy[Any]:
     """Generate values of a shape, without duplicate items in associative lists."""
     if shape.kind == FREE:
         return anything
-    if shape.kind == MAP or shape.expects == "map":
+    if shape.kind == MAP or shape.expected_type == "map":
         if shape.fields:
             return st.fixed_dictionaries({}, optional={name: values(part) for name, (_, part) in shape.fields.items()})
         return st.dictionaries(letters, values(shape.item or shape), max_size=3)
@@ -67,16 +67,16 @@ def values(shape: Shape) -> st.SearchStrategy[Any]:
     if shape.kind == KEYED and shape.item is not None:
         named = st.builds(lambda item, name: {**item, "k": name}, values(shape.item), letters)
         return st.lists(named, max_size=3, unique_by=lambda item: (item["k"], item.get("p", "T")))
-    if shape.expects == "list":
+    if shape.expected_type == "list":
         return st.lists(letters, max_size=2)
-    return letters if shape.expects == "string" else st.integers(0, 1)
+    return letters if shape.expected_type == "string" else st.integers(0, 1)
 
 
 documents = values(SHAPE)
 
 
 class OneVersion:
-    def shape(self, version: str) -> Shape:
+    def get_shape(self, version: str) -> Shape:
         return SHAPE
 
     def convert(self, obj: Any, source: str, target: str) -> Any:

@@ -58,7 +58,7 @@ def test_field_filter_excludes_reset_fields(kind, subresource, expected):
 
 def test_status_subresource_separates_spec_and_status_ownership():
     for resource_type in TABLE:
-        if resource_type.subresource("status") is None:
+        if resource_type.get_subresource("status") is None:
             continue
         assert "f:status" not in get_field_filter(resource_type, "").apply(FIELDS), resource_type.kind
         assert "f:spec" not in get_field_filter(resource_type, "status").apply(FIELDS), resource_type.kind

@@ -25,7 +25,7 @@ def shape_at(kind, path):
     )
     shape = get_resource_shape(resource_type)
     for name in path.split("."):
-        shape = shape.item if name == "*" else shape.child(name)
+        shape = shape.item if name == "*" else shape.get_child(name)
     return shape
 
 
@@ -74,8 +74,8 @@ def test_recursive_schema_compiles():
 
 def test_schemaless_custom_resource_has_typed_metadata_only():
     shape = get_schemaless_resource_shape()
-    assert shape.child("spec").kind == FREE
-    assert shape.child("metadata").child("finalizers").kind == SET
+    assert shape.get_child("spec").kind == FREE
+    assert shape.get_child("metadata").get_child("finalizers").kind == SET
 
 
 @pytest.mark.parametrize(

@@ -100,7 +100,7 @@ def test_unsupported_accept_header_returns_406(accept: str, collection: bool, wa
 
 
 def test_custom_resources_support_protobuf_only_for_metadata() -> None:
-    resource_type = replace(build_builtin_table().by_kind("", "v1", "Pod"), unstructured=True)
+    resource_type = replace(build_builtin_table().get_by_kind("", "v1", "Pod"), unstructured=True)
     with pytest.raises(ApiError, match="only the following media types are accepted") as caught:
         negotiation.negotiate(PROTOBUF, resource_type)
     assert caught.value.code == 406
@@ -109,7 +109,7 @@ def test_custom_resources_support_protobuf_only_for_metadata() -> None:
 
 
 def test_simulator_types_do_not_support_protobuf() -> None:
-    resource_type = build_builtin_table().by_kind("sim.kube32.io", "v1alpha1", "Clock")
+    resource_type = build_builtin_table().get_by_kind("sim.kube32.io", "v1alpha1", "Clock")
     assert resource_type is not None
     with pytest.raises(ApiError):
         negotiation.negotiate(PROTOBUF, resource_type)
@@ -140,7 +140,7 @@ def test_aggregated_discovery_is_negotiated_only_for_v2() -> None:
 
 
 def test_partial_metadata_form_must_match_list_or_object() -> None:
-    resource_type = build_builtin_table().by_path("", "v1", "pods")
+    resource_type = build_builtin_table().get_by_path("", "v1", "pods")
     assert resource_type is not None
     object_format, list_format = (
         negotiation.negotiate(PARTIAL),

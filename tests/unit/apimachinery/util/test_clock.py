@@ -38,7 +38,7 @@ async def test_sleepers_wake_by_due_time_then_registration_order() -> None:
 
 async def test_each_wakeup_settles_before_next_one() -> None:
     clock, order = VirtualClock(), []
-    signal = clock.signal()
+    signal = clock.new_signal()
 
     async def sender() -> None:
         for _ in range(2):
@@ -139,7 +139,7 @@ async def test_timers_after_max_time_never_fire(late: float) -> None:
     await clock.advance(MAX_TIME - EPOCH)
     await clock.settle()
     assert (woken, clock.now()) == (["last"], MAX_TIME)
-    assert clock.timestamp() == "9999-12-31T23:59:59Z"
+    assert clock.now_rfc3339() == "9999-12-31T23:59:59Z"
 
 
 async def test_timers_never_fire_before_their_deadline() -> None:
@@ -172,7 +172,7 @@ async def test_external_wait_blocks_advance_but_not_wait_until_idle() -> None:
     done: list[str] = []
 
     async def call_external() -> None:
-        with clock.external_wait():
+        with clock.track_external_wait():
             await responded.wait()
 
     async def work() -> None:
@@ -191,13 +191,13 @@ async def test_external_wait_blocks_advance_but_not_wait_until_idle() -> None:
     responded.set()
     await advancing
     assert done == ["work", "advance"]
-    assert not clock.task_counter.busy
+    assert not clock.task_counter.is_busy
 
 
 async def test_external_wait_in_untracked_task_does_not_block_advance() -> None:
     clock = VirtualClock()
-    with clock.external_wait():
+    with clock.track_external_wait():
         await clock.advance(1)
     clock.spawn(clock.sleep(1), "sleeper")
     await clock.advance(1)
-    assert not clock.task_counter.busy
+    assert not clock.task_counter.is_busy

@@ -24,7 +24,7 @@ SUBDOMAIN = (
 
 
 def type_of(group: str, version: str, kind: str) -> ResourceType:
-    result = TABLE.by_kind(group, version, kind)
+    result = TABLE.get_by_kind(group, version, kind)
     assert result is not None
     return result
 

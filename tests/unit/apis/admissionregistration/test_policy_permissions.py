@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.authorization import AlwaysAllowAuthorizer, Attributes, Decision
+from kube32_sim.apimachinery.authorization import AlwaysAllowAuthorizer, AuthorizationAttributes, Decision
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
@@ -26,9 +26,9 @@ class RecordingAuthorizer(AlwaysAllowAuthorizer):
 
     def __init__(self, *, allowed: bool = False) -> None:
         self.allowed = allowed
-        self.requests: list[Attributes] = []
+        self.requests: list[AuthorizationAttributes] = []
 
-    def decide(self, user: User, attributes: Attributes) -> Decision:
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         self.requests.append(attributes)
         return Decision(self.allowed)
 
@@ -36,7 +36,7 @@ class RecordingAuthorizer(AlwaysAllowAuthorizer):
 def validate(
     obj: JsonObject, plural: str, authorizer: RecordingAuthorizer, *, user: User = EVE, old: JsonObject | None = None
 ) -> list[str]:
-    resource_type = TABLE.by_path(GROUP, "v1", plural)
+    resource_type = TABLE.get_by_path(GROUP, "v1", plural)
     assert resource_type is not None
     context = WriteContext(resource_type, "", "p", "2030-01-01T00:00:00Z", STORED, user=user, authorizer=authorizer)
     strategy = resource_type.strategy
@@ -47,14 +47,17 @@ def validate(
 @pytest.mark.parametrize(
     ("kind", "expected"),
     [
-        (MAPS, Attributes("get", "", "v1", "configmaps", "", "*", "*")),
-        (WIDGETS, Attributes("get", "example.com", "v1", "widgets", "", "*", "*")),
-        ({"apiVersion": "none.com/v1", "kind": "None"}, Attributes("get", "none.com", "v1", "*", "", "*", "*")),
+        (MAPS, AuthorizationAttributes("get", "", "v1", "configmaps", "", "*", "*")),
+        (WIDGETS, AuthorizationAttributes("get", "example.com", "v1", "widgets", "", "*", "*")),
+        (
+            {"apiVersion": "none.com/v1", "kind": "None"},
+            AuthorizationAttributes("get", "none.com", "v1", "*", "", "*", "*"),
+        ),
     ],
 )
 @pytest.mark.parametrize("mutating", [False, True])
 def test_policy_requires_get_on_all_objects_of_param_kind(
-    kind: JsonObject, expected: Attributes, mutating: bool
+    kind: JsonObject, expected: AuthorizationAttributes, mutating: bool
 ) -> None:
     obj = mutating_policy("Object{}", paramKind=kind) if mutating else policy("true", paramKind=kind)
     plural = "mutatingadmissionpolicies" if mutating else "validatingadmissionpolicies"
@@ -80,12 +83,15 @@ def test_policy_without_params_skips_authorization() -> None:
 @pytest.mark.parametrize(
     ("obj", "expected"),
     [
-        (binding(paramRef=params_of("x", namespace="n")), Attributes("get", "", "v1", "configmaps", "", "n", "x")),
-        (binding(paramRef=params_of(selector={})), Attributes("list", "", "v1", "configmaps")),
-        (binding("none", paramRef=params_of("x")), Attributes("get", "*", "*", "*", "", "", "x")),
+        (
+            binding(paramRef=params_of("x", namespace="n")),
+            AuthorizationAttributes("get", "", "v1", "configmaps", "", "n", "x"),
+        ),
+        (binding(paramRef=params_of(selector={})), AuthorizationAttributes("list", "", "v1", "configmaps")),
+        (binding("none", paramRef=params_of("x")), AuthorizationAttributes("get", "*", "*", "*", "", "", "x")),
     ],
 )
-def test_binding_requires_read_access_to_param_ref(obj: JsonObject, expected: Attributes) -> None:
+def test_binding_requires_read_access_to_param_ref(obj: JsonObject, expected: AuthorizationAttributes) -> None:
     denying = RecordingAuthorizer()
     assert validate(obj, "validatingadmissionpolicybindings", denying) == [
         f"spec.paramRef: Forbidden: user {expected.verb} does not have "

@@ -14,7 +14,7 @@ GROUP = "admissionregistration.k8s.io"
 
 
 def validate(obj: JsonObject, plural: str = "validatingadmissionpolicies") -> list[str]:
-    resource_type = TABLE.by_path(GROUP, "v1", plural)
+    resource_type = TABLE.get_by_path(GROUP, "v1", plural)
     assert resource_type is not None
     context = WriteContext(resource_type, "", obj["metadata"]["name"], "2030-01-01T00:00:00Z", DEFAULT)
     return [str(error) for error in resource_type.strategy.validate(obj, context)]

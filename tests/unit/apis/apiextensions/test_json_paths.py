@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError, parse_simple_path
+from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError, parse_simple_path
 
 POD = {
     "spec": {"replicas": 3, "a.b": "dotted", "tags": ["x", "y", "z"]},
@@ -56,7 +56,7 @@ def test_find_returns_matching_values(path: str, expected: list[Any]) -> None:
 
 @pytest.mark.parametrize("path", ["spec", ".a[", ".a[::0]", ".a[?(1==1=)]"])
 def test_invalid_path_raises(path: str) -> None:
-    with pytest.raises(PathError):
+    with pytest.raises(JSONPathError):
         JSONPath(path)
 
 

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.resource_types import build_resource_types
-from kube32_sim.apis.apiextensions.version import CustomType
+from kube32_sim.apis.apiextensions.version import CrdState
 from kube32_sim.apis.autoscaling.scale import UNSET_REPLICAS, apply_scale, to_scale
 from tests.support.crds import ANY_OBJECT_SCHEMA, definition, version
 
@@ -25,7 +25,7 @@ def widget_type() -> ResourceType:
     scaled = definition(
         "widgets", "Widget", version(schema=ANY_OBJECT_SCHEMA, subresources={"status": {}, "scale": PATHS})
     )
-    return build_resource_types(scaled, CustomType("widgets.example.com"))[0]
+    return build_resource_types(scaled, CrdState("widgets.example.com"))[0]
 
 
 def widget(spec: Any, status: Any = None) -> JsonObject:

@@ -40,7 +40,7 @@ def update_warnings(old: JsonObject, body: JsonObject) -> list[str]:
     obj["metadata"] = {**old["metadata"], **obj["metadata"]}
     context = context_of(resource_type, body)
     resource_type.strategy.prepare_update(obj, old, context)
-    return resource_type.strategy.warnings(obj, old, context)
+    return resource_type.strategy.get_warnings(obj, old, context)
 
 
 @pytest.mark.parametrize(

@@ -222,7 +222,7 @@ def test_cron_job_update_tolerates_existing_invalid_values() -> None:
     assert run_update(old, body)[1] == []
     resource_type, obj = resource_type_of(body), decoded(body)
     obj["metadata"]["generation"] = 2
-    assert resource_type.strategy.warnings(obj, old, context_of(resource_type, body)) == [
+    assert resource_type.strategy.get_warnings(obj, old, context_of(resource_type, body)) == [
         "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead, see "
         "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details"
     ]

@@ -8,7 +8,7 @@ from typing import Any
 from kube32_sim.apis.cel.cost import estimate_cost
 from kube32_sim.apis.cel.cost_sizes import Range, SizedType, build_sized_type
 from kube32_sim.apis.cel.environment import Environment
-from kube32_sim.apis.cel.tree import Tree, decode
+from kube32_sim.apis.cel.tree import SyntaxTree, decode
 from kube32_sim.apis.cel.types import (
     AUTHORIZER,
     BOOL,
@@ -20,9 +20,9 @@ from kube32_sim.apis.cel.types import (
     STRING,
     TIMESTAMP,
     CelType,
+    build_list_type,
+    build_map_type,
     build_object_type,
-    list_of,
-    map_of,
 )
 
 _SCALAR_TYPES = {
@@ -38,7 +38,7 @@ _SCALAR_TYPES = {
 _type_ids = count()
 
 
-def compile_tree(expression: str, schema: dict[str, Any] | None = None) -> Tree:
+def compile_tree(expression: str, schema: dict[str, Any] | None = None) -> SyntaxTree:
     """Compile an expression to a tree. `self` has the schema's type, or `dyn` if there is no schema."""
     kind = _cel_type(_sized(schema)) if schema else DYN
     environment = Environment({"self": kind, "oldSelf": kind, "authorizer": AUTHORIZER})
@@ -59,7 +59,9 @@ def _cel_type(kind: SizedType) -> CelType:
     if kind.kind in _SCALAR_TYPES:
         return _SCALAR_TYPES[kind.kind]
     if kind.element:
-        return list_of(_cel_type(kind.element)) if kind.kind == "list" else map_of(_cel_type(kind.element))
+        return (
+            build_list_type(_cel_type(kind.element)) if kind.kind == "list" else build_map_type(_cel_type(kind.element))
+        )
     return build_object_type(
         f"Object{next(_type_ids)}", {name: _cel_type(inner) for name, inner in kind.fields.items()}
     )

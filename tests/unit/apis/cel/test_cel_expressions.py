@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.authorization import Attributes, Decision, SubjectRules
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Decision, SubjectRules
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.cel.environment import CompileError, Environment, EvaluationError
 from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
@@ -22,15 +22,19 @@ from kube32_sim.apis.cel.types import (
     STRING,
     TIMESTAMP,
     CelType,
+    build_list_type,
+    build_map_type,
     build_object_type,
-    list_of,
-    map_of,
     parse_type,
 )
 from kube32_sim.apis.cel.values import Duration, Timestamp
 
-_INNER = build_object_type("T_inner", {"labels": map_of(STRING), "any": DYN, "when": TIMESTAMP, "a_b": map_of(INT)})
-_SELF = build_object_type("T", {"n": INT, "names": LIST_STRING, "inner": _INNER, "lists": list_of(list_of(INT))})
+_INNER = build_object_type(
+    "T_inner", {"labels": build_map_type(STRING), "any": DYN, "when": TIMESTAMP, "a_b": build_map_type(INT)}
+)
+_SELF = build_object_type(
+    "T", {"n": INT, "names": LIST_STRING, "inner": _INNER, "lists": build_list_type(build_list_type(INT))}
+)
 _TYPED = Environment({"self": _SELF, "old.self": INT})
 _DYN = Environment({"x": DYN})
 
@@ -41,12 +45,12 @@ _DYN = Environment({"x": DYN})
         ("self.n < 1.5", BOOL),
         ("self.names", LIST_STRING),
         ("self.inner", _INNER),
-        ("self.inner.labels", map_of(STRING)),
+        ("self.inner.labels", build_map_type(STRING)),
         ("self.inner.a_b['x'] + old.self", INT),
         ("self.inner.any.whatever", DYN),
         ("self.inner.when", TIMESTAMP),
         ("self.inner.when - self.inner.when", DURATION),
-        ("self.lists[0]", list_of(DYN)),
+        ("self.lists[0]", build_list_type(DYN)),
         ("quantity('1')", CelType("kubernetes.Quantity")),
         ("type(1)", CelType("type", (INT,))),
     ],
@@ -242,23 +246,23 @@ def test_compile_errors_match_kube_apiserver(expression: str, message: str) -> N
 
 def test_parse_type_reads_nested_runtime_type_names() -> None:
     parsed = parse_type("MAP<STRING, LIST<optional_type<T>>>", {"T": _SELF})
-    assert parsed.display_name() == "map(string, list(optional_type(T)))"
+    assert parsed.format_name() == "map(string, list(optional_type(T)))"
     assert parsed.parameters[1].parameters[0].parameters[0].fields is _SELF.fields
 
 
 class _FakeAuthorizer:
     """An authorizer that decides with a predicate and records its calls."""
 
-    def __init__(self, allows: Callable[[User, Attributes], bool]) -> None:
+    def __init__(self, allows: Callable[[User, AuthorizationAttributes], bool]) -> None:
         self._allows = allows
-        self.calls: list[tuple[str, Attributes]] = []
+        self.calls: list[tuple[str, AuthorizationAttributes]] = []
 
-    def decide(self, user: User, attributes: Attributes) -> Decision:
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         self.calls.append((user.name, attributes))
         allowed = self._allows(user, attributes)
         return Decision(allowed, "because" if allowed else "")
 
-    def rules(self, user: User, namespace: str) -> SubjectRules:
+    def list_rules(self, user: User, namespace: str) -> SubjectRules:
         return SubjectRules((), ())
 
 
@@ -268,33 +272,39 @@ _AUTHORIZED = Environment({"authorizer": AUTHORIZER, "authorizer.requestResource
 @pytest.mark.parametrize(
     ("expression", "value", "expected_call"),
     [
-        ("authorizer.path('/healthz').check('get').allowed()", True, ("jane", Attributes("get", path="/healthz"))),
+        (
+            "authorizer.path('/healthz').check('get').allowed()",
+            True,
+            ("jane", AuthorizationAttributes("get", path="/healthz")),
+        ),
         (
             "authorizer.group('apps').resource('deployments').subresource('scale').namespace('ns').name('x')"
             ".check('update').reason()",
             "because",
-            ("jane", Attributes("update", "apps", "*", "deployments", "scale", "ns", "x")),
+            ("jane", AuthorizationAttributes("update", "apps", "*", "deployments", "scale", "ns", "x")),
         ),
         (
             "authorizer.serviceAccount('ns', 'sa').group('').resource('pods').fieldSelector('a=b').labelSelector('c=d')"
             ".check('list').allowed()",
             False,
-            ("system:serviceaccount:ns:sa", Attributes("list", "", "*", "pods")),
+            ("system:serviceaccount:ns:sa", AuthorizationAttributes("list", "", "*", "pods")),
         ),
         (
             "authorizer.requestResource.check('custom').errored() || "
             "authorizer.requestResource.check('custom').error() != ''",
             False,
-            ("jane", Attributes("custom", "apps", "*", "deployments", "", "ns", "me")),
+            ("jane", AuthorizationAttributes("custom", "apps", "*", "deployments", "", "ns", "me")),
         ),
     ],
 )
 def test_authorizer_check_passes_user_and_attributes(
-    expression: str, value: Any, expected_call: tuple[str, Attributes]
+    expression: str, value: Any, expected_call: tuple[str, AuthorizationAttributes]
 ) -> None:
     fake = _FakeAuthorizer(lambda user, attributes: user.name == "jane")
     authorizer = AuthorizerValue(User("jane"), fake)
-    request = authorizer.request_resource(Attributes("create", "apps", "v1", "deployments", "", "ns", "me"))
+    request = authorizer.build_request_resource_check(
+        AuthorizationAttributes("create", "apps", "v1", "deployments", "", "ns", "me")
+    )
     values = {"authorizer": authorizer.as_opaque(), "authorizer.requestResource": request}
     assert _AUTHORIZED.compile(expression).evaluate(values) == value
     assert fake.calls[-1] == expected_call

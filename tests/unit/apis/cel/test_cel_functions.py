@@ -8,11 +8,11 @@ import pytest
 
 from kube32_sim.apimachinery.quantity import INVALID_FORMAT_MSG
 from kube32_sim.apis.cel.environment import Environment, EvaluationError, OptionalValue
-from kube32_sim.apis.cel.types import DYN, optional_of
+from kube32_sim.apis.cel.types import DYN, build_optional_type
 from kube32_sim.apis.cel.values import Duration
 
 _X: dict[str, Any] = {"list": [3, 1, 2], "mixed": [1, "a"], "objects": [{"a": 1}], "nothing": None}
-_ENVIRONMENT = Environment({"x": DYN, "maybe": optional_of(DYN), "none": optional_of(DYN)})
+_ENVIRONMENT = Environment({"x": DYN, "maybe": build_optional_type(DYN), "none": build_optional_type(DYN)})
 _VALUES = {"x": _X, "maybe": OptionalValue(True, {"a": 5}), "none": OptionalValue(False)}
 
 

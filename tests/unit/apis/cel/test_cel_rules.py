@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.cel.budget import OUT_OF_BUDGET
+from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG
 from kube32_sim.apis.cel.rules import SchemaRules
 
 
@@ -94,7 +94,7 @@ def test_evaluation_and_compile_errors_are_reported(rule: str | JsonObject, mess
 def test_rules_of_one_object_share_a_cost_budget() -> None:
     schema = {"type": "array", "items": {"type": "string", **_rules("self.contains(self)")}}
     assert _validate(_spec(schema), ["x" * 9000] * 12) == []
-    assert _validate(_spec(schema), ["x" * 9000] * 20) == [f'spec[12]: Invalid value: "string": {OUT_OF_BUDGET}']
+    assert _validate(_spec(schema), ["x" * 9000] * 20) == [f'spec[12]: Invalid value: "string": {OUT_OF_BUDGET_MSG}']
 
 
 def test_exceeding_cost_limit_skips_remaining_rules() -> None:

@@ -70,7 +70,7 @@ def test_an_unchanged_schema_may_keep_an_expensive_rule() -> None:
 def _max_cardinality(*schemas: dict[str, Any]) -> int | None:
     cardinality = _ONCE
     for schema in schemas:
-        cardinality = cardinality.child(schema)
+        cardinality = cardinality.compute_child_cardinality(schema)
     return cardinality.maximum
 
 

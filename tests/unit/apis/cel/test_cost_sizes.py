@@ -144,10 +144,10 @@ def test_property_names_are_escaped_as_identifiers(name: str, identifier: str | 
 
 
 def test_arithmetic_does_not_overflow_and_rounds_up() -> None:
-    assert Range(1, MAX_UINT64).plus(Range(2, 5)) == Range(3, MAX_UINT64)
-    assert Range(3, MAX_UINT64).times(Range(2, 5)) == Range(6, MAX_UINT64)
-    assert Range(0, MAX_UINT64).times(Range(0, 0)) == Range(0, 0)
-    assert Range(1, 11).scaled(0.1) == Range(1, 2)
-    assert Range(0, MAX_UINT64).scaled(0.1) == Range(0, 1844674407370955264)
-    assert Range(1, MAX_UINT64).scaled(2) == Range(2, MAX_UINT64)
+    assert Range(1, MAX_UINT64).add(Range(2, 5)) == Range(3, MAX_UINT64)
+    assert Range(3, MAX_UINT64).multiply(Range(2, 5)) == Range(6, MAX_UINT64)
+    assert Range(0, MAX_UINT64).multiply(Range(0, 0)) == Range(0, 0)
+    assert Range(1, 11).scale(0.1) == Range(1, 2)
+    assert Range(0, MAX_UINT64).scale(0.1) == Range(0, 1844674407370955264)
+    assert Range(1, MAX_UINT64).scale(2) == Range(2, MAX_UINT64)
     assert Range(3, 5).union(Range(1, 4)) == Range(1, 5)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apis.cel.budget import OUT_OF_BUDGET, Budget
+from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG, EvaluationBudget
 from kube32_sim.apis.cel.environment import Environment, EvaluationError
 from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.apis.cel.types import DYN
@@ -38,7 +38,7 @@ COSTS_700_000 = "[1, 2].all(i, authorizer.path('/').check('get').allowed())"
     ],
 )
 def test_cost_equals_cost_measured_on_kube_apiserver(expression: str, cost: int) -> None:
-    budget = Budget(cost)
+    budget = EvaluationBudget(cost)
     ENVIRONMENT.compile(expression).evaluate({"x": {"data": {"word": "text"}}}, budget)
     assert budget.cost == 0
 
@@ -66,14 +66,14 @@ def test_traversing_an_exponentially_large_value_exhausts_the_work_limit(express
     for _ in range(60):
         value = [value, value]
     with pytest.raises(EvaluationError, match=LIMIT_EXCEEDED):
-        ENVIRONMENT.compile(expression).evaluate({"x": value}, Budget(work=10_000))
+        ENVIRONMENT.compile(expression).evaluate({"x": value}, EvaluationBudget(work=10_000))
 
 
 def test_validations_of_a_policy_share_a_cost_budget() -> None:
     request = policies.request(policies.deployment())
     assert policies.validate(request, policies.policy(*[COSTS_700_000] * 14)) == []
     assert policies.validate(request, policies.policy(*[COSTS_700_000] * 15, failurePolicy="Ignore")) == []
-    with pytest.raises(ApiError, match=OUT_OF_BUDGET):
+    with pytest.raises(ApiError, match=OUT_OF_BUDGET_MSG):
         policies.validate(request, policies.policy(*[COSTS_700_000] * 15))
 
 
@@ -81,7 +81,7 @@ def test_match_conditions_exhaust_their_budget_even_after_a_false_condition() ->
     request = policies.request(policies.deployment())
     conditions = [{"expression": source} for source in ("false", *[COSTS_700_000] * 4)]
     assert policies.validate(request, policies.policy("false", matchConditions=conditions[:-1])) == []
-    with pytest.raises(ApiError, match=OUT_OF_BUDGET):
+    with pytest.raises(ApiError, match=OUT_OF_BUDGET_MSG):
         policies.validate(request, policies.policy("true", matchConditions=conditions))
 
 

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.serializer.protobuf.wire import encode_bytes_field,
 from kube32_sim.apis.cel.tree import (
     DYN,
     Call,
+    CheckedType,
     Comprehension,
     Constant,
     Ident,
@@ -17,8 +18,7 @@ from kube32_sim.apis.cel.tree import (
     Reference,
     Select,
     StructExpr,
-    Tree,
-    Type,
+    SyntaxTree,
     decode,
 )
 
@@ -29,7 +29,7 @@ _ENVIRONMENT = cel.NewEnv(
 )
 
 
-def _tree(expression: str, *, checked: bool = True) -> Tree:
+def _tree(expression: str, *, checked: bool = True) -> SyntaxTree:
     return decode(_ENVIRONMENT.compile(expression, disable_check=not checked).serialize())
 
 
@@ -98,34 +98,34 @@ def test_a_checked_tree_has_types_and_overloads() -> None:
     assert isinstance(tree.root, Call)
     item, text = tree.root.args
     assert isinstance(item, Call)
-    assert tree.type_of(item.args[0]) == Type("list", (Type("string"),))
-    assert tree.type_of(item) == Type("string")
-    assert tree.overloads_of(item) == ("index_list",)
+    assert tree.get_type(item.args[0]) == CheckedType("list", (CheckedType("string"),))
+    assert tree.get_type(item) == CheckedType("string")
+    assert tree.get_overloads(item) == ("index_list",)
     assert isinstance(text, Call)
     assert isinstance(text.args[0], Call)
-    assert tree.type_of(text.args[0].args[0]) == Type("map", (Type("string"), Type("double")))
-    assert tree.type_of(tree.root) == Type("bool")
+    assert tree.get_type(text.args[0].args[0]) == CheckedType("map", (CheckedType("string"), CheckedType("double")))
+    assert tree.get_type(tree.root) == CheckedType("bool")
     assert tree.references[item.args[0].id] == Reference("names")
 
 
 def test_decode_reads_special_types() -> None:
     assert _kind("self") == DYN
-    assert _kind("null") == Type("null")
-    assert _kind("timestamp('2020-01-01T00:00:00Z')") == Type("timestamp")
-    assert _kind("duration('1s')") == Type("duration")
-    assert _kind("names[?0]") == Type("opaque", (Type("string"),), "optional_type")
+    assert _kind("null") == CheckedType("null")
+    assert _kind("timestamp('2020-01-01T00:00:00Z')") == CheckedType("timestamp")
+    assert _kind("duration('1s')") == CheckedType("duration")
+    assert _kind("names[?0]") == CheckedType("opaque", (CheckedType("string"),), "optional_type")
     assert _kind("type(1)").kind == "type"
 
 
-def _kind(expression: str) -> Type:
+def _kind(expression: str) -> CheckedType:
     tree = _tree(expression)
-    return tree.type_of(tree.root)
+    return tree.get_type(tree.root)
 
 
 def test_an_unchecked_tree_has_no_types() -> None:
     tree = _tree("unknown.f(1)", checked=False)
     assert (tree.checked, tree.types, tree.references) == (False, {}, {})
-    assert tree.overloads_of(tree.root) == ()
+    assert tree.get_overloads(tree.root) == ()
 
 
 _URL = "type.googleapis.com/cel.expr.ParsedExpr"

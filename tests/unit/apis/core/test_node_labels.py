@@ -100,4 +100,4 @@ def test_deprecated_node_labels_produce_warnings(body: JsonObject, expected: lis
     obj, errors, warnings = run_create(body)
     assert (errors, warnings) == ([], expected)
     resource_type = resource_type_of(body)
-    assert resource_type.strategy.warnings(obj, obj, context_of(resource_type, body)) == expected
+    assert resource_type.strategy.get_warnings(obj, obj, context_of(resource_type, body)) == expected

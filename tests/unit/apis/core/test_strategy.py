@@ -21,12 +21,12 @@ def body(kind: str, api_version: str = "v1", **rest: Any) -> JsonObject:
 def test_strategy_lookup_finds_kind_or_returns_default() -> None:
     assert isinstance(get_strategy("", "Pod"), PodStrategy)
     assert type(get_strategy("example.com", "Unknown")) is Strategy
-    assert not get_strategy("coordination.k8s.io", "Lease").unconditional_update
-    assert TABLE.by_path("", "v1", "nodes").strategy is get_strategy("", "Node")  # type: ignore[union-attr]
+    assert not get_strategy("coordination.k8s.io", "Lease").allow_unconditional_update
+    assert TABLE.get_by_path("", "v1", "nodes").strategy is get_strategy("", "Node")  # type: ignore[union-attr]
 
 
 def test_create_on_update_kinds_match_upstream() -> None:
-    assert {resource_type.kind for resource_type in TABLE if resource_type.strategy.create_on_update} == {
+    assert {resource_type.kind for resource_type in TABLE if resource_type.strategy.allow_create_on_update} == {
         *("ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"),
         *("Endpoints", "Event", "Lease", "LimitRange", "RuntimeClass", "Service"),
     }
@@ -188,7 +188,9 @@ def test_enforce_mountable_secrets_annotation_warns_once() -> None:
         "metadata.annotations[kubernetes.io/enforce-mountable-secrets]: deprecated in v1.32+; "
         "prefer separate namespaces to isolate access to mounted secrets"
     ]
-    assert get_strategy("", "ServiceAccount").warnings(old, old, context_of(resource_type_of(account), account)) == []
+    assert (
+        get_strategy("", "ServiceAccount").get_warnings(old, old, context_of(resource_type_of(account), account)) == []
+    )
 
 
 def event_errors(**rest: Any) -> list[str]:

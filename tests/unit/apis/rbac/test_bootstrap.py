@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.rbac import validation
@@ -51,53 +51,61 @@ def test_rules_refer_to_served_resources(group: str) -> None:
         for rule in obj["rules"] if plural.endswith("roles") else ():
             for resource in rule.get("resources", ()) if group in rule.get("apiGroups", ()) else ():
                 if "*" not in resource and resource not in exempt and len(rule["apiGroups"]) == 1:
-                    resource_type = table.by_group_resource((group, resource.partition("/")[0]))
+                    resource_type = table.get_by_group_resource((group, resource.partition("/")[0]))
                     assert resource_type is not None, (name, resource)
 
 
 @pytest.mark.parametrize(
     ("user", "attributes", "allowed"),
     [
-        (ADMIN, Attributes("delete", resource="nodes"), True),
-        (ANONYMOUS, Attributes("get", path="/version"), True),
-        (ANONYMOUS, Attributes("get", path="/api"), False),
-        (User("x", "", ("system:authenticated",)), Attributes("get", path="/apis/apps/v1"), True),
-        (User("x", "", ("system:authenticated",)), Attributes("get", path="/metrics"), False),
+        (ADMIN, AuthorizationAttributes("delete", resource="nodes"), True),
+        (ANONYMOUS, AuthorizationAttributes("get", path="/version"), True),
+        (ANONYMOUS, AuthorizationAttributes("get", path="/api"), False),
+        (User("x", "", ("system:authenticated",)), AuthorizationAttributes("get", path="/apis/apps/v1"), True),
+        (User("x", "", ("system:authenticated",)), AuthorizationAttributes("get", path="/metrics"), False),
         (
             User("x", "", ("system:authenticated",)),
-            Attributes("create", "authorization.k8s.io", "v1", "selfsubjectaccessreviews"),
+            AuthorizationAttributes("create", "authorization.k8s.io", "v1", "selfsubjectaccessreviews"),
             True,
         ),
-        (User("m", "", ("system:monitoring",)), Attributes("get", path="/metrics"), True),
-        (User("s", "", ("system:serviceaccounts",)), Attributes("get", path="/openid/v1/jwks"), True),
-        (User("system:node:a", "", ("system:nodes",)), Attributes("get", resource="nodes", name="a"), False),
-        (User("system:kube-scheduler"), Attributes("create", resource="pods", subresource="binding"), True),
-        (User("system:kube-controller-manager"), Attributes("list", "x", resource="anythings"), True),
+        (User("m", "", ("system:monitoring",)), AuthorizationAttributes("get", path="/metrics"), True),
+        (User("s", "", ("system:serviceaccounts",)), AuthorizationAttributes("get", path="/openid/v1/jwks"), True),
+        (
+            User("system:node:a", "", ("system:nodes",)),
+            AuthorizationAttributes("get", resource="nodes", name="a"),
+            False,
+        ),
+        (
+            User("system:kube-scheduler"),
+            AuthorizationAttributes("create", resource="pods", subresource="binding"),
+            True,
+        ),
+        (User("system:kube-controller-manager"), AuthorizationAttributes("list", "x", resource="anythings"), True),
         (
             User("system:serviceaccount:kube-system:job-controller"),
-            Attributes("create", resource="pods", namespace="ns"),
+            AuthorizationAttributes("create", resource="pods", namespace="ns"),
             True,
         ),
         (
             User("system:serviceaccount:kube-system:token-cleaner"),
-            Attributes("delete", resource="secrets", namespace="kube-system"),
+            AuthorizationAttributes("delete", resource="secrets", namespace="kube-system"),
             True,
         ),
-        (User("ann"), Attributes("list", resource="pods", namespace="ns"), True),
-        (User("ann"), Attributes("get", resource="secrets", namespace="ns"), False),
-        (User("ann"), Attributes("create", resource="pods", namespace="ns"), False),
-        (User("ann"), Attributes("list", resource="pods", namespace="other"), False),
-        (User("bob"), Attributes("get", resource="secrets", namespace="ns"), True),
-        (User("bob"), Attributes("patch", "apps", "v1", "deployments", "scale", "ns"), True),
-        (User("bob"), Attributes("create", "rbac.authorization.k8s.io", "v1", "roles", "", "ns"), False),
-        (User("bob"), Attributes("update", resource="resourcequotas", namespace="ns"), False),
-        (User("cat"), Attributes("create", "rbac.authorization.k8s.io", "v1", "roles", "", "ns"), True),
-        (User("cat"), Attributes("list", resource="pods", namespace="ns"), True),
-        (User("cat"), Attributes("update", resource="pods", subresource="status", namespace="ns"), False),
+        (User("ann"), AuthorizationAttributes("list", resource="pods", namespace="ns"), True),
+        (User("ann"), AuthorizationAttributes("get", resource="secrets", namespace="ns"), False),
+        (User("ann"), AuthorizationAttributes("create", resource="pods", namespace="ns"), False),
+        (User("ann"), AuthorizationAttributes("list", resource="pods", namespace="other"), False),
+        (User("bob"), AuthorizationAttributes("get", resource="secrets", namespace="ns"), True),
+        (User("bob"), AuthorizationAttributes("patch", "apps", "v1", "deployments", "scale", "ns"), True),
+        (User("bob"), AuthorizationAttributes("create", "rbac.authorization.k8s.io", "v1", "roles", "", "ns"), False),
+        (User("bob"), AuthorizationAttributes("update", resource="resourcequotas", namespace="ns"), False),
+        (User("cat"), AuthorizationAttributes("create", "rbac.authorization.k8s.io", "v1", "roles", "", "ns"), True),
+        (User("cat"), AuthorizationAttributes("list", resource="pods", namespace="ns"), True),
+        (User("cat"), AuthorizationAttributes("update", resource="pods", subresource="status", namespace="ns"), False),
     ],
 )
 def test_default_roles_grant_expected_permissions(
-    policy: RbacAuthorizer, user: User, attributes: Attributes, allowed: bool
+    policy: RbacAuthorizer, user: User, attributes: AuthorizationAttributes, allowed: bool
 ) -> None:
     assert policy.decide(user, attributes).allowed is allowed
 

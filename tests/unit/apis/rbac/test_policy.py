@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.apimachinery.authorization import (
     ALWAYS_ALLOW,
     AlwaysDenyAuthorizer,
-    Attributes,
+    AuthorizationAttributes,
     Decision,
     UnionAuthorizer,
     format_forbidden_message,
@@ -32,35 +32,37 @@ def policy_of(*rules: JsonObject, subject: str = "User:ann", namespace: str = ""
 @pytest.mark.parametrize(
     ("policy_rule", "attributes", "allowed"),
     [
-        (rule("get", "pods"), Attributes("get", resource="pods"), True),
-        (rule("*", "pods"), Attributes("made-up", resource="pods"), True),
-        (rule("get", "pods"), Attributes("list", resource="pods"), False),
-        (rule("get", "pods"), Attributes("get", "apps", resource="pods"), False),
-        (rule("get", "pods", "*"), Attributes("get", "apps", resource="pods"), True),
-        (rule("get", "pods"), Attributes("get", resource="pods", subresource="log"), False),
-        (rule("get", "pods/log"), Attributes("get", resource="pods", subresource="log"), True),
-        (rule("get", "pods/log"), Attributes("get", resource="pods"), False),
-        (rule("get", "*/log"), Attributes("get", resource="pods", subresource="log"), True),
-        (rule("get", "*/log"), Attributes("get", resource="pods", subresource="alog"), False),
-        (rule("get", "*"), Attributes("get", resource="pods", subresource="log"), True),
-        (rule("get", "pods/*"), Attributes("get", resource="pods", subresource="log"), False),
-        (rule("get", "pods", names="a,b"), Attributes("get", resource="pods", name="b"), True),
-        (rule("get", "pods", names="a"), Attributes("get", resource="pods", name="b"), False),
-        (rule("list", "pods", names="a"), Attributes("list", resource="pods"), False),
-        (rule("get", urls="/api"), Attributes("get", path="/api"), True),
-        (rule("get", urls="/api"), Attributes("get", path="/api/v1"), False),
-        (rule("get", urls="/api/*"), Attributes("get", path="/api/v1"), True),
-        (rule("get", urls="/api/*"), Attributes("get", path="/api"), False),
-        (rule("*", urls="*"), Attributes("post", path="/logs"), True),
-        (rule("*", "*", "*"), Attributes("get", path="/api"), False),
-        (rule("*", urls="*"), Attributes("get", resource="pods"), False),
+        (rule("get", "pods"), AuthorizationAttributes("get", resource="pods"), True),
+        (rule("*", "pods"), AuthorizationAttributes("made-up", resource="pods"), True),
+        (rule("get", "pods"), AuthorizationAttributes("list", resource="pods"), False),
+        (rule("get", "pods"), AuthorizationAttributes("get", "apps", resource="pods"), False),
+        (rule("get", "pods", "*"), AuthorizationAttributes("get", "apps", resource="pods"), True),
+        (rule("get", "pods"), AuthorizationAttributes("get", resource="pods", subresource="log"), False),
+        (rule("get", "pods/log"), AuthorizationAttributes("get", resource="pods", subresource="log"), True),
+        (rule("get", "pods/log"), AuthorizationAttributes("get", resource="pods"), False),
+        (rule("get", "*/log"), AuthorizationAttributes("get", resource="pods", subresource="log"), True),
+        (rule("get", "*/log"), AuthorizationAttributes("get", resource="pods", subresource="alog"), False),
+        (rule("get", "*"), AuthorizationAttributes("get", resource="pods", subresource="log"), True),
+        (rule("get", "pods/*"), AuthorizationAttributes("get", resource="pods", subresource="log"), False),
+        (rule("get", "pods", names="a,b"), AuthorizationAttributes("get", resource="pods", name="b"), True),
+        (rule("get", "pods", names="a"), AuthorizationAttributes("get", resource="pods", name="b"), False),
+        (rule("list", "pods", names="a"), AuthorizationAttributes("list", resource="pods"), False),
+        (rule("get", urls="/api"), AuthorizationAttributes("get", path="/api"), True),
+        (rule("get", urls="/api"), AuthorizationAttributes("get", path="/api/v1"), False),
+        (rule("get", urls="/api/*"), AuthorizationAttributes("get", path="/api/v1"), True),
+        (rule("get", urls="/api/*"), AuthorizationAttributes("get", path="/api"), False),
+        (rule("*", urls="*"), AuthorizationAttributes("post", path="/logs"), True),
+        (rule("*", "*", "*"), AuthorizationAttributes("get", path="/api"), False),
+        (rule("*", urls="*"), AuthorizationAttributes("get", resource="pods"), False),
     ],
 )
-def test_rule_matches_request_attributes(policy_rule: JsonObject, attributes: Attributes, allowed: bool) -> None:
+def test_rule_matches_request_attributes(
+    policy_rule: JsonObject, attributes: AuthorizationAttributes, allowed: bool
+) -> None:
     assert policy_of(policy_rule).decide(ANN, attributes).allowed is allowed
 
 
-READ = Attributes("get", resource="pods", namespace="ns")
+READ = AuthorizationAttributes("get", resource="pods", namespace="ns")
 
 
 @pytest.mark.parametrize(
@@ -109,11 +111,11 @@ def test_rules_are_listed_per_binding() -> None:
     policy = policy_of(rule("get", "pods", names="a"), rule("get", urls="/api"))
     policy.put_binding("ns", "again", binding("again", "r", "Group:devs"))
     policy.put_binding("ns", "broken", binding("broken", "gone", "User:ann"))
-    rules = policy.rules(ANN, "ns")
-    assert rules.resource == [rule("get", "pods", names="a")] * 2
-    assert rules.path == [rule("get", urls="/api")] * 2
+    rules = policy.list_rules(ANN, "ns")
+    assert rules.resource_rules == [rule("get", "pods", names="a")] * 2
+    assert rules.non_resource_rules == [rule("get", urls="/api")] * 2
     assert rules.error == 'clusterrole.rbac.authorization.k8s.io "gone" not found'
-    assert policy.rules(ANN, "other").resource == [rule("get", "pods", names="a")]
+    assert policy.list_rules(ANN, "other").resource_rules == [rule("get", "pods", names="a")]
 
 
 def test_rule_above_expansion_limit_still_matches() -> None:
@@ -122,7 +124,7 @@ def test_rule_above_expansion_limit_still_matches() -> None:
     grants = GrantIndex()
     grants.add("first", [wide])
     grants.add("second", [rule("get", "*", "*")])
-    named = Attributes("list", "b", resource="r7", name="n")
+    named = AuthorizationAttributes("list", "b", resource="r7", name="n")
     assert grants.decide(named) == Decision(True, "RBAC: allowed by first")
     assert grants.decide(named._replace(verb="get")) == Decision(True, "RBAC: allowed by first")
     assert grants.decide(named._replace(verb="get", name="o")) == Decision(True, "RBAC: allowed by second")
@@ -138,7 +140,7 @@ def test_decisions_stay_correct_when_user_cache_overflows() -> None:
 
 def test_union_authorizer_consults_modes_in_order() -> None:
     policy = policy_of(rule("get", "pods"))
-    assert UnionAuthorizer([policy]).decide(ADMIN, Attributes("x", resource="y")) == Decision(True)
+    assert UnionAuthorizer([policy]).decide(ADMIN, AuthorizationAttributes("x", resource="y")) == Decision(True)
     assert UnionAuthorizer([AlwaysDenyAuthorizer()]).decide(ADMIN, READ).allowed
     assert UnionAuthorizer([AlwaysDenyAuthorizer()]).decide(ANN, READ) == Decision(False, "Everything is forbidden.")
     assert UnionAuthorizer([AlwaysDenyAuthorizer(), policy]).decide(ANN, READ).allowed
@@ -147,21 +149,21 @@ def test_union_authorizer_consults_modes_in_order() -> None:
     assert UnionAuthorizer([AlwaysDenyAuthorizer(), broken]).decide(ANN, READ).reason == (
         'Everything is forbidden.\nRBAC: clusterrole.rbac.authorization.k8s.io "gone" not found'
     )
-    both = UnionAuthorizer([ALWAYS_ALLOW, policy]).rules(ANN, "ns")
-    assert both.resource == [rule("*", "*", "*"), rule("get", "pods")]
+    both = UnionAuthorizer([ALWAYS_ALLOW, policy]).list_rules(ANN, "ns")
+    assert both.resource_rules == [rule("*", "*", "*"), rule("get", "pods")]
 
 
 def test_anonymous_user_can_get_healthz_but_not_subpaths() -> None:
-    assert ALWAYS_ALLOW.decide(ANONYMOUS, Attributes("get", path="/healthz")).allowed
-    assert not ALWAYS_ALLOW.decide(ANONYMOUS, Attributes("get", path="/healthz/ping")).allowed
-    assert not ALWAYS_ALLOW.decide(ANONYMOUS, Attributes("post", path="/healthz")).allowed
+    assert ALWAYS_ALLOW.decide(ANONYMOUS, AuthorizationAttributes("get", path="/healthz")).allowed
+    assert not ALWAYS_ALLOW.decide(ANONYMOUS, AuthorizationAttributes("get", path="/healthz/ping")).allowed
+    assert not ALWAYS_ALLOW.decide(ANONYMOUS, AuthorizationAttributes("post", path="/healthz")).allowed
 
 
 def test_forbidden_messages_match_upstream() -> None:
     odd = User('<"&>')
-    assert format_forbidden_message(odd, Attributes("get", path="/x"), "why <") == (
+    assert format_forbidden_message(odd, AuthorizationAttributes("get", path="/x"), "why <") == (
         'User "&lt;\\"&amp;&gt;" cannot get path "/x": why <'
     )
-    assert format_forbidden_message(ANN, Attributes("get", "apps", resource="deployments", subresource="scale")) == (
-        'User "ann" cannot get resource "deployments/scale" in API group "apps" at the cluster scope'
-    )
+    assert format_forbidden_message(
+        ANN, AuthorizationAttributes("get", "apps", resource="deployments", subresource="scale")
+    ) == ('User "ann" cannot get resource "deployments/scale" in API group "apps" at the cluster scope')

@@ -33,7 +33,7 @@ class FakeLookup:
 
 
 def context(plural: str, objects: Objects | None = None, group: str = "", **rest: Any) -> WriteContext:
-    resource_type = TABLE.by_path(group, "v1", plural)
+    resource_type = TABLE.get_by_path(group, "v1", plural)
     assert resource_type is not None
     full = {
         "namespace": "ns" if resource_type.namespaced else "",

@@ -34,7 +34,7 @@ def warnings_for(
     old: JsonObject | None = None,
     config: AdmissionConfig = WARNINGS_ENABLED,
 ) -> list[str]:
-    resource_type = TABLE.by_group_resource(group_resource)
+    resource_type = TABLE.get_by_group_resource(group_resource)
     context = WriteContext(resource_type, "ns" if resource_type.namespaced else "", "p", NOW, FakeLookup({}))
     return list(plugins.collect_warnings(obj, old, context, config))
 
@@ -92,7 +92,7 @@ def test_pod_template_annotations_are_validated(group_resource: tuple[str, str])
     (text,) = warnings_for(group_resource, {"metadata": {"name": "w"}, **obj})
     assert text.startswith(f"{'.'.join(path)}.metadata.annotations: annotation {PREFIX}log-text is not recognized")
     (text,) = warnings_for(group_resource, {"metadata": annotated(log="x")})
-    kind = TABLE.by_group_resource(group_resource).kind
+    kind = TABLE.get_by_group_resource(group_resource).kind
     assert text == f"annotation {PREFIX}log has no effect on a {kind}; move it to {'.'.join(path)}.metadata.annotations"
 
 

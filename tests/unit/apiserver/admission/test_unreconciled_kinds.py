@@ -22,7 +22,7 @@ WARNINGS_ENABLED = AdmissionConfig(unreconciled_warnings=True)
 def warnings_for(
     plural: str, group: str, config: AdmissionConfig = WARNINGS_ENABLED, verb: str = "create", **metadata: Any
 ) -> list[str]:
-    resource_type = TABLE.by_group_resource((group, plural))
+    resource_type = TABLE.get_by_group_resource((group, plural))
     obj = {"metadata": {"name": "p", **metadata}, "spec": {"template": {"spec": {"containers": []}}}}
     old = obj if verb == "update" else None
     return list(plugins.mutate(verb, obj, old, context(resource_type), config))
@@ -40,7 +40,7 @@ def test_warning_names_the_kind(group_resource: tuple[str, str]) -> None:
     (text,) = warnings_for(plural, group)
     kinds, _ = unreconciled_kinds.UNRECONCILED_KINDS[group_resource]
     assert kinds.lower() == plural
-    assert kinds.startswith(TABLE.by_group_resource(group_resource).kind[:-1])
+    assert kinds.startswith(TABLE.get_by_group_resource(group_resource).kind[:-1])
     assert text.startswith(f"kube32-sim stores {kinds} but ")
 
 

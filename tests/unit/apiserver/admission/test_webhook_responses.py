@@ -43,7 +43,7 @@ def test_arbitrary_response_is_parsed_or_rejected_cleanly(
         return
     error = review.build_denied_error("w", parsed.status)
     assert 400 <= error.code <= 599
-    orjson.dumps(error.status())
+    orjson.dumps(error.to_status())
     assert all(isinstance(text, str) for text in parsed.warnings)
     assert parsed.patch is None or all(isinstance(operation, dict) for operation in parsed.patch)
 

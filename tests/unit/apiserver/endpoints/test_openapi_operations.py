@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.paths import parse, resolve
-from kube32_sim.apimachinery.schema import get_all_definitions, json_type
+from kube32_sim.apimachinery.schema import get_all_definitions, get_json_type
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 from kube32_sim.apiserver.endpoints.openapi import schemas as enums
@@ -195,4 +195,4 @@ def test_enum_tables_refer_to_existing_fields() -> None:
             kinds.setdefault(name, {}).update(schema.get("properties", {}))
     for table, expected in ((enums.FIELD_ENUMS, "string"), (enums.ITEM_ENUMS, "array")):
         for kind, field in table:
-            assert json_type(kinds[kind][field]) == expected, (kind, field)
+            assert get_json_type(kinds[kind][field]) == expected, (kind, field)

@@ -29,7 +29,7 @@ ADMIN = User("admin", "", ("system:masters", "system:authenticated"))
 
 
 def type_of(group: str, kind: str) -> ResourceType:
-    resource_type = TABLE.by_kind(group, "v1", kind)
+    resource_type = TABLE.get_by_kind(group, "v1", kind)
     assert resource_type is not None
     return resource_type
 

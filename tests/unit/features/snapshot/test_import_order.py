@@ -14,7 +14,7 @@ def validated(
     name: str, *owners: str, group_resource: tuple[str, str] = MAPS, uid: str | None = None
 ) -> ValidatedObject:
     return ValidatedObject(
-        TABLE.by_group_resource(group_resource), name, name if uid is None else uid, b"{}", 0, owners
+        TABLE.get_by_group_resource(group_resource), name, name if uid is None else uid, b"{}", 0, owners
     )
 
 

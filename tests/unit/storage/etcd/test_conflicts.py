@@ -33,7 +33,7 @@ def before_conflict_read(
     store: EtcdStore, monkeypatch: pytest.MonkeyPatch, action: Callable[[], Awaitable[object]]
 ) -> list:
     """Run `action` once, just before the first follow-up read. Return the list of follow-up reads."""
-    retryable_txn, reads = store._etcd.retryable_txn, []
+    retryable_txn, reads = store._etcd.run_retryable_txn, []
 
     async def late(request: object) -> object:
         reads.append(request)
@@ -41,7 +41,7 @@ def before_conflict_read(
             await action()
         return await retryable_txn(request)
 
-    monkeypatch.setattr(store._etcd, "retryable_txn", late)
+    monkeypatch.setattr(store._etcd, "run_retryable_txn", late)
     return reads
 
 
@@ -73,9 +73,9 @@ async def test_create_is_retried_if_conflicting_key_was_deleted(
     assert len(reads) == 1
     assert change.previous is None
     await stores.wait_until_all_synced()
-    assert [s.object()["data"] for s in first.list(MAPS)] == [{"by": "other"}]
+    assert [s.get_object()["data"] for s in first.list(MAPS)] == [{"by": "other"}]
     for store in (first, other):
-        store.check()
+        store.check_consistency()
 
 
 async def test_update_is_retried_if_key_was_recreated(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -90,7 +90,7 @@ async def test_update_is_retried_if_key_was_recreated(stores: Stores, monkeypatc
 
     before_conflict_read(other, monkeypatch, recreate)
     change = await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))
-    assert change.stored.object()["data"] == {"n": "8"}
+    assert change.stored.get_object()["data"] == {"n": "8"}
 
 
 async def test_guard_conflict_catches_up_with_later_guarded_write(
@@ -161,7 +161,7 @@ async def test_follow_up_read_timeout_reports_nothing_written(tmp_path: Path, mo
                         own_etcd.resume()
                 other._etcd.timeout = WAIT_TIMEOUT
                 assert not other._pending
-            assert first.get(MAPS, "a/x").object()["data"] == {"n": "1"}
+            assert first.get(MAPS, "a/x").get_object()["data"] == {"n": "1"}
 
 
 async def test_write_to_etcd_with_other_origin_reports_data_loss(
@@ -169,10 +169,10 @@ async def test_write_to_etcd_with_other_origin_reports_data_loss(
 ) -> None:
     store = await stores.open()
     await store._watcher.stop()  # so that the write is the first to detect the change
-    await store._etcd.txn(Transaction().put(store.keys.origin, b"another").message)
+    await store._etcd.run_txn(Transaction().put(store.keys.origin, b"another").message)
 
     async def delete_origin() -> None:
-        await store._etcd.txn(Transaction().delete(store.keys.origin).message)
+        await store._etcd.run_txn(Transaction().delete(store.keys.origin).message)
 
     for with_race in (False, True):
         if with_race:

@@ -50,15 +50,15 @@ async def test_outage_fails_writes_serves_reads_and_recovers(stores: Stores, own
     with pytest.raises(StoreUnavailableError, match=message):
         await one.update(MAPS, "a/x", lambda current: None)
     assert one.get(MAPS, "a/x") is not None
-    assert one.events_since(MAPS, last - 1)[-1].stored.key == "a/x"
+    assert one.list_events_since(MAPS, last - 1)[-1].stored.key == "a/x"
     own_etcd.start()
     await eventually(lambda: not (one.health_error or other.health_error), "both stores recover")
     await one.create(MAPS, "a/y", config_map("y"))
     await other.update(MAPS, "a/x", increment_counter)
     await stores.wait_until_all_synced()
     for store in (one, other):
-        store.check()
-        assert [e.stored.key for e in store.events_since(MAPS, last)] == ["a/y", "a/x"]
+        store.check_consistency()
+        assert [e.stored.key for e in store.list_events_since(MAPS, last)] == ["a/y", "a/x"]
 
 
 async def test_restarted_watch_delivers_missed_writes(stores: Stores) -> None:
@@ -68,7 +68,7 @@ async def test_restarted_watch_delivers_missed_writes(stores: Stores) -> None:
         await other.create(MAPS, f"a/{number}", config_map(str(number)))
     one._watcher.start()
     await stores.wait_until_all_synced()
-    assert [e.stored.key for e in one.events_since(MAPS, 0 + one.oldest_revision(MAPS))] == [
+    assert [e.stored.key for e in one.list_events_since(MAPS, 0 + one.get_oldest_revision(MAPS))] == [
         f"a/{n}" for n in range(10)
     ]
 
@@ -106,7 +106,7 @@ async def test_write_timeout_reports_unknown_outcome(stores: Stores, own_etcd: E
         own_etcd.resume()
     store._etcd.timeout = WAIT_TIMEOUT
     await store.create(MAPS, "a/y", config_map("y"))
-    store.check()
+    store.check_consistency()
 
 
 async def test_hanging_etcd_is_detected_without_writes(
@@ -157,7 +157,7 @@ async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> N
     await other._etcd.compact(requests.build_compaction_request(other.revision))
     one._watcher.start()
     await eventually(lambda: one.get(MAPS, "a/new"), "the store catches up")
-    one.check()
+    one.check_consistency()
     assert [s.raw for s in one.list(MAPS)] == [s.raw for s in other.list(MAPS)]
     changes = [(kind, name) for kind, name, _ in received]
     assert sorted(changes) == sorted([
@@ -169,7 +169,7 @@ async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> N
     assert revisions == sorted(set(revisions))
     assert revisions[0] > since
     with pytest.raises(CompactedError):
-        one.events_since(MAPS, since)
+        one.list_events_since(MAPS, since)
     await eventually(lambda: not one.health_error, "the watch recovers")
     assert (await one.update(MAPS, "a/new", increment_counter)).changed
 
@@ -182,13 +182,13 @@ async def test_history_is_compacted_periodically(stores: Stores) -> None:
 
     async def is_compacted() -> bool:
         try:
-            await store._etcd.range(requests.build_page_request(store.keys.root, store.keys.end, first, 1))
+            await store._etcd.get_range(requests.build_page_request(store.keys.root, store.keys.end, first, 1))
         except StoreUnavailableError as error:
             return "compacted" in error.message
         return False
 
     await eventually(is_compacted, "the history is compacted")
-    assert store.events_since(MAPS, first), "local history is retained"
+    assert store.list_events_since(MAPS, first), "local history is retained"
 
 
 async def test_watcher_detects_etcd_data_loss(stores: Stores, own_etcd: Etcd) -> None:
@@ -217,7 +217,7 @@ async def test_concurrent_failures_of_one_endpoint_fail_over_once(own_etcd: Etcd
     connection = EtcdConnection([("127.0.0.1", 1), own_etcd.endpoint], timeout=WAIT_TIMEOUT)
     connection.open()
     try:
-        await asyncio.gather(*(connection.range(requests.build_key_request(b"x")) for _ in range(2)))
+        await asyncio.gather(*(connection.get_range(requests.build_key_request(b"x")) for _ in range(2)))
         assert connection.current == 1
     finally:
         await connection.close()

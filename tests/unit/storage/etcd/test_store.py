@@ -19,7 +19,7 @@ from kube32_sim.storage.interface import (
     CompactedError,
     KeyExistsError,
     KeyNotFoundError,
-    Remove,
+    RemoveMarker,
     StoreError,
     StoreUnavailableError,
     TransactionConflictError,
@@ -40,7 +40,7 @@ async def stores(etcd: Etcd) -> AsyncIterator[Stores]:
 def history(store, group_resource, since: int) -> list[tuple]:
     return [
         (e.revision, e.type, e.stored.raw, e.previous and e.previous.raw)
-        for e in store.events_since(group_resource, since)
+        for e in store.list_events_since(group_resource, since)
     ]
 
 
@@ -55,18 +55,18 @@ async def test_writer_and_replica_match_reference_model(stores: Stores, seed: in
         await step(rng, store, model)
     await stores.wait_until_all_synced()
     for replica in (store, other):
-        replica.check()
+        replica.check_consistency()
         for group_resource in (PODS, MAPS):
             assert [s.copy() for s in replica.list(group_resource)] == model.listed(group_resource, "")
             for revision in rng.sample(sorted(model.past), 10):
-                assert [s.copy() for s in replica.snapshot(group_resource, "", revision)] == model.listed(
+                assert [s.copy() for s in replica.list_at_revision(group_resource, "", revision)] == model.listed(
                     group_resource, "", revision
                 )
     assert history(store, PODS, first) == history(other, PODS, first)
     late = await stores.open()
-    late.check()
+    late.check_consistency()
     assert [s.raw for s in late.list(PODS)] == [s.raw for s in store.list(PODS)]
-    assert late.oldest_revision(PODS) == late.revision
+    assert late.get_oldest_revision(PODS) == late.revision
 
 
 async def test_store_reads_its_own_writes(stores: Stores) -> None:
@@ -75,7 +75,9 @@ async def test_store_reads_its_own_writes(stores: Stores) -> None:
         change = await store.create(MAPS, f"a/{number}", config_map(str(number)))
         assert store.get(MAPS, f"a/{number}") is change.stored
         assert store.revision >= change.stored.revision
-        assert [e.revision for e in store.events_since(MAPS, change.stored.revision - 1)] == [change.stored.revision]
+        assert [e.revision for e in store.list_events_since(MAPS, change.stored.revision - 1)] == [
+            change.stored.revision
+        ]
 
 
 async def test_concurrent_updates_from_replicas_are_not_lost(stores: Stores) -> None:
@@ -89,8 +91,8 @@ async def test_concurrent_updates_from_replicas_are_not_lost(stores: Stores) -> 
     await asyncio.gather(*(count(store) for store in replicas for _ in range(2)))
     await stores.wait_until_all_synced()
     for store in replicas:
-        assert store.get(MAPS, "a/x").object()["data"]["n"] == "90"
-        store.check()
+        assert store.get(MAPS, "a/x").get_object()["data"]["n"] == "90"
+        store.check_consistency()
 
 
 async def test_only_one_concurrent_create_succeeds(stores: Stores) -> None:
@@ -106,7 +108,7 @@ async def test_only_one_concurrent_create_succeeds(stores: Stores) -> None:
         assert all(isinstance(o, KeyExistsError) for index, o in enumerate(outcomes) if index != winners[0])
         await stores.wait_until_all_synced()
         for store in replicas:
-            assert store.get(MAPS, f"a/{number}").object()["data"] == {"by": str(winners[0])}
+            assert store.get(MAPS, f"a/{number}").get_object()["data"] == {"by": str(winners[0])}
 
 
 async def test_update_on_stale_replica_uses_latest_object(stores: Stores) -> None:
@@ -114,16 +116,16 @@ async def test_update_on_stale_replica_uses_latest_object(stores: Stores) -> Non
     paused = PausedWatch(other)
     await store.create(MAPS, "a/x", config_map("x"))
     change = await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))
-    assert change.stored.object()["data"] == {"n": "1"}
+    assert change.stored.get_object()["data"] == {"n": "1"}
     paused = PausedWatch(other)
     await store.update(MAPS, "a/x", increment_counter)
     change = await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))
-    assert change.stored.object()["data"] == {"n": "3"}
+    assert change.stored.get_object()["data"] == {"n": "3"}
     paused = PausedWatch(other)
     await store.update(MAPS, "a/x", increment_counter)
     change = await await_after_resume(paused, other.update(MAPS, "a/x", lambda current: config_map("x", n="3")))
     assert change.changed, "the update is a no-op only against the stale object"
-    assert change.previous.object()["data"] == {"n": "4"}
+    assert change.previous.get_object()["data"] == {"n": "4"}
 
 
 async def test_write_on_stale_replica_accounts_for_deletion(stores: Stores) -> None:
@@ -136,7 +138,7 @@ async def test_write_on_stale_replica_accounts_for_deletion(stores: Stores) -> N
     assert change.previous is None
     await stores.wait_until_all_synced()
     paused = PausedWatch(other)
-    await store.update(MAPS, "a/x", lambda current: Remove())
+    await store.update(MAPS, "a/x", lambda current: RemoveMarker())
     with pytest.raises(KeyNotFoundError):
         await await_after_resume(paused, other.delete(MAPS, "a/x", lambda current: None))
 
@@ -172,7 +174,7 @@ async def test_updater_exception_propagates_only_for_latest_state(stores: Stores
     await store.create(MAPS, "a/x", config_map("x", open="no"))
 
     def updater(current) -> JsonObject:
-        if current.object()["data"]["open"] == "no":
+        if current.get_object()["data"]["open"] == "no":
             raise LookupError("closed")
         return increment_counter(current)
 
@@ -306,7 +308,7 @@ async def test_fencing_rejects_writes_of_former_leader(stores: Stores) -> None:
     await store.create(MAPS, "a/z", config_map("z"))  # unfenced writes still succeed
     with fence_writes("other-2"):
         await other.update(MAPS, "a/x", increment_counter)
-    assert other.get(MAPS, "a/x").object()["data"] == {"n": "2"}
+    assert other.get(MAPS, "a/x").get_object()["data"] == {"n": "2"}
 
 
 async def test_failed_lease_write_does_not_acquire_term(stores: Stores) -> None:
@@ -330,7 +332,7 @@ async def test_prefixes_are_isolated(etcd: Etcd) -> None:
 async def test_newer_storage_format_is_rejected_without_writes(stores: Stores) -> None:
     store = await stores.open()
     await store.create(MAPS, "a/x", config_map("x"))
-    await store._etcd.txn(Transaction().put(store.keys.format, b"2").message)
+    await store._etcd.run_txn(Transaction().put(store.keys.format, b"2").message)
     before = store.revision
     with pytest.raises(StoreError, match=f"{stores.prefix}/ has format 2, but this version supports only 1"):
         await stores.open()
@@ -343,8 +345,8 @@ async def test_history_before_open_is_compacted(stores: Stores) -> None:
     start = store.revision
     await store.create(MAPS, "a/x", config_map("x"))
     with pytest.raises(CompactedError):
-        store.events_since(MAPS, start - 1)
-    assert len(store.events_since(MAPS, start)) == 1
+        store.list_events_since(MAPS, start - 1)
+    assert len(store.list_events_since(MAPS, start)) == 1
 
 
 async def test_objects_of_unregistered_type_are_loaded(stores: Stores) -> None:
@@ -352,8 +354,8 @@ async def test_objects_of_unregistered_type_are_loaded(stores: Stores) -> None:
     store = await stores.open()
     await store.create(widgets, "a/w", {"metadata": {"name": "w", "namespace": "a", "uid": "w"}, "spec": {"size": 1}})
     late = await stores.open()
-    assert [s.object()["spec"] for s in late.list(widgets, "a")] == [{"size": 1}]
-    assert late.by_uid("w") is not None
+    assert [s.get_object()["spec"] for s in late.list(widgets, "a")] == [{"size": 1}]
+    assert late.get_by_uid("w") is not None
 
 
 async def test_object_above_etcd_limit_returns_413(stores: Stores) -> None:
@@ -369,7 +371,7 @@ async def test_object_above_etcd_limit_returns_413(stores: Stores) -> None:
 
 async def test_corrupt_value_is_logged_at_runtime_and_fails_open(stores: Stores, caplog) -> None:
     store = await stores.open()
-    await store._etcd.txn(Transaction().put(store.keys.object(MAPS, "a/x"), b"[]").message)
+    await store._etcd.run_txn(Transaction().put(store.keys.build_object_key(MAPS, "a/x"), b"[]").message)
     await store.create(MAPS, "a/y", config_map("y"))
     assert store.count(MAPS) == 1, "the store must keep working"
     assert f"the value of etcd key {stores.prefix}/objects/core/configmaps/a/x is not a valid object" in caplog.text
@@ -396,7 +398,7 @@ META = '"metadata": {"name": "x", "namespace": "a", "uid": "u"'
 )
 async def test_corrupt_value_error_states_cause(stores: Stores, value: str, message: str) -> None:
     store = await stores.open()
-    await store._etcd.txn(Transaction().put(store.keys.object(MAPS, "a/x"), value.encode()).message)
+    await store._etcd.run_txn(Transaction().put(store.keys.build_object_key(MAPS, "a/x"), value.encode()).message)
     await store.create(MAPS, "a/y", config_map("y"))
     assert store.count(MAPS) == 1, "the store must keep working"
     with pytest.raises(
@@ -408,15 +410,15 @@ async def test_corrupt_value_error_states_cause(stores: Stores, value: str, mess
 async def test_custom_object_may_have_any_spec_and_status(stores: Stores) -> None:
     store, boards = await stores.open(), ("example.com", "boards")
     value = f'{{{META}}}, "spec": 7, "status": null}}'
-    await store._etcd.txn(Transaction().put(store.keys.object(boards, "a/x"), value.encode()).message)
+    await store._etcd.run_txn(Transaction().put(store.keys.build_object_key(boards, "a/x"), value.encode()).message)
     late = await stores.open()
     await stores.wait_until_all_synced()
-    assert late.get(boards, "a/x").object()["spec"] == store.get(boards, "a/x").object()["spec"] == 7
+    assert late.get(boards, "a/x").get_object()["spec"] == store.get(boards, "a/x").get_object()["spec"] == 7
 
 
 async def test_malformed_key_fails_open(stores: Stores) -> None:
     store = await stores.open()
-    await store._etcd.txn(Transaction().put(store.keys.objects + b"odd", b"{}").message)
+    await store._etcd.run_txn(Transaction().put(store.keys.objects + b"odd", b"{}").message)
     await store.create(MAPS, "a/y", config_map("y"))
     with pytest.raises(StoreError, match="/objects/odd is not a valid object: "):
         await stores.open()
@@ -426,7 +428,7 @@ async def test_deleted_guard_key_does_not_block_writes(stores: Stores) -> None:
     store = await stores.open()
     async with store.guard("pods"):
         await store.create(MAPS, "a/x", config_map("x"))
-    await store._etcd.txn(Transaction().delete(store.keys.guard("pods")).message)
+    await store._etcd.run_txn(Transaction().delete(store.keys.build_guard_key("pods")).message)
     await store.create(MAPS, "a/y", config_map("y"))
     async with store.guard("pods"):
         await store.create(MAPS, "a/z", config_map("z"))
@@ -440,7 +442,7 @@ async def test_deleting_prefix_makes_store_unavailable(stores: Stores, caplog) -
     everything = rpc.RequestOp(
         request_delete_range=rpc.DeleteRangeRequest(key=store.keys.root, range_end=store.keys.end)
     )
-    await store._etcd.txn(rpc.TxnRequest(success=[everything]))
+    await store._etcd.run_txn(rpc.TxnRequest(success=[everything]))
     await eventually(lambda: store.health_error.endswith("restart kube32-sim"), "the deletion is detected")
     assert f"etcd data was deleted under prefix {stores.prefix}/; restart kube32-sim" in caplog.text
     with pytest.raises(StoreUnavailableError, match="restart kube32-sim; nothing was written"):

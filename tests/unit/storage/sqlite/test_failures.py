@@ -105,7 +105,7 @@ async def test_failed_commit_rolls_back_writes_and_notifies_listeners(harness: S
         ("ADDED", name, last - 2 + i) for i, name in enumerate(("stays", "changes", "goes"))
     ]
     with pytest.raises(CompactedError):  # a watch cannot resume from a rolled-back revision
-        harness.store.events_since(MAPS, last + 2)
+        harness.store.list_events_since(MAPS, last + 2)
     reopened = await harness.reopen()
     assert dump_store(reopened) == before
     await reopened.close()
@@ -155,7 +155,7 @@ async def test_failed_commit_rolls_back_heartbeats_and_invalidates_writer(harnes
         "spec": {"holderIdentity": "n", "renewTime": FIRST},
     }
     created = (await harness.store.create(LEASES, "x/n", lease)).stored
-    writer = harness.store.heartbeat_writer(LEASES, "x/n", created.revision, Heartbeat("renewTime", FIRST))
+    writer = harness.store.create_heartbeat_writer(LEASES, "x/n", created.revision, Heartbeat("renewTime", FIRST))
     assert writer is not None
     assert writer.beat(SECOND)
     await harness.store.wait_until_durable(writer.revision)
@@ -168,15 +168,15 @@ async def test_failed_commit_rolls_back_heartbeats_and_invalidates_writer(harnes
     assert dump_store(harness.store) == before
     assert [event.heartbeat for event in harness.events if event.heartbeat] == [SECOND, THIRD, SECOND]
     assert not writer.beat(THIRD)
-    assert harness.store.heartbeat_writer(LEASES, "x/n", durable_revision, Heartbeat("renewTime", FIRST)) is None
-    new_writer = harness.store.heartbeat_writer(LEASES, "x/n", durable_revision, Heartbeat("renewTime", SECOND))
+    assert harness.store.create_heartbeat_writer(LEASES, "x/n", durable_revision, Heartbeat("renewTime", FIRST)) is None
+    new_writer = harness.store.create_heartbeat_writer(LEASES, "x/n", durable_revision, Heartbeat("renewTime", SECOND))
     assert new_writer is not None
     assert not new_writer.beat(THIRD)
     harness.free_disk()
     await harness.wait_until_recovered()
     assert new_writer.beat(THIRD)
     await harness.store.wait_until_durable(new_writer.revision)
-    harness.store.check()
+    harness.store.check_consistency()
     before = dump_store(harness.store)
     reopened = await harness.reopen()
     assert dump_store(reopened) == before
@@ -193,9 +193,9 @@ async def test_rollback_restores_object_after_history_was_trimmed(tmp_path: Path
         await harness.change("a", 1 << 18, number=str(number))
     with pytest.raises(StoreUnavailableError):
         await harness.store.wait_until_durable(harness.store.revision)
-    harness.store.check()
-    assert harness.store.list(MAPS)[0].object()["data"] == {"room": ""}
-    assert harness.store.events_since(MAPS, harness.store.revision) == []
+    harness.store.check_consistency()
+    assert harness.store.list(MAPS)[0].get_object()["data"] == {"room": ""}
+    assert harness.store.list_events_since(MAPS, harness.store.revision) == []
     harness.free_disk()
     await harness.wait_until_recovered()
     for number in range(6):
@@ -231,7 +231,7 @@ async def test_throttled_writer_fails_when_disk_fills(tmp_path: Path, monkeypatc
 
     with pytest.raises(StoreUnavailableError):
         await write_many()
-    harness.store.check()
+    harness.store.check_consistency()
     assert [stored.name for stored in harness.store.list(MAPS)] == ["first"]
     await harness.store.close()
 
@@ -337,7 +337,7 @@ async def test_watch_resumes_after_compaction_to_rolled_back_revision(harness: S
     await harness.wait_until_recovered()
     await harness.create("b")
     harness.store.compact(rolled_back)
-    assert [event.stored.name for event in harness.store.events_since(MAPS, harness.store.oldest_revision(MAPS))] == [
-        "b"
-    ]
+    assert [
+        event.stored.name for event in harness.store.list_events_since(MAPS, harness.store.get_oldest_revision(MAPS))
+    ] == ["b"]
     await harness.store.close()

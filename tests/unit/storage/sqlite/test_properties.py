@@ -64,7 +64,7 @@ class StoreDriver:
             assert [stored.copy() for stored in self.store.list(group_resource)] == self.model.listed(
                 group_resource, ""
             )
-        self.store.check()
+        self.store.check_consistency()
         self.store.journal._retry()
         await asyncio.wrap_future(self.store.journal._in_flight.commit)  # type: ignore[union-attr,arg-type]
         await self.store.journal.wait_for_commit()

@@ -14,9 +14,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apimachinery.validation.meta import validate_labels, validate_template_metadata
 from kube32_sim.apimachinery.validation.names import (
-    max_len_error,
-    range_error,
-    regex_error,
+    format_max_length_error,
+    format_range_error,
+    format_regex_error,
     validate_dns1123_label,
     validate_dns1123_subdomain,
 )
@@ -66,7 +66,7 @@ MAX_SEARCH_LIST_CHARS = 2048
 _SEARCH_LABEL = "_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
 _SEARCH_DOMAIN = rf"{_SEARCH_LABEL}(\.{_SEARCH_LABEL})*"
 _is_search_domain = re.compile(_SEARCH_DOMAIN).fullmatch
-_INVALID_SEARCH_MSG = regex_error(
+_INVALID_SEARCH_MSG = format_regex_error(
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '_', '-' or '.', and must "
     "start and end with an alphanumeric character",
     _SEARCH_DOMAIN,
@@ -218,7 +218,7 @@ def _validate_names_and_deadline(spec: JsonObject, path: str) -> list[FieldError
             errors += validate_format(value, validate_dns1123_subdomain, f"{path}.{field}")
     deadline = spec.get("activeDeadlineSeconds")
     if deadline is not None and not 1 <= deadline <= MAX_INT32:
-        errors.append(invalid_value(f"{path}.activeDeadlineSeconds", deadline, range_error(1, MAX_INT32)))
+        errors.append(invalid_value(f"{path}.activeDeadlineSeconds", deadline, format_range_error(1, MAX_INT32)))
     for field in ("hostname", "subdomain"):
         if value := spec.get(field):
             errors += validate_format(value, validate_dns1123_label, f"{path}.{field}")
@@ -298,7 +298,7 @@ def _validate_search_domains(searches: list[str], path: str) -> list[FieldError]
         if search == ".":
             continue
         if len(name) > 253:
-            errors.append(invalid_value(f"{path}[{index}]", name, max_len_error(253)))
+            errors.append(invalid_value(f"{path}[{index}]", name, format_max_length_error(253)))
         if not _is_search_domain(name):
             errors.append(invalid_value(f"{path}[{index}]", name, _INVALID_SEARCH_MSG))
     return errors

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.errors import FieldError, forbidden_field, go_value, invalid_value, required
+from kube32_sim.apimachinery.errors import FieldError, forbidden_field, format_go_value, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
-from kube32_sim.apimachinery.validation.names import range_error
+from kube32_sim.apimachinery.validation.names import format_range_error
 from kube32_sim.apis.core.pod.resources import compute_qos_class
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.annotations import (
@@ -115,7 +115,7 @@ def _validate_deadline_update(new: int | None, old: int | None) -> list[FieldErr
         reason = "must not update from a positive integer to nil value"
         return [] if old is None else [invalid_value(path, None, reason)]
     if not 0 <= new <= MAX_INT32:
-        return [invalid_value(path, new, range_error(0, MAX_INT32))]
+        return [invalid_value(path, new, format_range_error(0, MAX_INT32))]
     if old is not None and old < new:
         return [invalid_value(path, new, "must be less than or equal to previous value")]
     return []
@@ -222,7 +222,9 @@ def _has_only_additions(term: JsonObject, old: JsonObject) -> bool:
 def format_diff(new: JsonObject, old: JsonObject) -> str:
     """Format the differing top-level fields as a diff. Upstream prints a diff of Go structs instead."""
     names = sorted(key for key in new.keys() | old.keys() if new.get(key) != old.get(key))
-    return "\n".join(f"- {name}: {go_value(old.get(name))}\n+ {name}: {go_value(new.get(name))}" for name in names)
+    return "\n".join(
+        f"- {name}: {format_go_value(old.get(name))}\n+ {name}: {format_go_value(new.get(name))}" for name in names
+    )
 
 
 def validate_ephemeral_update(new: JsonObject, old: JsonObject) -> list[FieldError]:

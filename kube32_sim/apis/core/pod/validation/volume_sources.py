@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import count_utf8_bytes, range_error, validate_dns1123_label
+from kube32_sim.apimachinery.validation.names import count_utf8_bytes, format_range_error, validate_dns1123_label
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path, validate_no_backsteps
 from kube32_sim.apis.validation import validate_format
 
@@ -78,7 +78,7 @@ def _validate_byte_range(source: JsonObject, field: str, low: int, path: str) ->
     value = source.get(field) or 0
     if 0 <= value <= _MAX_BYTE:
         return []
-    return [invalid_value(f"{path}.{field}", value, range_error(low, _MAX_BYTE))]
+    return [invalid_value(f"{path}.{field}", value, format_range_error(low, _MAX_BYTE))]
 
 
 def _build_disk_validator(field: str) -> Validator:

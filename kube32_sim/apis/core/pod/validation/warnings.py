@@ -54,7 +54,7 @@ _CERTIFICATE_PATH_FIELDS = (
 )
 
 
-def get_name_warning(name: str, used_in: str = "the Pod's hostname") -> list[str]:
+def get_hostname_warnings(name: str, used_in: str = "the Pod's hostname") -> list[str]:
     """Return a warning if a name that is used in hostnames is not a DNS label."""
     reasons = validate_dns1123_label(name)
     if not reasons:
@@ -70,8 +70,8 @@ def get_pod_warnings(pod: JsonObject) -> list[str]:
     metadata = pod["metadata"]
     annotations = metadata.get("annotations") or {}
     if not any(key.startswith(_WARNED_ANNOTATION_PREFIXES) for key in annotations):
-        return get_name_warning(metadata.get("name", "")) + list(_get_spec_warnings(orjson.dumps(pod["spec"])))
-    return get_name_warning(metadata.get("name", "")) + get_pod_template_warnings(pod, "")
+        return get_hostname_warnings(metadata.get("name", "")) + list(_get_spec_warnings(orjson.dumps(pod["spec"])))
+    return get_hostname_warnings(metadata.get("name", "")) + get_pod_template_warnings(pod, "")
 
 
 def get_app_armor_warnings(pod: JsonObject) -> list[str]:
@@ -267,7 +267,7 @@ def _get_port_warnings(containers: list[tuple[JsonObject, str]]) -> list[str]:
                 warnings.append(f"{subpath}: hostIP set without hostPort: {_format_port(port)}")
             others = taken.setdefault(f"{port.get('containerPort', 0)}/{port.get('protocol', '')}", [])
             for location, other in others:
-                if text := _port_overlap_warning(port, other):
+                if text := _describe_port_overlap(port, other):
                     warnings.append(f"{subpath}: {text} port definition with {location}")
             if len(others) < _MAX_COMPARED_PORTS:
                 others.append((subpath, port))
@@ -290,7 +290,7 @@ def _get_port_name_warnings(containers: list[tuple[JsonObject, str]]) -> list[st
     return warnings
 
 
-def _port_overlap_warning(port: JsonObject, other: JsonObject) -> str:
+def _describe_port_overlap(port: JsonObject, other: JsonObject) -> str:
     host = (port.get("hostIP", ""), port.get("hostPort", 0))
     other_host = (other.get("hostIP", ""), other.get("hostPort", 0))
     if host == other_host:

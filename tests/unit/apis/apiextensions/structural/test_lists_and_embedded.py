@@ -94,11 +94,11 @@ def test_shapes_follow_list_types_and_map_types() -> None:
         "properties": {"set": SET, "map": keyed("k"), "list": {"type": "array", "items": STRING}, "atomic": atomic}
         | {"port": {"x-kubernetes-int-or-string": True}, "open": {"type": "object", **PRESERVE}},
     }
-    shape = StructuralSchema({"type": "object", "properties": {"spec": spec}}).shape()
-    inner = shape.child("spec")
+    shape = StructuralSchema({"type": "object", "properties": {"spec": spec}}).get_shape()
+    inner = shape.get_child("spec")
     assert inner is not None
     assert inner.kind == shapes.MAP
-    assert inner.child("other") is None
+    assert inner.get_child("other") is None
     kinds = {name: child.kind for name, (_, child) in inner.fields.items()}
     assert kinds == {
         "set": shapes.SET,
@@ -108,19 +108,19 @@ def test_shapes_follow_list_types_and_map_types() -> None:
         "port": shapes.LEAF,
         "open": shapes.MAP,
     }
-    assert shape.child("other") is None
-    assert shape.child("apiVersion") is not None
-    typed, expected = shape.child("metadata"), shapes.get_schemaless_resource_shape().child("metadata")
+    assert shape.get_child("other") is None
+    assert shape.get_child("apiVersion") is not None
+    typed, expected = shape.get_child("metadata"), shapes.get_schemaless_resource_shape().get_child("metadata")
     assert typed is expected
 
 
 def test_unknown_fields_are_free_form_and_embedded_metadata_is_typed() -> None:
-    assert StructuralSchema({}).shape() is shapes.get_schemaless_resource_shape()
-    preserving = StructuralSchema({"type": "object", **PRESERVE}).shape()
-    assert preserving.child("anything") is shapes.FREE_SHAPE
+    assert StructuralSchema({}).get_shape() is shapes.get_schemaless_resource_shape()
+    preserving = StructuralSchema({"type": "object", **PRESERVE}).get_shape()
+    assert preserving.get_child("anything") is shapes.FREE_SHAPE
     schema = {"type": "object", "properties": {"list": {"type": "array", "items": {**EMBEDDED, **PRESERVE}}}}
-    lists = StructuralSchema(schema).shape().child("list")
+    lists = StructuralSchema(schema).get_shape().get_child("list")
     assert lists is not None
     assert lists.item is not None
-    assert lists.item.child("metadata") is shapes.get_schemaless_resource_shape().child("metadata")
-    assert lists.item.child("spec") is shapes.FREE_SHAPE
+    assert lists.item.get_child("metadata") is shapes.get_schemaless_resource_shape().get_child("metadata")
+    assert lists.item.get_child("spec") is shapes.FREE_SHAPE

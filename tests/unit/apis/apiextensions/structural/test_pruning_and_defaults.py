@@ -120,7 +120,7 @@ def test_prune_rejects_deeply_nested_object() -> None:
 
 def defaulted(schema: JsonObject, value: Any) -> Any:
     obj = {"spec": value}
-    StructuralSchema({"type": "object", "properties": {"spec": schema}}).default(obj)
+    StructuralSchema({"type": "object", "properties": {"spec": schema}}).set_defaults(obj)
     return obj["spec"]
 
 
@@ -149,7 +149,7 @@ def test_defaulting_does_not_mutate_shared_metadata() -> None:
     metadata = {"properties": {"name": {**STRING, "default": "x"}}}
     shared: JsonObject = {}
     obj = {"metadata": shared}
-    StructuralSchema({"type": "object", "properties": {"metadata": metadata}}).default(obj)
+    StructuralSchema({"type": "object", "properties": {"metadata": metadata}}).set_defaults(obj)
     assert obj == {"metadata": {"name": "x"}}
     assert shared == {}
 
@@ -157,7 +157,7 @@ def test_defaulting_does_not_mutate_shared_metadata() -> None:
 def test_has_defaults_detects_nested_defaults() -> None:
     assert not StructuralSchema({"type": "object", "properties": {"a": STRING}}).has_defaults
     assert StructuralSchema({"type": "object", "properties": {"a": {"items": {"default": 1}}}}).has_defaults
-    StructuralSchema({}).default({"metadata": {}})
+    StructuralSchema({}).set_defaults({"metadata": {}})
 
 
 @pytest.mark.parametrize(

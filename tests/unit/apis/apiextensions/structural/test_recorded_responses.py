@@ -91,7 +91,7 @@ STORED: list[tuple[JsonObject, JsonObject, list[str]]] = [
 @pytest.mark.parametrize(("spec", "causes"), REJECTED)
 def test_invalid_spec_gives_recorded_causes(spec: JsonObject, causes: list[Cause]) -> None:
     obj, _ = WIDGET.prune({"metadata": {"name": "a"}, "spec": spec})
-    WIDGET.default(obj)
+    WIDGET.set_defaults(obj)
     assert [(error.field, error.message, error.reason) for error in WIDGET.validate(obj)] == causes
 
 
@@ -100,12 +100,12 @@ def test_valid_spec_is_pruned_and_defaulted_as_recorded(
     spec: JsonObject, stored: JsonObject, unknown: list[str]
 ) -> None:
     obj, dropped = WIDGET.prune({"metadata": {"name": "a"}, "spec": spec})
-    WIDGET.default(obj)
+    WIDGET.set_defaults(obj)
     assert WIDGET.validate(obj) == []
     assert (obj["spec"], dropped) == (stored, unknown)
 
 
 def test_missing_spec_is_not_defaulted() -> None:
     obj, dropped = WIDGET.prune({"metadata": {"name": "a"}, "zzz": 1})
-    WIDGET.default(obj)
+    WIDGET.set_defaults(obj)
     assert (obj, dropped) == ({"metadata": {"name": "a"}}, ["zzz"])

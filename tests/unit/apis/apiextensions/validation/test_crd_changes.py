@@ -130,11 +130,11 @@ def test_noop_update_keeps_generation() -> None:
 
 
 def test_crd_update_warns_only_about_new_unknown_formats() -> None:
-    resource_type = build_builtin_table().by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition")
+    resource_type = build_builtin_table().get_by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition")
     assert resource_type is not None
     old = stored(with_fields(a={"type": "string", "format": "odd"}))
     new = stored(with_fields(a={"type": "string", "format": "odd"}, b={"type": "string", "format": "new"}))
-    assert resource_type.strategy.warnings(new, old, None) == ['unrecognized format "new"']
+    assert resource_type.strategy.get_warnings(new, old, None) == ['unrecognized format "new"']
 
 
 def test_status_update_changes_status_but_not_spec() -> None:

@@ -55,7 +55,7 @@ class RandomValueGenerator:
     def value(self, node: JsonObject, depth: int) -> Any:
         key = schema.get_ref_key(node)
         node = schema.resolve_ref(node)
-        kind = schema.json_type(node)
+        kind = schema.get_json_type(node)
         if key and key.endswith("Quantity"):
             return self.random.choice(QUANTITIES)
         if key and key.endswith("MicroTime"):
@@ -88,7 +88,7 @@ class RandomValueGenerator:
 
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind[2])
 def test_random_objects_are_accepted_or_rejected_without_crashing(kind: tuple[str, str, str]) -> None:
-    resource_type = TABLE.by_path(*kind)
+    resource_type = TABLE.get_by_path(*kind)
     assert resource_type is not None
     context = WriteContext(
         resource_type, "ns" if resource_type.namespaced else "", "n", "2026-01-01T00:00:00Z", FakeCluster()
@@ -108,7 +108,7 @@ def test_random_objects_are_accepted_or_rejected_without_crashing(kind: tuple[st
 
 
 def random_object(key: str, kind: str, seed: int) -> JsonObject:
-    raw = RandomValueGenerator(seed).value(schema.definition(key), 7)
+    raw = RandomValueGenerator(seed).value(schema.get_definition(key), 7)
     raw.pop("apiVersion", None)
     raw.pop("kind", None)
     obj, _ = decode(raw, key, kind)
@@ -117,12 +117,12 @@ def random_object(key: str, kind: str, seed: int) -> JsonObject:
 
 def create(obj: JsonObject, context: WriteContext) -> str:
     strategy, config = context.resource_type.strategy, plugins.AdmissionConfig(service_accounts=True)
-    strategy.default(obj)
+    strategy.set_defaults(obj)
     admitted = is_admitted(plugins.mutate, obj, context, config)
     strategy.prepare_create(obj, context)
     errors = validate_metadata(obj["metadata"], context.resource_type) + strategy.validate(obj, context)
     assert all(isinstance(error, FieldError) for error in errors)
-    assert all(isinstance(text, str) for text in strategy.warnings(obj, None, context))
+    assert all(isinstance(text, str) for text in strategy.get_warnings(obj, None, context))
     admitted = is_admitted(plugins.validate, obj, context, config) and admitted
     return "accepted" if admitted and not errors else "rejected"
 

@@ -201,7 +201,7 @@ def test_pod_updates_produce_no_warnings() -> None:
     assert warnings
     body = pod_manifest()
     context = context_of(resource_type_of(body), body)
-    assert PodStrategy().warnings(old, old, context) == []
+    assert PodStrategy().get_warnings(old, old, context) == []
 
 
 def test_non_canonical_ipv6_addresses_produce_warnings() -> None:

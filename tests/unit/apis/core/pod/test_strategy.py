@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.defaults import default_pod_template, get_default_pull_policy
+from kube32_sim.apis.core.pod.defaults import get_default_pull_policy, set_pod_template_defaults
 from kube32_sim.apis.core.pod.resources import compute_qos_class
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from tests.support import objects
@@ -124,7 +124,7 @@ def test_templates_skip_pod_only_defaults() -> None:
     template: JsonObject = {
         "spec": {"containers": [{"name": "c", "image": "i", "resources": {"limits": {"cpu": "1"}}}]}
     }
-    default_pod_template(template)
+    set_pod_template_defaults(template)
     assert template["metadata"] == {}
     assert "enableServiceLinks" not in template["spec"]
     assert template["spec"]["containers"][0]["resources"] == {"limits": {"cpu": "1"}}
@@ -133,7 +133,7 @@ def test_templates_skip_pod_only_defaults() -> None:
 def test_defaults_are_idempotent() -> None:
     created = run_create(pod({"ports": [{"containerPort": 1}]}, volumes=[{"name": "v"}]))[0]
     before = repr(created)
-    PodStrategy().default(created)
+    PodStrategy().set_defaults(created)
     assert repr(created) == before
 
 
@@ -178,11 +178,11 @@ def test_status_update_preserves_spec() -> None:
 def test_grace_period_depends_on_request_binding_and_phase() -> None:
     strategy = PodStrategy()
     created = run_create(pod(nodeName="n"))[0]
-    assert strategy.grace_period(created, None) == 30
-    assert strategy.grace_period(created, 5) == 5
-    assert strategy.grace_period(created, -1) == 1
-    assert strategy.grace_period({**created, "status": {"phase": "Succeeded"}}, None) == 0
-    assert strategy.grace_period(run_create(pod())[0], 5) == 0
+    assert strategy.get_grace_period(created, None) == 30
+    assert strategy.get_grace_period(created, 5) == 5
+    assert strategy.get_grace_period(created, -1) == 1
+    assert strategy.get_grace_period({**created, "status": {"phase": "Succeeded"}}, None) == 0
+    assert strategy.get_grace_period(run_create(pod())[0], 5) == 0
 
 
 @pytest.mark.parametrize(

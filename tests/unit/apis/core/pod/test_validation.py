@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.defaults import default_pod_template
+from kube32_sim.apis.core.pod.defaults import set_pod_template_defaults
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings
 from tests.support.objects import pod_manifest
@@ -210,7 +210,7 @@ def test_template_validation_skips_pod_only_rules() -> None:
         "spec": {"containers": [{"name": "c", "image": " i "}]},
         "metadata": {"labels": {"a": "b c"}},
     }
-    default_pod_template(template)
+    set_pod_template_defaults(template)
     messages = error_texts(validate_pod_template(template, "spec.template"))
     assert len(messages) == 1
     assert messages[0].startswith('spec.template.labels: Invalid value: "b c": a valid label must be')

@@ -12,14 +12,14 @@ from kube32_sim.apiserver.endpoints.responses import MAX_TOTAL_WARNING_LENGTH, M
 
 def test_port_overlap_check_is_linear(monkeypatch: pytest.MonkeyPatch) -> None:
     compared = 0
-    real = warnings._port_overlap_warning
+    real = warnings._describe_port_overlap
 
     def counted(port: dict[str, Any], other: dict[str, Any]) -> str:
         nonlocal compared
         compared += 1
         return real(port, other)
 
-    monkeypatch.setattr(warnings, "_port_overlap_warning", counted)
+    monkeypatch.setattr(warnings, "_describe_port_overlap", counted)
     ports = [{"containerPort": 1, "protocol": "TCP", "hostPort": n + 1} for n in range(500)]
     assert warnings._get_port_warnings([({"ports": ports}, "spec.containers[0]")]) == []
     assert compared <= 500 * 16

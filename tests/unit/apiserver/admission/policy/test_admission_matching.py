@@ -45,7 +45,7 @@ def request(
 ) -> AdmissionRequest:
     """Build an admission request for `group/version/plural[/subresource]`."""
     group, version, plural, *sub = path.split("/")
-    resource_type = TABLE.by_path(group, version, plural)
+    resource_type = TABLE.get_by_path(group, version, plural)
     assert resource_type is not None
     obj = None if operation == "DELETE" else {"metadata": {"name": name, "labels": labels or {}}}
     old = None if operation == "CREATE" else {"metadata": {"name": name, "labels": old_labels or {}}}
@@ -129,8 +129,8 @@ def test_equivalent_resource_matches_in_version_of_rule() -> None:
 def test_equivalent_resources_track_table_changes() -> None:
     table = build_builtin_table()
     equivalents = EquivalentResourceMapper(table)
-    resource_type = table.by_path("autoscaling", "v2", "horizontalpodautoscalers")
-    other = table.by_path("autoscaling", "v1", "horizontalpodautoscalers")
+    resource_type = table.get_by_path("autoscaling", "v2", "horizontalpodautoscalers")
+    other = table.get_by_path("autoscaling", "v1", "horizontalpodautoscalers")
     assert resource_type is not None
     assert other is not None
     assert list(equivalents.find(resource_type, "")) == [other]

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.authorization import AlwaysAllowAuthorizer, Attributes, Decision
+from kube32_sim.apimachinery.authorization import AlwaysAllowAuthorizer, AuthorizationAttributes, Decision
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
@@ -39,7 +39,7 @@ def test_failed_validation_is_denied_as_invalid() -> None:
     limit = policy("object.spec.replicas <= 5")
     assert validate(SMALL, limit) == []
     message = f"{DENIED}failed expression: object.spec.replicas <= 5"
-    assert denial(LARGE, limit).status() == {
+    assert denial(LARGE, limit).to_status() == {
         "kind": "Status",
         "apiVersion": "v1",
         "metadata": {},
@@ -272,7 +272,7 @@ def test_equivalent_resource_is_converted_to_version_of_rule() -> None:
 class GetOnlyAuthorizer(AlwaysAllowAuthorizer):
     """Allows only the user eve to get `default/web`."""
 
-    def decide(self, user: User, attributes: Attributes) -> Decision:
+    def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         matches = attributes.verb == "get" and attributes.namespace == "default" and attributes.name == "web"
         return Decision(matches and user.name == "eve", "because" if matches else "")
 
