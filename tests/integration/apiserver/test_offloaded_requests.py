@@ -81,7 +81,7 @@ async def send(cluster: Cluster, method: str, path: str, body: Any, content_type
     ("owner", "name", "path", "body"),
     [
         (bodies, "decode_body", MAPS_PATH, config_map("c", a=LARGE)),
-        (DocumentCache, "json", "/openapi/v3/version", None),
+        (DocumentCache, "get_json", "/openapi/v3/version", None),
         (
             previews,
             "place_all",

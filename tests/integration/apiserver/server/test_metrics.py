@@ -123,7 +123,7 @@ async def test_standard_process_metrics_are_reported(wire: RawConnection) -> Non
 
 async def test_inflight_requests_are_reported_by_kind(wire: RawConnection, bare: Cluster) -> None:
     inflight = bare._server._handler.inflight
-    inflight.writes.free -= 2
+    inflight.writes.free_seats -= 2
     page = await scrape(wire)
     assert page.sum("apiserver_current_inflight_requests", request_kind="mutating") == 2
     assert page.sum("apiserver_current_inflight_requests", request_kind="readOnly") == 0
