@@ -176,7 +176,7 @@ class Client(Protocol):
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
     ) -> JsonObject:
-        """Delete an object. `options` holds DeleteOptions fields such as gracePeriodSeconds."""
+        """Delete an object and return it or a Status. `options` holds DeleteOptions fields, such as preconditions."""
 
 
 class HeartbeatClient(ABC):

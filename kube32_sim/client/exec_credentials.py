@@ -23,7 +23,7 @@ class ExecPluginError(CommandError):
 
 @dataclass(frozen=True, slots=True)
 class Credential:
-    """A bearer token, a PEM client certificate with its key, or both."""
+    """A bearer token, a PEM client certificate with its key, or both. `expires_at` is a Unix time or infinity."""
 
     token: str = field(repr=False)
     certificate: bytes

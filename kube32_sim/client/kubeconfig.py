@@ -106,7 +106,7 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     text = yaml.safe_dump(build_kubeconfig(access), sort_keys=False)
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        # Renamed into place, so that a reader never sees half a file; mkstemp makes it 0600.
+        # Write a temporary file (mode 0600) and rename it, so that readers never see a partial kubeconfig.
         target = Path(os.path.realpath(path))  # do not replace a symlink
         handle, temporary = tempfile.mkstemp(dir=target.parent, prefix=f".{target.name}.")
         try:
@@ -149,6 +149,7 @@ def find_access(
 
     The order of precedence is `server`, `kubeconfig`, `$KUBECONFIG`, and the default kubeconfig that `serve` writes. If
     `context` is set, the last step also searches `~/.kube/config`, and `server` overrides the context's address.
+    Raise KubeconfigError if the selected kubeconfig is missing or invalid.
     """
     if server and not context:
         return _build_access_from_url(server if "://" in server else f"http://{server}")

@@ -57,7 +57,7 @@ def find_type(table: ResourceTable, text: str) -> ResourceType:
 
 
 def parse_reference(table: ResourceTable, text: str, namespace: str = DEFAULT_NAMESPACE) -> Reference:
-    """Parse `TYPE/NAME`, or `TYPE` for all objects of a type."""
+    """Parse `TYPE/NAME`, or `TYPE` for all objects of a type. Raise ValueError for bad syntax or an unknown type."""
     kind, slash, name = text.partition("/")
     if not kind or (slash and not name) or "/" in name:
         raise ValueError(f"{text!r} is not a valid reference: use TYPE/NAME, or TYPE for all objects")

@@ -1,7 +1,7 @@
 """Compress the Events of a large cluster.
 
 Starting a pod creates about five Events, which together are larger than the pod and are rarely read. Events resemble
-each other, so deflate reduces one to about a quarter if it uses another one as its preset dictionary.
+each other, so using a recent Event as the preset deflate dictionary shrinks the others to about a quarter.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from kube32_sim.storage.objects import StoredObject
 
 COMPRESSION_THRESHOLDS = {("", "events"): 50_000}
 """For each compressed resource, the object count at which the store starts compressing new revisions."""
-OBJECTS_PER_DICTIONARY = 256  # a recent dictionary has similar names and timestamps
+OBJECTS_PER_DICTIONARY = 256  # renew the dictionary often, so that its names and timestamps stay similar
 # Raw deflate with small buffers, because setting up large ones takes longer than compressing 1 KB.
 _WINDOW_BITS, _MEMORY_LEVEL = -11, 3
 

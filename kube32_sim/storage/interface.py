@@ -95,7 +95,7 @@ class ObjectRevision(Protocol):
 
 @dataclass(slots=True)
 class StoreWriteResult:
-    """The result of a write. `changed` is false for a no-op update."""
+    """The result of a write. `changed` is false for a no-op update. After a deletion, `stored` is the final state."""
 
     stored: StoredObject
     previous: StoredObject | None
@@ -204,9 +204,10 @@ class Store(Protocol):
         """
 
     def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:
-        """Serialize writes that depend on the given subjects, such as "nodes", in an `optimistic` store.
+        """Serialize writes that depend on the given subjects, such as "services", in an `optimistic` store.
 
-        The block holds a local lock. Its writes conflict if another process has written under the same subjects.
+        The block holds a local lock. Its writes conflict if another process has written under the same subjects. In
+        other stores, this does nothing.
         """
 
     def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:

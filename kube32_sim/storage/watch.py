@@ -230,7 +230,7 @@ class WatchBroadcaster:
 
     @property
     def position(self) -> int:
-        """The revision up to which live watchers have received all events after a `flush`."""
+        """The latest revision that watchers can see. After `flush`, live watchers have received all events up to it."""
         return self._store.durable_revision if self._durable_only else self._store.revision
 
     def has_watchers(self, group_resource: GroupResource) -> bool:

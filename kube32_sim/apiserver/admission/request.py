@@ -23,7 +23,8 @@ NAMESPACES = ("", "namespaces")
 class AdmissionRequest:
     """A write that is passing through dynamic admission.
 
-    `obj` and `old` are in their storage version (but see `conversion`), without apiVersion and kind.
+    `obj` and `old` omit apiVersion and kind. They are in their storage version, except for custom resources (see
+    `apis.conversion`).
 
     Attributes:
         resource_type: The resource type, in the requested version.
@@ -31,7 +32,7 @@ class AdmissionRequest:
         options: The request's `CreateOptions` or equivalent, with apiVersion and kind.
         obj: The new object, or None for a DELETE.
         old: The existing object, or None for a CREATE. It must not be modified.
-        body: The type of `obj` and `old` if it differs from the resource's, such as Scale. It is never converted.
+        body: The type of `obj` and `old` if it is not `resource_type`, such as Scale. Such objects are not converted.
         changes: Number of times that `obj` has been replaced.
         plugin_state: Per-request state of admission plugins, each under its own key.
     """

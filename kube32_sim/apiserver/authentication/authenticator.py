@@ -34,7 +34,7 @@ class MalformedLineError(ValueError):
 
 
 def parse_records(text: str) -> Iterator[tuple[int, list[str]]]:
-    """Yield the number and fields of each line that is not blank or a `#` comment. May raise MalformedLineError."""
+    """Yield (line number, CSV fields) for each line, skipping blanks and `#` comments. May raise MalformedLineError."""
     for number, line in enumerate(text.replace("\r\n", "\n").split("\n"), 1):
         if not line.strip() or line.lstrip().startswith("#"):
             continue
@@ -67,7 +67,10 @@ class TokenFileError(OptionError):
 
 
 def read_tokens(path: Path) -> dict[bytes, User]:
-    """Read a file of `token,user,uid,"group1,group2"` lines, like kube-apiserver's --token-auth-file."""
+    """Read a file of `token,user,uid,"group1,group2"` lines, like kube-apiserver's --token-auth-file.
+
+    Return the users by token. Raise TokenFileError if the file is unreadable, malformed or has no tokens.
+    """
     try:
         text = read_with_timeout(path).decode("utf-8-sig")
     except OSError as error:

@@ -96,6 +96,6 @@ class ApplyConfiguration:
                 resource_type.kind, resource_type.version, resource_type.kind, str(error)
             ) from None
         for path in unknown:
-            if path.endswith(leniency.SD_SOURCE):  # Shapes always declare this field.
+            if path.endswith(leniency.SD_SOURCE):  # The merge does not reject this kube32-only field.
                 raise errors.bad_request(f"failed to create typed patch object: .{path}: field not declared in schema")
         return decoded

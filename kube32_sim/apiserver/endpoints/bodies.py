@@ -105,7 +105,7 @@ class _ParsedBody:
     """A request body that has been parsed, but not yet decoded against a schema.
 
     For JSON, `may_have_duplicates` is true if a key might be repeated. For YAML, `duplicate_keys` holds a message for
-    each repeated key.
+    each repeated key. `exact` is false if parsing may have lost the original text of a number.
     """
 
     data: bytes

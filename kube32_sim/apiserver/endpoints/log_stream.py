@@ -17,7 +17,7 @@ from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
 
 MAX_PENDING_BYTES = 2 << 20  # a client that falls further behind is disconnected
-EXIT_GRACE_SECONDS = 1.0  # real time, because a board reports an exit just before it uploads the last lines
+EXIT_GRACE_SECONDS = 1.0  # real time to wait for the last lines, which a board uploads just after reporting the exit
 
 
 class LogStream:

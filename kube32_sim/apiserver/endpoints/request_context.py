@@ -27,7 +27,7 @@ class RequestContext:
     Attributes:
         accepted: The negotiated response format.
         warnings: Warnings to send even if the request is later rejected.
-        input_size: The value for `WriteRequest.size`, set when the body is read.
+        input_size: Size of the request body in bytes, set when it is read (see `WriteRequest.size`).
         observed_revision: The newest revision that the response exposes, or 0 for the store's current revision.
         stale_reason: Why the data read may be out of date, if it is.
         stream: A factory that replaces `WatchStream` for this request, if set.

@@ -86,7 +86,8 @@ class ResourceHandler:
         if context.resource_type.unlisted or context.info.subresource in ("activate", "data"):
             return await self._kube32_handler(context)
         if context.resource_type.custom is not None and context.info.verb == "patch":
-            select_patch_type(context.request.headers.get("Content-Type", ""), context.resource_type)  # also for /scale
+            # Reject unsupported patch types early, so that the check also covers the scale subresource.
+            select_patch_type(context.request.headers.get("Content-Type", ""), context.resource_type)
         if context.subresource is not None:
             return await self._handle_subresource(context, accept)
         verb = context.info.verb
@@ -209,7 +210,7 @@ class ResourceHandler:
             continue_token=opts.continue_,
         )
         context.observed_revision = page.revision
-        if not await self._wait_until_durable(page.revision):  # a streamed response cannot be retried
+        if not await self._wait_until_durable(page.revision):  # wait now: a streamed response cannot be retried
             return await self._list(context)
         if context.resource_type.converter is not None:
             page = await convert_page(context.resource_type, selection, page)

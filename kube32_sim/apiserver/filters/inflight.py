@@ -2,7 +2,7 @@
 
 A request holds a seat while it is processed. If none is free, it joins a FIFO queue, and gets a 429 if the queue is
 full or the wait is too long. Reads and writes have separate seats, so slow webhooks cannot block reads. Watches, logs,
-clock advances and plain single-object GETs are exempt. All timeouts use real time.
+clock advances and single-object GETs without query parameters are exempt. All timeouts use real time.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.options import Limits, format_flag_name
 
 HandlerFunc = Callable[[RequestContext, str], Awaitable[web.StreamResponse]]
-QUEUE_LENGTH_PER_SEAT = 25  # generous, because connections run out first
+QUEUE_LENGTH_PER_SEAT = 25  # generous, because the connection limit also bounds the queue
 QUEUE_TIMEOUT_DIVISOR = 4  # a request can queue for a quarter of its timeout, as in upstream
 MAX_INFLIGHT_BODY_BYTES = 256 << 20  # total for bodies that arrive after their headers
 MIN_TIMEOUT = 1e-4  # seconds; shorter timeouts always fail, regardless of machine speed

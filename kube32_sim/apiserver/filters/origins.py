@@ -18,7 +18,7 @@ from kube32_sim.options import ServeOptions
 
 MAX_CACHED_HOSTS = 1000  # Host header values remembered as valid
 _TRUSTED_FETCH_SITES = frozenset(("same-origin", "none"))  # requests not initiated by another site
-PREFLIGHT_HEADER = "Access-Control-Request-Method"  # marks a CORS preflight, which no option can make succeed
+PREFLIGHT_HEADER = "Access-Control-Request-Method"  # marks a CORS preflight, which fails even with --allowed-host
 _MAX_ECHO_LENGTH = 253
 
 

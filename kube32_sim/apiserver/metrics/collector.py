@@ -88,7 +88,7 @@ class MetricsCollector:
         yield build_family(
             "apiserver_current_inflight_requests",
             "gauge",
-            "Number of in-flight requests by kind, excluding plain single-object GETs.",
+            "Number of in-flight requests that count toward the concurrency limits, by kind.",
             [({"request_kind": kind}, count) for kind, count in self._inflight().items()],
         )
         watches = [({"verb": "WATCH"}, self._broadcaster.count_watchers())]

@@ -160,7 +160,7 @@ class UpdateQueue:
 
     Attributes:
         contended: UIDs of the objects whose running update had to be retried. Cheap updates of these objects must also
-            use the queue, or they could make it fail on every attempt.
+            use the queue, or they could make the running update conflict on every attempt.
     """
 
     def __init__(self) -> None:

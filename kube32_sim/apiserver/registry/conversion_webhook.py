@@ -76,7 +76,7 @@ class ConversionWebhook:
         client = self._registry.webhook_client
         assert client is not None
         version = next((name for name in self._config["conversionReviewVersions"] if name in REVIEW_VERSIONS), "v1")
-        self._calls += 1  # Reads must not advance the cluster's seeded ID generator.
+        self._calls += 1  # The UID comes from a counter, because reads must not advance the seeded ID generator.
         uid = f"00000000-0000-4000-8000-{self._calls:012x}"
         request = {"uid": uid, "desiredAPIVersion": target, "objects": [obj]}
         body = {"kind": KIND, "apiVersion": f"{GROUP}/{version}", "request": request}

@@ -195,7 +195,7 @@ class AdmissionAttempt:
             warnings += await webhooks.mutate(request, reinvocation=reinvocation)
 
     def _apply_policies(self, policies: PolicyDispatcher, obj: JsonObject | None, reinvocation: bool) -> Sequence[str]:
-        self._request.obj = obj  # Discard the mutations of a run that a conversion interrupted.
+        self._request.obj = obj  # Undo partial mutations, because each conversion webhook call restarts this step.
         return policies.mutate(self._request, reinvocation=reinvocation)
 
     async def _run_validators(self, warnings: list[str]) -> None:

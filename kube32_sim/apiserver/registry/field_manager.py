@@ -1,6 +1,6 @@
 """Track managedFields for registry writes, including writes through the scale subresource.
 
-Unless stated otherwise, objects are in their storage version (see `conversion`) and omit apiVersion and kind.
+Unless stated otherwise, objects are in their storage version (see `apis.conversion`) and omit apiVersion and kind.
 """
 
 from __future__ import annotations
@@ -107,7 +107,7 @@ def to_parent_owners(owners: ManagedFields, scale_owners: ManagedFields, version
     """Merge a Scale's owners back into those of its parent, whose replicas field is at `path`."""
     replicas = build_set_from_path(path)
     merged: ManagedFields = {}
-    # As upstream, an applier keeps the replicas while it owns any field of the Scale. Only updaters have a version.
+    # As in upstream, an Apply manager (one without a version) keeps the replicas while it owns any Scale field.
     new = {
         owner: owned
         for owner, owned in scale_owners.items()

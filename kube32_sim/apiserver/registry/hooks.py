@@ -109,7 +109,7 @@ class WriteHooks:
     async def repair(self, now: str) -> None:
         """Repair IPAddress objects that an earlier run left inconsistent with the Services."""
         if self._store is not None and self._addresses is not None:
-            async with self._store.guard(SERVICES[1]):  # an IPAddress is stored before its Service
+            async with self._store.guard(SERVICES[1]):  # wait for Service creates, which store the IPAddress first
                 await self._addresses.repair([service.get_object() for service in self._store.list(SERVICES)], now)
 
     def _on_service_changed(self, event: Event) -> None:

@@ -16,7 +16,7 @@ from kube32_sim.storage.objects import StoredObject
 
 
 class WriteRequest(NamedTuple):
-    """The target, user and options of a write."""
+    """The target, user and options of a write. Reads also use it to identify their target."""
 
     resource_type: ResourceType
     namespace: str = ""
@@ -41,8 +41,9 @@ class WriteResult:
     """The outcome of a write.
 
     Attributes:
-        stored: The stored object, or its last state if it was removed. None for a dry run or a converted result.
-        obj: The object that a dry run would have stored, or the one that a conversion webhook returned.
+        stored: The stored object, or its last state if a DELETE removed it. None if the result is in `obj`.
+        obj: The result if it does not come from the store: after a dry run, a webhook conversion, a write to a virtual
+            resource, or an update that removed the object.
     """
 
     stored: StoredObject | None

@@ -53,7 +53,7 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> Cont
     container = resolve_container(pod, request.name, options.container)
     if uploaded := registry.logs.get(pod, container):
         lines = list((uploaded.previous if options.previous else uploaded.current).lines)
-        if not lines:  # If the container has exited, its next run has not logged anything yet.
+        if not lines:  # After an exit, `current` holds the previous run until the next run logs a line.
             _select_state(pod, request.name, container, previous=True)
             lines = list(uploaded.current.lines)
     elif pod["spec"].get("nodeName"):
@@ -116,7 +116,7 @@ def _get_container_status(pod: JsonObject, container: str) -> JsonObject:
 def _select_state(pod: JsonObject, pod_name: str, container: str, previous: bool) -> dict[str, Any]:
     """Return the `running` or `terminated` state of the run whose log is requested.
 
-    For a container that is waiting to restart, this is its last run.
+    For a container that is waiting to restart, this is its last run. Raise a 400 ApiError if there is no such run.
     """
     status = _get_container_status(pod, container)
     state: dict[str, Any] = status.get("state") or {}

@@ -159,7 +159,7 @@ class Registry:
         self.ids = ids
         self.lookup = StoreLookup(store)
         self.virtual = VirtualRegistry(store)
-        self.without_finalizers: Container[GroupResource] = ()  # resources whose deletion nothing can delay or orphan
+        self.without_finalizers: Container[GroupResource] = ()  # their deletion ignores finalizers and propagation
         self.logs = LogStore()
         self.metrics: ResourceMetrics | None = None
         self.authorizer = authorizer
@@ -308,7 +308,10 @@ class Registry:
         )
 
     async def update(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
-        """Replace an object, or the part of it that `request.subresource` covers (PUT)."""
+        """Replace an object, or the part of it that `request.subresource` covers (PUT).
+
+        A missing object is created if its strategy allows that, and otherwise causes a 404 ApiError.
+        """
         metadata = obj.setdefault("metadata", {})
         identity.ensure_namespace_matches(request, metadata)
         identity.check_name(metadata, request.name)
@@ -498,7 +501,7 @@ class Registry:
     async def update_without_strategy(
         self, request: WriteRequest, transform: TransformFunc, *, guarded: bool = False
     ) -> WriteResult:
-        """Update an object without running its strategy, for subresources such as binding and finalize.
+        """Update an object without defaulting, admission or validation, for subresources such as binding and eviction.
 
         Args:
             transform: Takes a copy of the current object and returns the new one, or raises ApiError.
@@ -555,7 +558,7 @@ class Registry:
         return change.stored
 
     async def admit(self, request: WriteRequest, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
-        """Run dynamic admission on the body of a subresource POST and return the mutated body. Store nothing.
+        """Run dynamic admission on a body that is not stored, such as a Binding, and return the mutated body.
 
         Args:
             obj: The request body without apiVersion and kind.

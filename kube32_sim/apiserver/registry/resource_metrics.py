@@ -12,7 +12,7 @@ from kube32_sim.apiserver.registry.uploads import UploadReader, put_and_evict_ol
 from kube32_sim.storage.interface import Store
 
 NODES, PODS = ("", "nodes"), ("", "pods")
-SAMPLE_TTL = 30.0
+SAMPLE_TTL = 30.0  # seconds
 MAX_SAMPLES = {NODES: 10_000, PODS: 32}
 _SIMULATED_WINDOW = "5.000s"
 _MAX_WINDOW_MS = (2**63 - 1) // 10**6  # the longest duration that Go clients can parse

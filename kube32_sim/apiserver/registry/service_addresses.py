@@ -114,7 +114,7 @@ class IPAddressManager:
 
     async def _release(self, names: Iterable[str]) -> None:
         with suppress(StoreUnavailableError):  # the next repair deletes them
-            async with self._store.guard(SERVICES[1]):  # an IPAddress is stored before its Service
+            async with self._store.guard(SERVICES[1]):  # wait for Service creates, which store the IPAddress first
                 await self._delete_orphans(names)
 
     async def _delete_orphans(self, names: Iterable[str]) -> None:

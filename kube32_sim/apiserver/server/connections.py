@@ -125,7 +125,7 @@ class Connection(web.RequestHandler):
             self.reject(error)
             return
         self._connections.awaiting_headers.pop(self, None)
-        self.force_close()  # the client would mistake a 408 for the response to its first request
+        self.force_close()  # send no 408, which the client would mistake for the response to its first request
 
     def reject(self, error: ApiError) -> None:
         """Send an error response and close the connection."""

@@ -28,7 +28,8 @@ def check_exposure(options: ServeOptions, addresses: Iterable[str]) -> None:
         return
     if not options.allow_anonymous:
         raise OptionError(
-            f"--host: {options.host} resolves to {external[0]}, which other machines can reach; specify an IP address"
+            f"--host: {options.host} resolves to {external[0]}, which other machines can reach; "
+            "specify a loopback address such as 127.0.0.1"
         )
     log.warning("anyone who can reach %s has administrator access to this simulator", ", ".join(external))
 

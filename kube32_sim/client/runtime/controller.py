@@ -40,7 +40,9 @@ class Create:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """An action that deletes an object if it still has the given UID. NotFound is ignored.
+    """An action that deletes an object if it still has the given UID.
+
+    NotFound is ignored, and a UID mismatch triggers another reconciliation instead of an error.
 
     With `continue_on_error`, later actions are applied even if the deletion is rejected. The placeholders `{name}` and
     `{error}` are replaced in the message of `failure_event`, but not in that of `success_event`.

@@ -202,7 +202,7 @@ class EventRecorder:
     async def _create(self, entry: _CachedEvent, emit: Emit) -> None:
         """Create the Event, retrying with a new name on a collision, which is common on a virtual clock."""
         while True:
-            # Name it only now, so that a retry does not make it sort after events that were recorded later.
+            # Generate the name at write time, so that names sort in recording order even after a collision.
             entry.name = self._generate_name(emit, entry.first_seen)
             obj = build_event(emit, entry.name, entry.first_seen, entry.last_seen, entry.count, self._host)
             try:

@@ -60,7 +60,7 @@ class EtcdStore(WatchCache):
     ) -> None:
         super().__init__(table, clock, KeyLayout(prefix), **history)
         self._etcd = connection
-        self._if_same_history = b""  # pre-encoded condition that is added to every object write
+        self._if_same_history = b""  # encoded condition for every object write: the cluster ID is unchanged
         self._watcher = EtcdWatcher(connection, self.keys, lambda: self.revision, self.handle_response, self._relist)
         self._commit_error = ""  # set by a failed probe or object write, and cleared by a successful probe
         self._tasks: list[asyncio.Task[None]] = []

@@ -131,7 +131,7 @@ class EtcdWatcher:
             self._idle_checks = 0
             if response is aio.EOF:
                 raise _WatchEndedError("etcd closed the watch")
-            if response.created:  # an earlier check could have reached a different etcd instance
+            if response.created:  # verify only now, in case etcd was replaced just before the watch opened
                 await self._verify_history(position)
                 self._mark_healthy()
             if response.compact_revision:

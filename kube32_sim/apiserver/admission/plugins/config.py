@@ -20,7 +20,7 @@ class AdmissionConfig:
         service_accounts: Default a pod's service account, and require a named one to exist.
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
         controllers: Names of the running controllers, whose kinds need no such warning.
-        annotation_warnings: Warn about invalid simulator annotations, and about containers that need one to exit.
+        annotation_warnings: Warn about invalid simulator annotations, and about pods that never exit without one.
         resource_quota: Enforce ResourceQuotas.
         quota_by_status: Read limits and usage from each quota's status instead of counting objects.
         quota_recount: Count objects even with `quota_by_status`, because the status can lag other replicas' writes.

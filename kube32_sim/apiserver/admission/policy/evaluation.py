@@ -160,7 +160,7 @@ class MatchConditions:
     def __init__(self, conditions: Sequence[JsonObject], *, params: bool = False, fail_open: bool = False) -> None:
         compiler = ExpressionCompiler(params=params)
         self._fail_open = fail_open
-        # Compile on first use, inside a step that can be offloaded.
+        # Compiling is slow, so defer it to `match`, which can run in a worker thread.
         self._compile = cache(lambda: [compiler.compile(item["expression"], returns=(BOOL,)) for item in conditions])
 
     def match(self, evaluation: EvaluationContext) -> bool:

@@ -230,7 +230,10 @@ class WebhookClient:
         return f"its Service has only simulated pods; {_format_route_hint(namespace, name)}"
 
     async def call(self, client_config: JsonObject, body: JsonObject, timeout: int) -> tuple[int, bytes]:
-        """POST `body` to a webhook and return the HTTP status and response body, or raise WebhookUnreachableError."""
+        """POST `body` to a webhook and return the HTTP status and response body.
+
+        Raise WebhookUnreachableError if the call fails or takes more than `timeout` seconds.
+        """
         target = resolve_target(client_config)
         url = f"{target.url}?timeout={timeout}s"
         try:

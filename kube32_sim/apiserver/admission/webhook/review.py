@@ -23,7 +23,7 @@ from kube32_sim.apiserver.admission.request import (
 )
 
 GROUP, KIND = "admission.k8s.io", "AdmissionReview"
-MAX_RESPONSE_BYTES = 16 << 20  # a base64-encoded patch can replace an object of the maximum size
+MAX_RESPONSE_BYTES = 16 << 20  # enough for a base64-encoded patch that replaces an object of the maximum size
 UNKNOWN_VERSIONS = (
     "could not create admission objects: webhook does not accept known AdmissionReview versions (v1, v1beta1)"
 )
