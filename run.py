@@ -29,7 +29,7 @@ WINDOWS = os.name == "nt"
 PYTHON = os.path.join(VENV, "Scripts", "python.exe") if WINDOWS else os.path.join(VENV, "bin", "python")
 
 PARALLEL = ("-n", str(min(4, (os.cpu_count() or 1) + 1)), "--dist=worksteal")
-"""One more worker than there are CPUs, because many tests wait for subprocesses. Use `test -n 0` to debug."""
+"""One more worker than CPUs (at most 4), because many tests wait for subprocesses. Use `test -n 0` to debug."""
 PROGRAM = "KUBE32_SIM_PROGRAM"
 """Environment variable that sets the program name in usage messages."""
 
@@ -37,7 +37,7 @@ PROGRAM = "KUBE32_SIM_PROGRAM"
 def main(arguments: list[str]) -> None:
     if sys.version_info < (3, 11):  # noqa: UP036 - users may start this script with any Python
         run_with_newer_python()
-    # Container images often set this. Every process, and the tests start hundreds, would compile all modules again.
+    # Container images often set this. It would make each of the tests' many subprocesses recompile every module.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     if arguments[:1] == ["test"]:
         run_tests(arguments[1:])

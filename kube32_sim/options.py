@@ -356,7 +356,7 @@ def _parse_endpoint(url: str, text: str) -> tuple[str, int]:
 
 
 WebhookRoutes = dict[tuple[str, str, int], tuple[str, int]]
-"""Hosts and ports by a Service's namespace, name and port. Port 0 stands for all of the Service's ports."""
+"""Map of a Service's (namespace, name, port) to the (host, port) to call. Service port 0 matches every port."""
 
 
 def parse_webhook_routes(values: Sequence[str]) -> WebhookRoutes:
@@ -378,7 +378,7 @@ def parse_webhook_routes(values: Sequence[str]) -> WebhookRoutes:
 
 
 def read_board_file(path: Path | None) -> dict[str, Any]:
-    """Read the definitions in a `--board-file` by name. `kubelet/node_types.py` validates their fields."""
+    """Return the tables of a `--board-file`, keyed by type name. `kubelet/node_types.py` validates their fields."""
     if path is None:
         return {}
     import tomllib
@@ -534,7 +534,7 @@ class ServeOptions:
 
     @property
     def node_timeouts(self) -> tuple[float, float]:
-        """The not-ready and eviction timeouts, with the profile's defaults."""
+        """The (not-ready, eviction) timeouts in seconds. An unset option gets the profile's default."""
         not_ready, eviction = (
             (1.25 * self.heartbeat.lease_seconds, 0.0) if self.profile == "kubernetes" else (15.0, 30.0)
         )

@@ -16,7 +16,7 @@ from kube32_sim.cli.arguments import build_parser
 from kube32_sim.options import CommandError, OptionError
 
 EXIT_INTERRUPTED = 130  # the shell convention for SIGINT
-MAX_ERROR_LINES = 25  # above the limits of commands that truncate their own error lists
+MAX_ERROR_LINES = 25  # high enough not to cut error lists that a command has already truncated
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:

@@ -26,6 +26,6 @@ async def serve(options: ServeOptions) -> None:
     gc.disable()  # avoid repeatedly scanning the objects being loaded from the store
     async with Cluster(replace(options, kubeconfig=path)) as cluster:
         _tune_gc()
-        # Print all lines at once, so that a reader that closes the pipe after the first cannot stop the server.
+        # Print all lines in one write, so that closing the pipe after the first line cannot stop the server.
         print("\n".join(format_banner(options, cluster.url, cluster.port, path)), flush=True)
         await asyncio.get_running_loop().create_future()

@@ -445,7 +445,7 @@ class Cluster:
             await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
 
     async def _create_fork(self, port: int) -> Fork[Cluster]:
-        """Create a fork that listens on `port` but has not started yet."""
+        """Copy this cluster's state into a fork that listens on `port`. The fork's components start on first use."""
         from kube32_sim.features.fork.fork import Credentials, create_fork
 
         credentials = Credentials(

@@ -33,8 +33,8 @@ class ApiRules:
     """API server behavior that differs between profiles.
 
     Attributes:
-        lenient: Accept the requests of kube32's kubelet and client that Kubernetes rejects.
-        pin_annotations: Validate the annotations that assign pins to buses.
+        lenient: Accept requests that kube32's kubelet and client send but that Kubernetes would reject.
+        pin_annotations: Validate the annotations that assign GPIO pins to hardware buses.
         kube32_group: Serve `kube32.io`, store inline modules by digest, and move evicted Wasm pods.
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         taint_new_nodes: Add the not-ready taint to a node on creation.

@@ -111,7 +111,7 @@ def get_placement_options(options: ServeOptions) -> dict[str, str]:
     """Return the options that affect pod placement and timing, by field name. Unset options are omitted."""
     values = {name: getattr(options, name) for name in _PLACEMENT_OPTIONS}
     values["not_ready_timeout"], values["eviction_timeout"] = options.node_timeouts
-    values["lease_interval"] = options.heartbeat.renew_interval  # Replay recognizes older recordings by its absence.
+    values["lease_interval"] = options.heartbeat.renew_interval  # Always set: only old recordings lack this key.
     return {name: str(value) for name, value in values.items() if value is not None and value is not False}
 
 
@@ -187,7 +187,7 @@ def register_metrics_api(registry: Registry, *, uploads: bool) -> None:
 
 
 class LazyForkResource:
-    """A proxy that imports `ForkResource` on first use. A fork passes its parent's `quota`."""
+    """A proxy that imports `ForkResource` on first use. `quota` is the parent's quota in a fork, and otherwise None."""
 
     def __init__(self, factory: ForkFactory, registry: Registry, quota: ForkQuota | None) -> None:
         self._factory, self._registry, self._quota = factory, registry, quota

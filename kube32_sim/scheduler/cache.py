@@ -1,7 +1,8 @@
 """The scheduler cache: nodes, the pods assigned to them, and pending pods.
 
-Every assigned pod is subtracted from its node. A board reports what is free rather than what is allocatable, so the
-pods that its latest report already includes are credited back. A nominated pod counts as assigned to its node.
+The cache subtracts each assigned pod's requests from its node's allocatable resources. A board reports its free
+resources as allocatable, so the cache adds back the usage of pods that the latest report already includes, to avoid
+counting them twice. A nominated pod counts as assigned to its node.
 """
 
 from __future__ import annotations
@@ -66,7 +67,7 @@ class PodInfo:
         unsettled: The pod is Pending or has a waiting container, so no node report includes it.
         message: Message of the PodScheduled condition of a pending pod.
         started: `status.startTime`, or "".
-        seq: Order of first assignment to a node, or 0. Preemption prefers newer victims.
+        seq: Sequence number of the pod's first assignment to a node, or 0. Preemption prefers newer victims.
     """
 
     key: str
@@ -86,7 +87,7 @@ class PodInfo:
 
     @property
     def attempt_key(self) -> tuple[str, int | None]:
-        """The pod's UID and generation, which key its retry count so that a spec change starts a new count."""
+        """The (UID, generation) key under which retries are counted. A spec change starts a new count."""
         return self.uid, self.generation
 
 
@@ -248,7 +249,7 @@ class SchedulerCache:
             info = self._nodes.get(stored.key)
             if event.type == "DELETED":
                 self.drop_node(stored.key)
-            elif not event.heartbeat or info is None or stored.revision < info.revision:  # Older: a rolled-back write.
+            elif not event.heartbeat or info is None or stored.revision < info.revision:  # Lower after a rollback.
                 self.put_node(stored.get_object(), stored.revision)
             else:
                 info.revision = stored.revision

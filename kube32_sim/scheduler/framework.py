@@ -31,7 +31,7 @@ class CycleState:
 
 
 Nomination = tuple[str, tuple[str, ...]]
-"""A node, and the keys of the pods to evict from it in order."""
+"""A node name, and the keys of the pods to evict from that node, in eviction order."""
 PreFilterPlugin = Callable[[SchedulerCache, PodInfo], str]
 """Returns the reason to reject a pod on every node, or ""."""
 FilterPlugin = Callable[[CycleState, Collection[Node]], Mapping[str, str]]
@@ -143,14 +143,14 @@ class Framework:
         if nominated is not None:
             if not self.run_filters(spec, (nominated,)):
                 return Decision(nominated.name)
-        elif last is not None and last[:2] == (cache.position, spec):  # Replicas arrive in a row.
+        elif last is not None and last[:2] == (cache.position, spec):  # Reuse for the next replica.
             return last[2]
         if best := self.select_node(spec):
             return Decision(best[1].name, score=best[0])
         message = format_fit_error(self.count_rejections(spec), len(cache.table.nodes))
         node, victims = self.run_post_filters(spec, nominated) or ("", ())
         decision = Decision(None, message, nominated=node, victims=victims)
-        if not cache.in_transaction:  # Positions are reused after a rollback.
+        if not cache.in_transaction:  # A rollback reuses `position` values, which would make this entry stale.
             self._last_failure = cache.position, spec, decision
         return decision
 

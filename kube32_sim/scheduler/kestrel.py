@@ -57,7 +57,7 @@ NO_TIMESTAMP = "~"  # sorts after every timestamp, so a pod without one counts a
 
 
 class Translator:
-    """Converter of Nodes and Pods to Kestrel's model. Subclasses cache the results.
+    """Converter of Nodes and Pods to Kestrel's model. This base class does not cache its results.
 
     Attributes:
         releases_pods: The usage of running pods was already added back to the boards' reports.

@@ -36,10 +36,11 @@ def parse_amount(text: object) -> int:
 
 
 def compute_pod_request(spec: JsonObject, node_name: str = "") -> Request:
-    """Compute the resource request of a pod spec. A named bus counts as one unit, whatever its quantity.
+    """Compute the resource request of a pod spec.
 
-    Init containers are ignored, and so are the limits of a container that has any request.
-    `node_name` restricts the pod to one node. `spec.nodeName` is ignored because it records a binding.
+    Init containers are ignored, and so are the limits of a container that has any request. A request for a specific
+    bus, such as `esp32.io/i2c-bus-0`, counts as one bus regardless of its quantity. `node_name` restricts the pod to
+    one node; `spec.nodeName` does not, because it only records a binding.
     """
     resources = [container.get("resources") or {} for container in spec.get("containers") or ()]
     declared = [entry.get("requests") or entry.get("limits") or {} for entry in resources]

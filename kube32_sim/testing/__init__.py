@@ -1,7 +1,7 @@
 """The pytest plugin and YAML scenarios.
 
 `Kube32` is the type of the fixtures, and `matching` compares selected fields of an object. Both load on first use,
-because pytest imports this package in every project of the environment.
+because pytest imports this package on every run, even in projects that do not use it.
 
 May import every package except `cli`.
 """

@@ -115,7 +115,7 @@ def parse_duration_or_milliseconds(text: str) -> float:
         ) from None
     if text[-1].isalpha():
         return value
-    if 0 < value < 100:  # Such a number used to mean seconds.
+    if 0 < value < 100:  # Probably meant as seconds.
         raise argparse.ArgumentTypeError(f"a bare number means milliseconds; add a unit, as in {text}s or {text}ms")
     return value / 1000
 

@@ -22,7 +22,7 @@ def add_parser(commands: Commands) -> None:
         usage="FILE [OPTION]...",
         details=[
             "The simulator uses the recorded `serve` options unless you override them.",
-            "Exit status: 0 if the placements match, 1 if they differ or the replay fails.",
+            "Exit status: 0 if the placements match, 1 if they differ, a request is rejected or the replay fails.",
         ],
         examples={
             "Compare with the recorded placements": "incident.jsonl",

@@ -31,7 +31,11 @@ def add_parser(commands: Commands) -> None:
         "serve",
         "Run the API server, controllers and simulated nodes",
         usage="[OPTION]...",
-        details=["A DURATION is a value such as 500ms, 15s or 1m30s, or a number of seconds."],
+        details=[
+            "A DURATION is a value such as 500ms, 15s or 1m30s. A bare number means seconds, except that "
+            "--reconcile-interval, --lease-interval, --not-ready-timeout and --eviction-timeout take milliseconds, "
+            "as in kube32."
+        ],
         examples={
             "Start a cluster with two nodes": "",
             "Start five C3 boards on a free port": "--port 0 --kubeconfig ./kubeconfig --nodes 5 --board esp32-c3",
@@ -139,7 +143,8 @@ def _add_node_options(group: argparse._ArgumentGroup) -> None:
     group.add_argument(
         "--worker-board",
         metavar="NAME",
-        help="Type of all nodes but the first. (default: the value of --board if it is set, otherwise cardputer)",
+        help="Type of all nodes but the first. (default: the value of --board if it is set, otherwise cardputer, "
+        "or linux with --profile kubernetes)",
     )
     add_heartbeat_options(group)
 

@@ -72,7 +72,7 @@ def _load_recording(parsed: argparse.Namespace) -> Recording:
     recording = read_recording(parsed.file)
     if parsed.snapshot:
         if recording.state.lines:
-            raise OptionError("--snapshot: the recording already has an initial state")
+            raise OptionError("--snapshot: the recording already has an initial state; omit the option")
         recording.state = snapshots.read_snapshot([parsed.snapshot])
     if not recording.entries and not recording.state.lines:
         raise CommandError(f"{parsed.file}: the file contains nothing to replay")

@@ -57,7 +57,7 @@ async def find_mismatches(
 
     # With a virtual clock, only our own requests change the cluster.
     options = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual", scheduler_profile=profile)
-    state = release_pods(resolve_priorities(state), state.replaced)  # The node statuses include the replaced pods.
+    state = release_pods(resolve_priorities(state), state.replaced)  # Free the replaced pods' resources.
     plugins = load_plugin_set(profile)
     async with Cluster(options) as cluster:
         for kind in (*plugins.model.related_kinds.values(), "RuntimeClass"):

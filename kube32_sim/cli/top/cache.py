@@ -34,7 +34,7 @@ class Layout:
     titles: dict[str, str]
 
     def get_next_sort_key(self, current: str) -> str:
-        """Return the sort key of the column after `current`, or "name" if that column is last or not displayed."""
+        """Return the sort key of the column after `current`, or "name" if `current` is last or not displayed."""
         keys = ["name", *map(str.lower, self.titles.values()), "pods"]
         return dict(pairwise(keys)).get(current, "name")
 
@@ -130,7 +130,7 @@ class ClusterCache:
             self._drop_node(name)
         else:
             self._put_node(event.object)
-        self.changes += self._get_node_fingerprint(name) != before  # A heartbeat changes nothing visible
+        self.changes += self._get_node_fingerprint(name) != before  # Heartbeats need no redraw.
 
     def on_pod_event(self, event: WatchEvent) -> None:
         if event.type == "DELETED":

@@ -243,7 +243,7 @@ _IGNORED_KINDS = frozenset((("coordination.k8s.io", "Lease"), ("", "Event"), ("e
 """Kinds that `diff_objects` skips. Leases change with every heartbeat, and Events are compared separately."""
 _IGNORED_METADATA = frozenset(("resourceVersion", "managedFields", "generation"))
 _APISERVER_SERVICE_KINDS = frozenset((("", "Endpoints"), ("discovery.k8s.io", "EndpointSlice"), ("", "Service")))
-"""Kinds whose `default/kubernetes` object holds the API server's own address."""
+"""Kinds whose `default/kubernetes` object is not compared, because it holds the API server's own address."""
 _VOLATILE_FIELDS = frozenset(("lastHeartbeatTime", "lastProbeTime", "observedGeneration"))
 MAX_FIELDS = 20
 

@@ -164,7 +164,7 @@ def _field_matches(name: str, value: str, patterns: Sequence[str]) -> bool:
 
 
 def _resource_matches(value: str, pattern: str) -> bool:
-    """Match a resource against `pods` (no subresource), `pods/*` (any subresource), `*/scale` or `*`."""
+    """Return whether a resource matches a pattern such as `pods` (no subresource), `pods/*`, `*/scale` or `*`."""
     if pattern == "*":
         return True
     (plural, _, sub), (pattern_plural, _, pattern_sub) = value.partition("/"), pattern.partition("/")

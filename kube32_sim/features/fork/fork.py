@@ -103,7 +103,7 @@ class Fork(Generic[C]):
     async def stop(self) -> None:
         """Stop the fork's cluster and then its HTTP server.
 
-        In this order, the server does not have to wait for a long-running clock advance.
+        Stopping the cluster first cancels any clock advance in progress, which the server would otherwise wait for.
         """
         self._stopping = True
         if self._start_task is not None:
@@ -117,7 +117,7 @@ class Fork(Generic[C]):
 
 
 def derive_fork_options(options: ServeOptions) -> ServeOptions:
-    """Derive a fork's options: in-memory store, virtual clock, no leader election and no API faults."""
+    """Derive a fork's options: in-memory store, virtual clock, and no new nodes, leader election or API faults."""
     return replace(
         options,
         port=0,

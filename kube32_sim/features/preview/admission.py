@@ -136,7 +136,7 @@ def with_limit_range(state: ClusterState, obj: JsonObject) -> ClusterState:
 
 
 def with_priority_class(state: ClusterState, obj: JsonObject, title: str) -> ClusterState:
-    """Return the state with a PriorityClass added or replaced.
+    """Return the state with a PriorityClass added or replaced. `title` prefixes error messages.
 
     Raises:
         PreviewError: The class is a second global default or changes an immutable field.

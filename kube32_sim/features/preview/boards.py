@@ -38,7 +38,7 @@ def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterStat
 def copy_nodes_without_pods(
     nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0
 ) -> list[JsonObject]:
-    """Return the nodes as they would be reported at `revision` after `pods` are deleted."""
+    """Return the nodes, with each board that runs one of `pods` replaced by a copy at `revision` that frees them."""
     freed = group_reported_pods_by_node(pods)
     return [
         copy_node_without_pods(node, freed[name], revision)
@@ -127,7 +127,7 @@ class KubeletAdmission:
         return self._ledgers[name]
 
     def add(self, pod: JsonObject, node: str) -> None:
-        """Count a pod against a node. A pod that is not running counts only if it could start."""
+        """Reserve a pod's resources on a node. A pod that is not running reserves them only if the node admits it."""
         if (ledger := self._get_ledger(node)) is None:
             return
         if _is_running(pod):

@@ -82,10 +82,10 @@ class CapacityEstimate:
     Attributes:
         requested: The requested counts, or None if only the maximum was queried.
         fits: How many of the requested pods fit.
-        per_round: The requested counts divided by their greatest common divisor.
+        per_round: The pods in one round: the requested counts divided by their greatest common divisor.
         rounds: Number of complete rounds that fit, or None if no limit was found.
-        nodes, usage, by_node: Pods per node, total usage and usage per node after placing the requested pods, or all
-            rounds if `requested` is None.
+        nodes, usage, by_node: Pods per node, total usage and usage per node. They describe the cluster with the
+            requested pods placed, or with all complete rounds placed if `requested` is None.
         tried: Number of pods placed in complete rounds.
     """
 

@@ -1,6 +1,6 @@
 """Find the smallest changes that would let an unschedulable pod run.
 
-`pod_changes` and `node_changes` propose changes. Each is reported only if the pod is then scheduled and admitted.
+`pod_changes` and `node_changes` propose changes. A change is reported only if it gets the pod scheduled and admitted.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str
 
 
 def would_run(placement: Placement) -> bool:
-    """Return whether a pod is scheduled and admitted. Valid only before `Placer.finalize`."""
+    """Return whether a pod is scheduled and admitted. `placement` must not have been through `Placer.finalize`."""
     return bool(placement.node) and not placement.note
 
 

@@ -66,7 +66,7 @@ class CapturedState:
         self._base = build_state(store, (), ())
 
     def decode(self, translations: TranslationCache | None = None) -> ClusterState:
-        """Return the cluster state, with the nodes and pods of `translations` if given."""
+        """Decode the objects into a `ClusterState`, reusing the decoded nodes and pods of `translations` if given."""
         others = {key: [stored.copy() for stored in items] for key, items in self._others.items()}
         return replace(
             self._base,
@@ -156,7 +156,7 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
             cache.drop_pod(key)
         for name, pods in group_reported_pods_by_node(state.replaced).items():
             if (node := get_node(name)) is not None and reports_free_resources(node):
-                # The board's next report is newer than all of its pods.
+                # The maximum revision marks this report as including all of the board's running pods.
                 cache.put_node(copy_node_without_pods(node, pods, 0), sys.maxsize)
         warnings = collect_kube32_warnings(state.nodes, sorted(cache.waiting))
         yield SchedulingSimulation(framework, KubeletAdmission(get_node, iter_pods_on_node), warnings)

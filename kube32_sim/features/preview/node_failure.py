@@ -47,8 +47,8 @@ class FailureAnalysis:
 
     Attributes:
         domain_type: `node` or `zone`.
-        worst: The failure that strands, and then moves, the most pods. If failures limit `rounds`, it is computed with
-            one more round.
+        worst: The failure that strands the most pods, with ties broken by the number of moved pods. If failures limit
+            `rounds`, this is the worst failure with one additional round placed.
         rounds: The most rounds of new pods that survive every failure. None if even zero rounds do not, or if capacity
             was not estimated.
         unbounded: No limit on the number of rounds was found.

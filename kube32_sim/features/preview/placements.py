@@ -27,7 +27,7 @@ class CandidatePod:
     Attributes:
         owner: The workload, such as `Deployment/web`, or "" for a standalone pod.
         source: The originating file and object, for messages.
-        volume_paths: The field path of each volume in the owner, if not all come from the pod template.
+        volume_paths: The field path of each volume in the StatefulSet that owns the pod. Empty for other owners.
         after_deleting: Existing pods that controllers delete between the previous pod's placement and this one's.
         denied: The ResourceQuota or Pod Security error that prevents the pod's creation, or "".
     """
@@ -163,7 +163,7 @@ class Placement:
     Attributes:
         node: The selected node, or "" if the pod fits nowhere.
         score: The node's score, or None if the node was not selected by scoring.
-        tied: The nodes with the best score, if the name had to break a tie.
+        tied: The nodes that share the best score, or empty if there was no tie.
         victims: Preempted pods in eviction order.
         node_results: Per-node results before preemption, if details were requested.
         note: A kubelet rejection or a later preemption, or "".

@@ -35,7 +35,7 @@ from kube32_sim.scheduler.kube32 import PSRAM
 from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.translation.resources import NANOS_PER_UNIT
 
-MAX_NODE_RESULTS = 250_000  # per response; each takes a few hundred bytes of JSON and ten times that in memory
+MAX_NODE_RESULTS = 250_000  # per response; one result takes a few hundred bytes as JSON and ten times that in memory
 KINDS_WITHOUT_CONTROLLER = frozenset(("StatefulSet", "ReplicaSet", "ReplicationController"))
 
 

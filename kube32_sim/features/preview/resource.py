@@ -126,7 +126,7 @@ class PreviewResource:
         if request.profile != kestrel.PLUGINS.name:
             return await offload(self._compute_status, request, captured, None)
         translations = self._translations or TranslationCache()
-        self._drop_translations()  # Concurrent previews must not share them.
+        self._drop_translations()  # Take the cache, so that concurrent previews cannot share it.
         status = await offload(self._compute_status, request, captured, translations)
         if self._translations is None and len(captured.nodes) + len(captured.pods) <= MAX_CACHED_OBJECTS:
             self._translations = translations

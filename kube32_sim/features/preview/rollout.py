@@ -1,4 +1,4 @@
-"""Reduce the manifests to the sequence of pod deletions and placements that applying them would cause.
+"""Compute the sequence of pod deletions and placements that applying the manifests would cause.
 
 The sequence is found on a scratch simulation. Scheduling is deterministic, so the preview, `--verify` and the analyses
 can each replay it.
@@ -28,7 +28,7 @@ def needs_rollout_plan(pods: Sequence[CandidatePod], state: ClusterState, profil
     under the kubernetes profile, a pod may have an affinity to a later pod.
     """
     limited = find_restricted_namespaces(state)
-    retries = profile == kubernetes.PLUGINS.name and len(pods) > 1  # A pod may have an affinity to a later one.
+    retries = profile == kubernetes.PLUGINS.name and len(pods) > 1
     return bool(state.updates) or any(
         pod.namespace in limited or (retries and "podAffinity" in (pod.obj["spec"].get("affinity") or ()))
         for pod in pods

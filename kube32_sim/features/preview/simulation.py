@@ -66,7 +66,7 @@ class SchedulingSimulation:
         self.framework, self.cache, self.table = framework, framework.cache, framework.cache.table
         self.policy, self.resources = self.cache.model.policy, self.cache.model.resources
         self.admission = admission
-        self.is_upstream = isinstance(framework, KubernetesFramework)  # `policy` covers only some of its filters.
+        self.is_upstream = isinstance(framework, KubernetesFramework)  # Its filters go beyond `policy`.
         self.warnings = tuple(warnings)
         self.list_existing = list_existing
         self.pod_limits = pod_limits or {}
@@ -127,7 +127,7 @@ class SchedulingSimulation:
                     self.admission.remove(obj, pod.node)
                     self.cache.drop_pod(pod.entry.name)
                     self._reports[pod.node] = report = copy_nodes_without_pods([report], [obj])[0]
-                    self.cache.put_node(report, sys.maxsize)  # The next report is newer than all pods.
+                    self.cache.put_node(report, sys.maxsize)  # The report includes all running pods.
                 elif pod.entry.node is not None:  # It may have been preempted.
                     self.remove(pod)
 

@@ -76,7 +76,7 @@ class ReplicaRollout(Rollout):
 
     def _sort_for_deletion(self, pods: Sequence[JsonObject]) -> list[JsonObject]:
         times = filter(None, (pod["metadata"].get("creationTimestamp") for pod in pods))
-        now = max(map(parse_time, times), default=0.0)  # Reproducible, and the newest pod still ranks first.
+        now = max(map(parse_time, times), default=0.0)  # Not the real time, so that results are reproducible.
         return rank_for_deletion(pods, [*self.kept, *self.outdated, *self.bound], now)
 
     @property

@@ -28,8 +28,8 @@ def generate_claims(workload: JsonObject, pod: JsonObject) -> Iterator[JsonObjec
 def with_claims(state: ClusterState, claims: Iterable[JsonObject]) -> ClusterState:
     """Return the state with the given PersistentVolumeClaims added, except those that already exist.
 
-    The result of immediate binding cannot be predicted, so the StorageClasses of bindable new claims are switched to
-    WaitForFirstConsumer, which lets the scheduler choose the volumes.
+    The result of immediate binding cannot be predicted. If a new claim can be bound or provisioned, its StorageClass
+    is therefore switched to WaitForFirstConsumer, which lets the scheduler choose the volume.
     """
     existing, classes = state.index_objects(CLAIM), state.index_objects(STORAGE_CLASS)
     defaults = [obj["metadata"] for obj in classes.values() if is_default(obj, DEFAULT_STORAGE_CLASS_KEYS)]

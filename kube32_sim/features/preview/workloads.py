@@ -89,7 +89,7 @@ def expand_manifests(
     Generated names end in a sequence number. Do not modify the pods, because replicas share data.
 
     Args:
-        upstream: Decode and expand manifests as Kubernetes does in the cases in which kube32 differs.
+        upstream: Follow Kubernetes instead of kube32 when decoding manifests and building their pods.
         lenient: Accept large inline modules, and requests for kube32's resources without limits.
 
     Returns:
@@ -142,7 +142,7 @@ def _collect_creation_order_warnings(pods: Iterable[CandidatePod]) -> Iterator[s
 def _collect_namespace_warnings(
     manifests: Iterable[Manifest], workloads: Iterable[_Workload], state: ClusterState
 ) -> Iterator[str]:
-    """Warn about workload namespaces that are in neither the cluster nor the manifests."""
+    """Yield a warning for each workload namespace that is in neither the cluster nor the manifests."""
     if state.namespaces is None:
         return
     existing = {*state.namespaces, *(manifest.name for manifest in manifests if manifest.kind == "Namespace")}

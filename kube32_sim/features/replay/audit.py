@@ -172,8 +172,9 @@ def _get_created_name(event: Mapping[str, Any]) -> str:
 def _guess_content_type(verb: str, uri: str, body: Any) -> str:
     """Infer a request's content type, which a real audit log omits.
 
-    A list is a JSON patch. A typed object that is forced or comes from kubectl is a server-side apply. Other patches
-    are taken to be strategic merge patches, or merge patches for custom resources.
+    A patch whose body is a list is a JSON patch. A patch is a server-side apply if its body has `apiVersion` and
+    `kind`, its URL sets `fieldManager`, and either `force` is set or the manager is kubectl. Other patches are taken
+    to be strategic merge patches, or merge patches for custom resources.
     """
     if verb != "patch":
         return negotiation.JSON

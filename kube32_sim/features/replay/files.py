@@ -34,6 +34,7 @@ class Recording:
         state: The initial cluster state.
         entries: Write requests in time order.
         start, end: Unix times on the recorded cluster's clock.
+        lost: Number of lines that the server dropped because the recorder fell behind.
     """
 
     options: Mapping[str, str] = field(default_factory=dict)

@@ -53,7 +53,7 @@ def parse_step(obj: Mapping[str, Any]) -> PlacementStep:
         or not isinstance(pod, str)
         or step_type not in (BOUND, EVICTED, GONE, UNSCHEDULABLE)
     ):
-        raise ValueError(f"invalid placement step: {dict(obj)!r}")
+        raise ValueError(f"invalid placement step: {dict(obj)!r}; it must have valid `after`, `pod` and `what` fields")
     return PlacementStep(
         float(after), pod, str(step_type), *(str(obj.get(key) or "") for key in ("node", "name", "why"))
     )
@@ -195,7 +195,8 @@ def _format_step(step: PlacementStep) -> str:
 def compare(before: Iterable[PlacementStep], now: Iterable[PlacementStep]) -> Sequence[Difference]:
     """Return the first differing step of each pod, in time order.
 
-    Step times are ignored, as is a pending period before a binding, because real-time runs never repeat them exactly.
+    Step times are ignored, and so are failed scheduling attempts that precede a binding, because both vary between
+    real-time runs.
     """
     differences = []
     old_steps, new_steps = _group_by_pod(before), _group_by_pod(now)

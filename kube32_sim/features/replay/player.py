@@ -208,7 +208,7 @@ class _PodWatcher:
 
 
 class _RecordedNames:
-    """Source of recorded names for generated pods. Controllers break ties by name, so names must match."""
+    """Source of the recorded names of generated pods. A replay reuses them because controllers break ties by name."""
 
     def __init__(self, recorded: Iterable[PlacementStep], placements: PlacementTracker) -> None:
         self._names = {step.pod: step.name for step in recorded if step.pod[-1:].isdigit() and "#" in step.pod}

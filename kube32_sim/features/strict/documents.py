@@ -19,7 +19,7 @@ from kube32_sim.version import KUBE32_VERSION
 
 
 class Kube32Documents(NonResourceHandler):
-    """Handler for the documents that describe the part of a resource table which kube32 serves."""
+    """Handler for version, discovery and OpenAPI requests. It advertises only kube32's API and `sim.kube32.io`."""
 
     def __init__(self, table: ResourceTable) -> None:
         super().__init__(ResourceTable(_iter_served_types(table)), metrics=str, ready=bool)

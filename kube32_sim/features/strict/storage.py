@@ -19,7 +19,7 @@ _CONTROLLER_USER_PREFIX = "system:serviceaccount:kube-system:"
 
 
 def limit_storage(registry: Registry, hooks: WriteHooks) -> None:
-    """Make a registry store and delete objects as kube32 does."""
+    """Apply kube32's limits on storage, Events and logs to a registry, and make it ignore finalizers."""
     store = registry.store
 
     async def drop_old_events(_: StoredObject) -> None:

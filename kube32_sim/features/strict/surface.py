@@ -80,7 +80,7 @@ PERSISTED = frozenset(group_resource for group_resource, served in SERVED.items(
 def is_exempt(request: web.BaseRequest, info: RequestInfo) -> bool:
     """Return whether a request is exempt from the checks against real kube32.
 
-    Requests for the simulator's own API group, and requests from its CLI or web page, are exempt.
+    Requests for the simulator's own API group are exempt, and so are requests from its CLI, kubelets and web page.
     """
     headers = request.headers
     return (

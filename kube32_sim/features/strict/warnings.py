@@ -89,7 +89,7 @@ def _find_wasm_config_errors(blobs: BlobStore, result: bytes, dry_run: bool) -> 
 def _add_warning(response: web.Response, messages: list[str]) -> None:
     """Add one Warning header that joins `messages` and suggests the kubernetes profile.
 
-    An existing warning that the kind is stored but not reconciled is merged into the new header.
+    If the response already warns that no controller reconciles the kind, that warning is merged into the new header.
     """
     messages.append("use --profile kubernetes to simulate Kubernetes")
     for header in response.headers.popall("Warning", ()):

@@ -170,7 +170,7 @@ def _iter_deletion_keys(entry: JournalEntry) -> Iterable[tuple[str | None, str |
 
 
 def _pop_predecessor(deletions: _Deletions, new: IndexedEntry, scale_positions: Sequence[int]) -> IndexedEntry | None:
-    """Remove and return the oldest deletion of a pod that the pod `new` replaces, or return None.
+    """Remove and return the oldest deletion for which the created pod `new` can be the replacement, or return None.
 
     A matching deletion is discarded if the owner was scaled between that deletion and the creation of `new`.
     """

@@ -36,7 +36,7 @@ class Evaluator:
 
         Decisions may be reused for identical pods until the scheduler cache changes.
         """
-        if nominated or self._cache.in_transaction:  # Positions are reused after a rollback.
+        if nominated or self._cache.in_transaction:  # A rollback reuses `position` values, so do not cache.
             return self._decide(spec, nominated)
         if self._position != self._cache.position or len(self._decisions) > len(self._cache.waiting):
             self._position, self._decisions = self._cache.position, {}

@@ -54,7 +54,7 @@ SCORES = {
 
 @dataclass(slots=True)
 class Diagnosis:
-    """The feasible nodes, and the rejections from the first failing filter of every other node."""
+    """The feasible nodes and, for each remaining node, the rejections from the first filter that it failed."""
 
     feasible: Mask
     rejections: list[Rejection] = field(default_factory=list)
@@ -93,7 +93,7 @@ def format_reasons(counts: Mapping[str, int], nodes: int) -> str:
 def run_filters(cycle: Cycle) -> Diagnosis:
     """Run the filter plugins on all nodes, and return the feasible nodes and the rejections.
 
-    A node must pass both with and without its nominated pods whose priority is at least the incoming pod's.
+    A node must pass twice: with and without the pods of equal or higher priority that are nominated to it.
     """
     snapshot = cycle.snapshot
     if reason := cycle.pod.blocked_reason or next(filter(None, (plugin(cycle) for plugin in PRE_FILTERS)), ""):

@@ -40,7 +40,7 @@ class Candidate(NamedTuple):
     def compute_preference_key(self) -> tuple[int, int, int, int, str]:
         """Return a key that is highest for the best candidate."""
         first = self.victims[0]
-        priorities = sum(victim.pod.priority + 2**31 for victim in self.victims)  # Every victim must add to the sum.
+        priorities = sum(victim.pod.priority + 2**31 for victim in self.victims)  # Make each term non-negative.
         return -self.violations, first.negated_priority, -priorities, -len(self.victims), first.started
 
 
@@ -48,7 +48,7 @@ def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
     """Return the decision for a pod that fits on no node. `nominated` is its current nomination, or ""."""
     snapshot, pod, resolvable = cycle.snapshot, cycle.pod, diagnosis.select_resolvable_nodes()
     message = diagnosis.format_message()
-    if diagnosis.pre_filter_reason:  # In 1.34, an earlier post-filter then fails with this error, and none follows.
+    if diagnosis.pre_filter_reason:  # kube-scheduler 1.34 fails with "not found" here, before it tries preemption.
         return Decision(None, f"{message} not found", nominated=nominated)
     failure = f"{message} no new claims to deallocate, preemption:"
     if not pod.preempts:

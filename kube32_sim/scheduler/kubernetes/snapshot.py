@@ -1,7 +1,7 @@
 """Present the scheduler cache as arrays with one row per node, in name order.
 
-A plugin describes one node or one pod with a plain function. The snapshot applies it to the whole cluster and caches
-the array under the function and its arguments, so the next replica pays only for the pods that changed in between.
+A plugin passes a plain function of one node or one pod. The snapshot applies the function to the whole cluster and
+caches the array, keyed by the function and its arguments. Later calls recompute only what has changed since.
 The functions must be pure, and callers must not modify the arrays.
 """
 
@@ -89,7 +89,7 @@ class Snapshot:
         self._replicas: dict[KubernetesPod, Counter[str]] = {}
         self._node_arrays: dict[tuple[Callable[..., int], tuple[Hashable, ...]], NDArray[Any]] = {}
         self._node_results: dict[Hashable, Any] = {}
-        self._pod_sums: dict[Hashable, tuple[Numbers, int]] = {}  # with the log position that they include
+        self._pod_sums: dict[Hashable, tuple[Numbers, int]] = {}  # (sums, log position when last updated)
         self._log: list[tuple[str, KubernetesPod, int]] = []
         self._log_start = 0  # position of the first entry that has not been trimmed
         self._position = self._layout = -1

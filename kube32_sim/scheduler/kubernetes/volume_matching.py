@@ -30,7 +30,7 @@ def find_matching_volumes(volumes: Iterable[JsonObject], claim: JsonObject) -> l
 
 
 def find_mismatch(volume: JsonObject, claim: JsonObject, *, reserved: bool = False) -> str:
-    """Return why a volume cannot satisfy a claim, or "". A reserved volume may have any class and access modes."""
+    """Return why a volume cannot satisfy a claim, or "". `reserved` skips the class and access mode checks."""
     spec, wanted, metadata = volume.get("spec") or {}, claim["spec"], volume["metadata"]
     attributes = "volumeAttributesClassName"
     checks = {

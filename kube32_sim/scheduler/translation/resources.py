@@ -11,7 +11,7 @@ from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
 
 Nanos = dict[str, int]  # billionths of a unit by resource, so sums are exact and rounded only once
 
-# Kestrel's own clusters use MiB. Its results do not depend on the unit, and bytes avoid rounding.
+# Memory is in bytes to avoid rounding. Kestrel normally uses MiB, but its results do not depend on the unit.
 RESOURCES = ("cpu", "memory")
 NANOS_PER_UNIT = {"cpu": quantity.NANO // 1000, "memory": quantity.NANO}
 

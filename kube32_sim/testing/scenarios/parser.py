@@ -199,7 +199,7 @@ class _FieldReader:
 
 
 class _StepParser:
-    """Parses steps, resolving manifest paths relative to `directory`."""
+    """Parser for steps. Manifest paths are relative to `directory`."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory

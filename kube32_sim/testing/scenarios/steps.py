@@ -182,7 +182,7 @@ class Check(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class ObjectCheck:
-    """Checks that an object has the expected fields, by the rules of `cluster.sync.matching`."""
+    """Check that an object has the expected fields, by the rules of `cluster.sync.matching`."""
 
     reference: str
     expected: Any
@@ -197,7 +197,7 @@ class ObjectCheck:
 
 @dataclass(frozen=True, slots=True)
 class AbsenceCheck:
-    """Checks that an object does not exist."""
+    """Check that an object does not exist."""
 
     reference: str
 
@@ -217,7 +217,7 @@ class AbsenceCheck:
 
 @dataclass(frozen=True, slots=True)
 class ListCheck:
-    """Checks the count, nodes, phase and fields of the selected objects. Unset criteria are skipped."""
+    """Check of the count, nodes, phase and fields of the selected objects. Unset criteria are skipped."""
 
     kind: str
     labels: str = ""
@@ -256,7 +256,7 @@ class ListCheck:
 
 @dataclass(frozen=True, slots=True)
 class EventCheck:
-    """Checks for events with the given reason, optionally only for the object named by `about`.
+    """Check for events with the given reason, optionally only for the object named by `about`.
 
     Exactly `count` occurrences are expected, or at least one if `count` is None.
     """

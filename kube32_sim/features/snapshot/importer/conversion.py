@@ -147,7 +147,7 @@ def index_external_board_pods(objects: Sequence[ValidatedObject]) -> dict[str, l
 
 
 def adopt_node(node: JsonObject, simulated_nodes: Iterable[str], pods: Iterable[JsonObject]) -> bool:
-    """Annotate an imported node so that a simulated kubelet runs it, unless one already does.
+    """Annotate an imported node in place so that a simulated kubelet runs it, unless it is in `simulated_nodes`.
 
     Returns:
         Whether the node was given the `stopped` fault because it is not Ready.

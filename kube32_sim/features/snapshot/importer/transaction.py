@@ -103,7 +103,13 @@ MAX_REPORTED = 20  # errors per import, and names per note
 
 @dataclass(frozen=True, slots=True)
 class ImportOptions:
-    """The options from `SnapshotSpec`, plus the names of the nodes that already have a kubelet."""
+    """The options of one import.
+
+    Attributes:
+        complete: The snapshot has all of its cluster's objects, so dangling owner references are kept.
+        foreign: The snapshot comes from a real cluster, so its pods go through `WorkloadConverter`.
+        simulated_nodes: Names of the nodes that already have a kubelet.
+    """
 
     policy: ConflictPolicy = ConflictPolicy.FAIL
     complete: bool = False

@@ -83,7 +83,7 @@ def _count_matches(cycle: Cycle, term: PodTerm) -> Numbers:
 
 
 def _count_declarations(cycle: Cycle, term: PodTerm) -> Numbers:
-    """Count how often the pods in each node's domain declare a term."""
+    """Return, for each node, how many times the pods in its topology domain declare `term`."""
     return cycle.snapshot.get_topology(term.topology_key).sum_by_domain(cycle.sum_pods(_count_occurrences, term))
 
 

@@ -59,7 +59,7 @@ def _score_free_share(snapshot: Snapshot, rows: Rows, *requests: int) -> Numbers
 
 
 def score_balanced_allocation(cycle: Cycle, feasible: Mask) -> Numbers | None:
-    """Score nodes higher the closer their requested fractions of CPU and memory would be with the pod.
+    """Score nodes higher if their CPU and memory utilization would be more similar after placing the pod.
 
     Return None if the pod requests neither resource.
     """

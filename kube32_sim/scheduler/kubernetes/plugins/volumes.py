@@ -134,7 +134,7 @@ def _has_name(node: KubernetesNode, name: str) -> bool:
 
 
 def filter_volume_zone(cycle: Cycle) -> Iterator[Rejection]:
-    """Reject nodes outside the zones and regions in the labels of the bound volumes."""
+    """Reject nodes whose zone or region labels do not match those of the pod's bound volumes."""
     labels = [
         item
         for volume in _list_bound_volumes(cycle)
