@@ -46,7 +46,7 @@ def _get_account_name(pod: JsonObject) -> str:
 
 
 class AssumedSecretsController(Controller):
-    """Records the installations whose pods may create Secrets in an annotation on their namespace.
+    """Annotates each namespace with the installations whose pods are allowed to create Secrets.
 
     Pods that use the default ServiceAccount are ignored. Permissions from a ClusterRole count only for the pods of
     Jobs, because most operators need cluster-wide access to Secrets for other purposes.

@@ -36,7 +36,10 @@ MOVE_TIMEOUT, RETENTION = 60, 3600  # seconds
 
 
 class CheckpointController(Controller):
-    """Saves and moves pods, and deletes old Checkpoints. `framework` is None if the scheduler is disabled."""
+    """Saves and moves pods, and deletes old Checkpoints.
+
+    `framework` selects the target node of a move. It is None if the scheduler is disabled, and moves then fail.
+    """
 
     name = "checkpoint"
     watches = (CHECKPOINTS, PODS)
@@ -196,8 +199,7 @@ def _build_failure_actions(
 ) -> tuple[Action, ...]:
     """Return the actions that mark a Checkpoint as failed and emit a warning event.
 
-    If the Checkpoint was created for an eviction and `_was_evicted` confirms that eviction, the actions also delete the
-    pod.
+    If the Checkpoint was created to move an evicted pod, the actions also delete that pod to complete the eviction.
     """
     reason = "MoveFailed" if checkpoint["spec"]["action"] == "Move" else "CheckpointFailed"
     event = _build_event(checkpoint, pod, reason, "; ".join((message, *blockers)))

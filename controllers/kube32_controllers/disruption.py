@@ -71,7 +71,7 @@ class UnknownScaleError(Exception):
 
 
 def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid, now: float) -> ReconcileResult:
-    """Compute the status update and events for a budget, given the pods that it selects."""
+    """Compute the status update and events for a PodDisruptionBudget, given the pods that it selects."""
     reference = build_object_reference("policy/v1", "PodDisruptionBudget", budget)
     old = budget.get("status") or {}
     disrupted, requeue_at = build_disrupted_pod_map(pods, old.get("disruptedPods") or {}, now)

@@ -105,7 +105,10 @@ def _build_hints_event(service: JsonObject, family: str, state: str) -> Emit:
 
 
 class EndpointsController(Controller):
-    """Publishes the pods that a Service selects, or mirrors the Endpoints of a Service without a selector."""
+    """Lists the pods that each Service selects in an Endpoints object and in EndpointSlices.
+
+    For a Service without a selector, the existing Endpoints object is mirrored to EndpointSlices instead.
+    """
 
     name = "endpoints"
     watches = (SERVICES, PODS, ENDPOINTS, SLICES)

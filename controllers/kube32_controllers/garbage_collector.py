@@ -78,12 +78,12 @@ class GarbageCollector(SweepingController):
     watches: tuple[Resource, ...] = ()
 
     def __init__(self, store: ObjectGraph, table: ResourceTable, computed: Iterable[tuple[str, str]] = ()) -> None:
-        """Create the collector. It ignores the `computed` types, which are read-only."""
+        """Create the collector. `computed` lists the read-only group-resources, whose objects are never collected."""
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
         self._absent_owners: dict[str, tuple[str, str]] = {}
-        """The (group, name) of deleted owners by UID, so that they are recognized after their CRD is deleted too."""
+        """The (group, name) of deleted owners by UID. Needed to collect dependents once the owner's CRD is deleted."""
         self._prune_threshold = PRUNE_THRESHOLD
         self.source = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
 

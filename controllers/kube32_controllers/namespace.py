@@ -151,8 +151,12 @@ class NamespaceController(SweepingController):
     ) -> None:
         """Create the controller.
 
-        It ignores the `computed` types, which are read-only, and starts to empty a namespace `delay` seconds after
-        its deletion timestamp. With `pods_first`, other objects are deleted only once no pods remain.
+        Args:
+            store: Store from which to read the contents of namespaces.
+            table: Resource types that the server serves.
+            computed: Read-only group-resources, whose objects are not deleted.
+            delay: Seconds to wait after a namespace's deletion timestamp before emptying the namespace.
+            pods_first: Delete other objects only once no pods remain.
         """
         self._delay, self._pods_first = delay, pods_first
         self._computed = frozenset(computed)

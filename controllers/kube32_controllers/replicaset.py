@@ -133,7 +133,7 @@ class ReplicaSetController(AdoptingController):
 
 
 class ReplicationManager(ReplicaSetController):
-    """Reconciles ReplicationControllers by the rules of ReplicaSets."""
+    """Reconciles ReplicationControllers with the same logic as ReplicaSets."""
 
     name, component = "replicationcontroller", "replication-controller"
     resource = REPLICATION_CONTROLLERS

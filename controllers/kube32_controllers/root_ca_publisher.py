@@ -14,7 +14,7 @@ _ANNOTATIONS = {"kubernetes.io/description": "The CA bundle for verifying the AP
 
 
 class RootCAPublisher(Controller):
-    """Creates and repairs the `kube-root-ca.crt` ConfigMaps. `ca` is empty if the server does not use TLS."""
+    """Ensures that every namespace has a `kube-root-ca.crt` ConfigMap with the CA certificate ("" without TLS)."""
 
     name = "root-ca-cert-publisher"
     watches = (NAMESPACES, CONFIG_MAPS)

@@ -135,7 +135,10 @@ def build_unschedulable_actions(pod: JsonObject, message: str, now: str) -> tupl
 
 
 def get_retry_period(tries: int, waiting: int, interval: float) -> float:
-    """Return the seconds until an unschedulable pod is retried if nothing changes."""
+    """Return the seconds until an unschedulable pod is retried if nothing changes.
+
+    The period is at least `interval`. It is longer after many failed `tries` or if many pods are `waiting`.
+    """
     period = interval if tries < FAST_RETRIES else max(interval, MAX_BACKOFF)
     return max(period, waiting / RETRIES_PER_SECOND)
 
@@ -216,9 +219,10 @@ class Scheduler(SweepingController):
         """Yield the keys of the pods to reconcile in this scheduling pass.
 
         Pods that can be bound or nominated come first, in queue order, followed by pods with a new scheduling failure.
-        If the plugin set reclaims pods, the pods of missing nodes come last.
+        If the plugin set has `reclaims_pods`, pods that must be unbound because their node is missing come last.
 
-        Evaluation is lazy, so each pod sees the earlier bindings. None tells the runner to yield to the event loop.
+        Pods are evaluated lazily, so each decision accounts for the earlier bindings. A periodic None tells the runner
+        to yield to the event loop.
         """
         waiting = sorted(self.cache.waiting.values(), key=lambda pod: pod.order)
         self._attempt_counts = {
@@ -276,7 +280,7 @@ class Scheduler(SweepingController):
         )
 
     def _select_next_rejected_batch(self, rejected: list[PodInfo]) -> list[str]:
-        """Return the keys of up to `MAX_FAILURES_PER_PASS` rejected pods, resuming after the last pass.
+        """Return the keys of up to `MAX_FAILURES_PER_PASS` unschedulable pods, continuing where the last pass stopped.
 
         If pods are left over, `reconcile` requeues the last returned pod to guarantee another pass.
         """

@@ -75,7 +75,7 @@ class RuleResolver(Protocol):
         """Yield the rules of each binding of the user: ClusterRoleBindings by name, then RoleBindings."""
 
     def get_role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
-        """Return the rules of a role referenced from `namespace`, and an error message if the lookup failed."""
+        """Look up a role that is referenced from `namespace`. Return (rules, ""), or ((), error message) on failure."""
 
 
 class Authorizer(Protocol):

@@ -252,7 +252,7 @@ def build_crd_terminating_error(group: str, plural: str, reason: str) -> ApiErro
 
 
 def build_scale_missing_error(group: str, plural: str, name: str, path: str) -> ApiError:
-    """Return a 404 for the Scale of a custom resource without a replicas field. Upstream returns a 500."""
+    """Return a 404 for the scale subresource of a custom resource that has no replicas field (a 500 upstream)."""
     message = f'the spec replicas field "{path}" does not exist'
     return ApiError(404, "NotFound", message, _build_status_details(group, plural, name))
 
@@ -285,7 +285,7 @@ def request_entity_too_large(message: str, limit: str = "") -> ApiError:
 
 
 def too_many_requests(message: str, retry_after: int = 1, limit: str = "") -> ApiError:
-    """Return a 429 for reaching the named `limit`. `retry_after` is in seconds."""
+    """Return a 429 that asks the client to retry in `retry_after` seconds. `limit` names the limit, for the log."""
     headers = [("Retry-After", str(retry_after))]
     error = ApiError(429, "TooManyRequests", message, {"retryAfterSeconds": retry_after}, headers)
     error.limit = limit

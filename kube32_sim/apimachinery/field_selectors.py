@@ -126,7 +126,10 @@ _ALIASES = {
 
 
 def compile_field_selector(text: str, resource_type: ResourceType) -> FieldSelector:
-    """Parse a field selector for a resource type and resolve aliases. Unsupported fields raise a 400."""
+    """Parse a field selector for a resource type and resolve aliases such as `spec.host`.
+
+    Raise a 400 `ApiError` if the selector is malformed or uses a field that the type does not support.
+    """
     selector = parse_field_selector(text)
     aliases = _ALIASES.get((resource_type.group, resource_type.version, resource_type.kind), {})
     for requirement in selector.requirements:

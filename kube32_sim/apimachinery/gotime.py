@@ -33,7 +33,10 @@ class TimeParseError(ValueError):
 
 
 def canonicalize(text: str) -> str | None:
-    """Convert an RFC 3339 timestamp to UTC with whole seconds. Return None for Go's zero time."""
+    """Convert an RFC 3339 timestamp to UTC with whole seconds.
+
+    Return None for Go's zero time. Raise `TimeParseError` if the timestamp is invalid.
+    """
     if _CANONICAL_RE.fullmatch(text) and _is_valid_date(text[:-1]):
         return text if text != _ZERO else None
     formatted = _to_utc(text, _LAYOUT, _parse(text, _LAYOUT)).strftime("%Y-%m-%dT%H:%M:%SZ").rjust(20, "0")
@@ -41,7 +44,7 @@ def canonicalize(text: str) -> str | None:
 
 
 def canonicalize_micro(text: str) -> str | None:
-    """Convert an RFC 3339 timestamp with exactly six fractional digits to UTC."""
+    """Convert an RFC 3339 timestamp to UTC. Raise `TimeParseError` unless it is valid and has six fractional digits."""
     if _CANONICAL_MICRO_RE.fullmatch(text) and _is_valid_date(text[:-1]):
         return text
     timestamp = _to_utc(text, _MICRO_LAYOUT, _parse(text, _MICRO_LAYOUT))

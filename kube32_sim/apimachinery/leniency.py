@@ -1,7 +1,7 @@
 """Define the input that kube32 accepts although Kubernetes rejects it.
 
-These exceptions apply only to resource types with `ResourceType.lenient`. Those that concern the requests of a board's
-kubelet are in `apiserver/endpoints/board_requests.py`.
+These relaxed rules apply only to resource types that set `ResourceType.lenient`. The special handling of requests from
+a board's kubelet is in `apiserver/endpoints/board_requests.py`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _INLINE_MODULE = "kube32.io/wasm-base64"
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _SUFFIXED_NUMBER = re.compile(r"[0-9]{1,20}(\.[0-9]{0,20})? ?[A-Za-z]{1,20}").fullmatch
 
-# A context variable, because the rules that read it are many calls below every workload's strategy.
+# A context variable avoids passing a flag through the deeply nested validators of every workload kind.
 _lenient = ContextVar("lenient", default=False)
 
 
@@ -76,7 +76,7 @@ def select_size_limited_annotations(annotations: Mapping[str, str]) -> Mapping[s
 
 
 def has_unknown_suffix(value: object) -> bool:
-    """Return whether a value is a number with a suffix that quantities do not have, such as `64KB`."""
+    """Return whether a value is a string such as `64KB`: a number with a suffix that is not valid in a quantity."""
     return isinstance(value, str) and _SUFFIXED_NUMBER(value) is not None and not quantity.is_quantity(value)
 
 

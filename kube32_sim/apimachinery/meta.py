@@ -54,7 +54,7 @@ def format_field_value(value: Any) -> str:
 def build_field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
     """Build a function that extracts the values of `resource_type.fields`, in order, from a stored object.
 
-    `Strategy.compute_selectable_fields` takes precedence over looking up each field by its path.
+    The values come from `Strategy.compute_selectable_fields` if the kind implements it, or else are looked up by path.
     """
     if not resource_type.fields:
         return lambda _: ()

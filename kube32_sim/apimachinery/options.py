@@ -169,7 +169,10 @@ def parse_get_options(query: Query) -> int | None:
 def parse_list_options(
     query: Query, resource_type: ResourceType, *, watch: bool = False, name: str = ""
 ) -> ListOptions:
-    """Parse list or watch options. `name` selects a single object, as in the legacy `/watch/` paths."""
+    """Parse and validate the options of a list or watch request, raising a 400 or 422 `ApiError` if they are invalid.
+
+    If `name` is given, as in the legacy `/watch/` paths, the field selector is restricted to that object.
+    """
     if not query and not name and not watch:
         return DEFAULT_LIST_OPTIONS
     limit, timeout = _parse_int_param(query, "limit"), _parse_int_param(query, "timeoutSeconds")
@@ -256,7 +259,7 @@ def parse_update_options(query: Query) -> WriteOptions:
 
 
 def parse_patch_options(query: Query, *, apply: bool = False) -> WriteOptions:
-    """Parse the options of a patch request. Set `apply` for server-side apply."""
+    """Parse the options of a patch request, raising a 422 if they are invalid. Set `apply` for server-side apply."""
     if not query and not apply:
         return DEFAULT_WRITE_OPTIONS
     errors = []

@@ -162,7 +162,11 @@ _OBJECT_VERBS = frozenset(("get", "update", "patch", "delete"))
 
 
 def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
-    """Look up a request's resource type. Raise a 404, 405 or 400 for a bad path, verb or name respectively."""
+    """Return the resource type and subresource that a request addresses.
+
+    Raises:
+        ApiError: The path is not served (404), the verb is not allowed (405), or the name is invalid (400).
+    """
     resource_type = table.get_by_path(info.group, info.version, info.plural)
     if resource_type is None or (info.namespace and not resource_type.namespaced):
         raise path_not_found()

@@ -68,7 +68,7 @@ class CustomSchema(Protocol):
         """The paths of the spec replicas, status replicas and label selector, if there is a scale subresource."""
 
     def get_shape(self) -> Shape:
-        """Return the structure by which field ownership is tracked."""
+        """Return the schema as a `Shape`, which server-side apply uses to merge objects and track field ownership."""
 
     def get_sibling(self, api_version: str) -> CustomSchema | None:
         """Return another version of the same definition, if it exists."""
@@ -116,7 +116,8 @@ class ResourceType:
         custom: The CRD version's schema, for custom resources.
         converter: The conversion webhook, for custom resources whose CRD has one.
         lenient: Accept the input that kube32's kubelet and client rely on (see `leniency`).
-        upload_subresource: The subresource to which kube32's kubelet can POST data, or "" for the object itself.
+        upload_subresource: The subresource to which kube32's kubelet can POST logs or metrics. "" means the object
+            itself, and None means that the type accepts no uploads.
     """
 
     group: str

@@ -75,13 +75,13 @@ class Strategy:
     allow_create_on_update = False
     # PUT without resourceVersion is accepted (upstream: AllowUnconditionalUpdate).
     allow_unconditional_update = True
-    # A status write counts as a report even if it changes nothing (see `Registry`).
+    # The registry can create a revision for a status write that changes nothing, so that the scheduler sees the write.
     status_is_report = False
     # If false, a graceful DELETE sets `deletionTimestamp` to now, and a second one removes the object.
     waits_for_grace_period = True
     # DELETE returns the deleted object instead of a Status (upstream: ReturnDeletedObject).
     returns_deleted_object = False
-    # DELETE without a propagationPolicy orphans dependents (upstream's old default of some kinds).
+    # DELETE without a propagationPolicy orphans dependents (upstream's legacy default for some kinds).
     orphans_by_default = False
     # A DELETE sets the garbage collector's finalizers according to its propagation policy.
     propagates_deletion = True
@@ -91,7 +91,7 @@ class Strategy:
     orphan_warning = ""
     # Validation compiles or evaluates CEL, which can be slow even for a small object.
     uses_cel = False
-    # A 422 that concerns only this field has a message but no details.
+    # If all validation errors are for this field, the 422 response omits `details`.
     message_only_field: str | None = None
 
     def get_name_alphabet(self, obj: JsonObject) -> str:
@@ -192,7 +192,7 @@ class Strategy:
         return []
 
     def canonicalize(self, obj: JsonObject) -> None:
-        """Normalize a validated object before it is stored, as upstream does when it reads the object back."""
+        """Normalize a validated object in place before it is stored, to match what upstream would return for it."""
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         """Return messages for `Warning` headers. `old` is None on create."""

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.util.clock import parse_time
 IncludePolicy = Literal["None", "Metadata", "Object"]
 
 RowTemplate = tuple[Any, ...]
-"""An opaque encoded row up to `"object":`, alternating between bytes and the Unix times to render as ages."""
+"""A table row, encoded up to its `"object":` key. JSON fragments alternate with the Unix times to render as ages."""
 
 
 @dataclass(frozen=True, slots=True)

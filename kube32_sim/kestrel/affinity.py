@@ -1,8 +1,8 @@
 """Evaluate pod affinity and symmetric anti-affinity from counts updated on every bind and unbind.
 
-Pods are never scanned. Pods with equal labels share a `LabelSet`, and terms with equal selectors share a
-`SelectorEntry`. Both count their pods by zone and node. A selector is matched against label sets once, using its rarest
-label.
+This avoids scanning all pods for each scheduling decision. Pods with equal labels share a `LabelSet`, and terms with
+equal selectors share a `SelectorEntry`. Both count their pods by zone and node. A selector and a label set are compared
+only once, when the later of the two is first indexed.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class TopologyCounts:
         return nodes is not None and (topology == ZONE or node.name in nodes)
 
     def select(self, topology: str, nodes: Iterable[Node], *, occupied: bool) -> list[Node]:
-        """Return the nodes for which `has_pod_in_domain` equals `occupied`."""
+        """Return the nodes whose topology domain contains a counted pod or, if `occupied` is false, contains none."""
         zones = self.zones
         if topology == ZONE:
             return [node for node in nodes if (node.zone in zones) is occupied]
@@ -104,7 +104,7 @@ class AffinityTerm:
 
     @property
     def is_satisfied_anywhere(self) -> bool:
-        """Whether the first-replica exception applies: the term matches the pod itself but no bound pod."""
+        """Whether the term matches the pod itself but no bound pod. Such a first replica may run on any node."""
         return self.matches_self and not self.selected.counts.total
 
 

@@ -35,7 +35,7 @@ def get_reschedule_sort_key(pod: Pod) -> tuple[int, int]:
 
 
 def get_eviction_sort_key(pod: Pod) -> tuple[int, int]:
-    """Return the sort key for evicting victims: lowest priority first, then oldest."""
+    """Return the sort key for the order in which chosen victims are evicted: lowest priority first, then oldest."""
     return pod.spec.priority, pod.seq
 
 

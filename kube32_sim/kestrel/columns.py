@@ -44,9 +44,9 @@ def are_in_safe_range(amounts: Iterable[int]) -> bool:
 
 
 def _compute_percent_of_allocatable(free: IntArray, divisors: IntArray, minimums: IntArray) -> IntArray:
-    """Apply `score.compute_percent_of_allocatable` to each row.
+    """Compute `score.compute_percent_of_allocatable` for all nodes at once.
 
-    A row with nothing allocatable has a huge divisor and a minimum of 100, which is faster than masking it.
+    A node with nothing allocatable must get 100. Giving it a huge divisor and a minimum of 100 is faster than masking.
     """
     percentages: IntArray = np.maximum(compute_percent(free, divisors), minimums)
     return percentages

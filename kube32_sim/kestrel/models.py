@@ -97,7 +97,7 @@ class PodSpec:
 
 
 class PreemptionCost(NamedTuple):
-    """The cost of preempting on a node: highest victim priority, victim count, then name. Lower is better."""
+    """The cost of preempting on a node, compared by highest victim priority, victim count and node name. Lower wins."""
 
     priority: int
     victims: int

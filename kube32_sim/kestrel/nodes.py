@@ -36,7 +36,7 @@ class NodeTable:
         return self._journal_offset + len(self._journal)
 
     def list_changed_since(self, position: int) -> Iterable[str] | None:
-        """Return the names of the nodes changed after journal `position`, or None if those entries were discarded."""
+        """Return the names of the nodes changed since `position`, or None if the journal no longer reaches that far."""
         if position < self._journal_offset:
             return None
         return dict.fromkeys(self._journal[position - self._journal_offset :])

@@ -1,7 +1,8 @@
 """Select the best node for a request.
 
 Three strategies give identical results: a scan for small clusters (`filters`), an incremental heap for repeated
-requests (`ranking`), and vectorized evaluation otherwise (`columns`). NumPy is imported only once it pays off.
+requests (`ranking`), and vectorized evaluation otherwise (`columns`). NumPy is imported only after the scans have
+cost about as much time as the import takes.
 """
 
 from __future__ import annotations
@@ -157,7 +158,7 @@ class NodePicker:
         return +reasons
 
     def record_scan_cost(self, count: int) -> None:
-        """Record a scan of `count` nodes or pods that NumPy would have avoided. See `NUMPY_IMPORT_THRESHOLD`."""
+        """Add `count` scanned nodes or pods to the total that triggers the import of NumPy."""
         self._avoidable_work += count
 
     def get_columns(self, request: Request) -> NodeColumns | None:

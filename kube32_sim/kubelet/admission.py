@@ -99,7 +99,7 @@ class ResourceLedger:
         return grant
 
     def compute_allocatable(self, grants: Iterable[ResourceGrant]) -> Amounts:
-        """Return the amounts for the node's `status.allocatable`. Only `BoardLedger` subtracts `grants` from them."""
+        """Return the amounts for the node's `status.allocatable`. `grants` is ignored unless the node is a board."""
         return dict(self._total)
 
 
@@ -205,7 +205,7 @@ def compute_board_usage(pods: Iterable[JsonObject], node_type: NodeType | None =
 
 
 def check_image(pod: JsonObject) -> Rejection | None:
-    """Return a rejection unless the pod has an inline module or its first container has a `wasm://` image."""
+    """Return a rejection unless the pod's first container has a `wasm://` image or an annotation supplies a module."""
     image = pod["spec"]["containers"][0].get("image", "")
     if image.startswith("wasm://") or get_annotations(pod).keys() & ("kube32.io/wasm-sha256", "kube32.io/wasm-base64"):
         return None

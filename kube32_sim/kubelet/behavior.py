@@ -51,8 +51,9 @@ def parse_behavior(pod: JsonObject) -> PodBehavior:
 def get_run_duration(pod: JsonObject, container: JsonObject, behavior: PodBehavior) -> float | None:
     """Return the seconds after which a container exits, or None if it runs forever.
 
-    `kubectl run -i --restart=Never` waits for a `stdinOnce` container to exit. Attaching is unsupported, so such a
-    container exits by itself unless the restart policy is Always.
+    The run time in `behavior` takes precedence. By default, the containers of Job and Helm hook pods exit after
+    `TASK_SECONDS`. A `stdinOnce` container also exits by itself unless the restart policy is Always, because
+    `kubectl run -i --restart=Never` waits for that and attaching is unsupported.
     """
     if behavior.run_seconds is not None or behavior.runs_forever:
         return behavior.run_seconds

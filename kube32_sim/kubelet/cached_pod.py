@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 class CachedPod:
-    """One revision of a pod that can be reduced to its JSON, which takes about a fifth of the memory.
+    """One revision of a pod, decoded on demand. Its JSON takes about a fifth of the memory of the decoded object.
 
     Attributes:
         encoded: The pod's JSON, or b"" if it is not known yet. An in-process kubelet shares these bytes with the store.

@@ -49,7 +49,7 @@ async def _is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool
     """Return whether a pod may start although the Secret `name`, or a key in it, is missing.
 
     Simulated containers cannot create Secrets. A Secret is therefore assumed to exist if the namespace's annotations
-    allow that, or by default if a cert-manager Certificate names it.
+    allow that or a cert-manager Certificate names the Secret, unless the `ASSUME_SECRETS` annotation forbids it.
     """
     namespace = pod["metadata"]["namespace"]
     try:

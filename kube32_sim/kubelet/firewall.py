@@ -44,7 +44,7 @@ class HardwareClaims:
 
     Attributes:
         named: Map from each pin, channel or bus that is requested by name to whether it is used only as an input.
-        counts: Number of additional units by resource.
+        counts: Number of pins, channels or buses that are requested by count instead of by name, by resource.
         problem: The reason why no board would grant the requests, or "".
     """
 
@@ -182,7 +182,7 @@ class UnitAllocator:
             self._reject_unless_running(f"the pod claims {label} twice")
         elif unit in self._owners:
             self._reject_unless_running(f"Hardware Collision: {label} already claimed by {self._owners[unit]}")
-            self._claim_lowest(resource, 1)  # A restored counted claim took this unit. Keep the total correct.
+            self._claim_lowest(resource, 1)  # The pod is running, so claim another unit to keep the total correct.
         else:
             self.units.append(unit)
 

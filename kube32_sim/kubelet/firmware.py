@@ -35,7 +35,7 @@ _EVENTS = {
 
 
 class FirmwareUpdater:
-    """The firmware state machine of one board. `due` is the time of the next `sync`, if one is needed."""
+    """The firmware update state machine of one board. `due` is the Unix time at which to call `sync` next, or None."""
 
     def __init__(
         self, client: Client, clock: Clock, recorder: EventRecorder, node: NodeStatusManager, reboot: Callable[[], None]
@@ -59,7 +59,7 @@ class FirmwareUpdater:
         """Perform the next step of a firmware update if it is due. Call this only while the board is running."""
         self.due = self._clock.now() + RETRY_SECONDS  # remains set if a request fails
         due = await self._advance(get_annotations(self._node.node)) if self._node.node else None
-        # Limit the rate of steps, because a webhook that reverts them must not stall the virtual clock.
+        # Limit the rate of steps, or a webhook that reverts every step would stall the virtual clock.
         self.due = None if due is None else max(due, self._clock.now() + MIN_STEP_SECONDS)
 
     async def _advance(self, annotations: JsonObject) -> float | None:

@@ -1,7 +1,8 @@
 """Determine how to simulate nodes that were imported from a snapshot.
 
-The runs-as annotation holds either a node type or the allocatable resources of the empty node. In the second
-case, the Node keeps its labels, addresses and nodeInfo, and its allocatable is constant unless it is a kube32 board.
+An imported Node's runs-as annotation holds either the name of a node type or the resources that are allocatable when
+the node has no pods. In the second case, the Node keeps its labels, addresses and nodeInfo, and its
+`status.allocatable` is constant unless it is a kube32 board.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class ImportedNodeType(NodeType):
 
 
 def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
-    """Return the runs-as annotation: a node type, or the allocatable resources of the empty node as JSON.
+    """Return a Node's runs-as annotation value: its type name, or its allocatable resources without pods as JSON.
 
     Args:
         node: The Node object.

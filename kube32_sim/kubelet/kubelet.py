@@ -38,7 +38,7 @@ BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, 
 
 
 class ResetSchedule:
-    """The reset and boot schedule of a board. `reset_at` is the last reset time."""
+    """Tracks when a node's next brownout reset is due and when its boot ends. `reset_at` is the last reset time."""
 
     def __init__(self) -> None:
         self.reset_at = 0.0
@@ -83,7 +83,7 @@ class ResetSchedule:
 class Kubelet:
     """A simulated kubelet. Routine heartbeats run in timer callbacks if the client supports that.
 
-    Kubelets that share a `throttle` take turns to sync. Lease renewals do not wait for it.
+    A shared `throttle` limits how many syncs the kubelets start per event loop iteration. Lease renewals are exempt.
 
     Attributes:
         registered: Set once the Node is registered.
@@ -131,7 +131,7 @@ class Kubelet:
         self._tasks: list[asyncio.Task[None]] = []
 
     def start(self, *, resume: bool = False) -> None:
-        """Start the kubelet. With `resume`, try to continue from the existing Node and Lease without registering."""
+        """Start the kubelet's background tasks. With `resume`, reuse the existing Node and Lease if possible."""
         self._resuming = resume
         self._recorder.start()
         self._spawn(self._sync_loop(), "work")
@@ -333,7 +333,7 @@ class Kubelet:
                 self._node.report_deferred, self._report_succeeded = True, False
                 self._report_at = now + min(USAGE_REPORT_DELAY, self._heartbeat.report_interval)
             return
-        # A fork resumes from the reported timestamp, so the delay must not move later heartbeats off whole seconds.
+        # Round down after a deferred report: a fork derives the next report time from a timestamp in whole seconds.
         reported_at = now // 1 if self._node.report_deferred else now
         self._node.report_deferred = False
         self._report_succeeded = await try_call(

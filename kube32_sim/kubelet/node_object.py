@@ -85,7 +85,7 @@ def build_metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
 def build_full_status_patch(node: JsonObject, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
     """Build a strategic merge patch of the whole status that also removes the entries of a previous node type."""
     before, status = node.get("status") or {}, build_node_status(node["metadata"]["name"], node_type, free, node, now)
-    # Nodes in older stores have a label and a resource for each capability.
+    # Nodes stored by older versions have a label and a resource for each capability.
     capabilities = {key for key in node["metadata"].get("labels") or () if key.startswith(HARDWARE_PREFIX)}
     # On a node that already ran Linux, board resources are extended resources that a client has added.
     still_linux = not node_type.chip and (before.get("nodeInfo") or {}).get("osImage") == status["nodeInfo"]["osImage"]

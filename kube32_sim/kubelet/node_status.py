@@ -110,7 +110,8 @@ class NodeStatusManager:
         """Adopt the existing Node and Lease without writing. A deleted Node is not recreated.
 
         Returns:
-            The times of the last report (0.0 if outdated) and renewal, or None if registration is needed.
+            The Unix times of the last status report and Lease renewal, each 0.0 if it is outdated or unknown. None if
+            the Lease cannot be read, in which case the caller must register the node.
         """
         try:
             node = await self._client.get(NODES, "", self.name)
@@ -258,7 +259,7 @@ class NodeStatusManager:
             self._record_reboot(node)
 
     async def patch(self, patch: JsonObject) -> None:
-        """Apply a strategic merge patch to the Node's status and metadata."""
+        """Send a strategic merge patch of the Node's status and metadata to the API server, and cache the result."""
         self._observe(await self._client.patch(NODES, "", self.name, patch, subresource="status", kind="strategic"))
 
     def _record_reboot(self, node: JsonObject) -> None:

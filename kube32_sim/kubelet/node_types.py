@@ -119,7 +119,7 @@ class NodeType:
 
     @property
     def reports_free_resources(self) -> bool:
-        """Whether the kubelet subtracts running pods from allocatable, as only kube32 boards do."""
+        """Whether `status.allocatable` excludes the resources of running pods. This is true only for kube32 boards."""
         return self.chip is not None
 
     def compute_capacity(self) -> dict[str, int]:
@@ -198,7 +198,7 @@ def _find_node_type(name: str, definition: str) -> NodeType | None:
 
 
 class _BoardParser:
-    """Parser of one board definition. Invalid fields raise a ValueError that names them."""
+    """Parser of one board definition. `parse` raises a ValueError that names the first invalid field."""
 
     _FIELDS = (
         *("arch", "cores", "memory", "reserved", "control-plane-reserved", "psram", "sd", "labels"),

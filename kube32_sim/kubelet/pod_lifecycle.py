@@ -53,14 +53,14 @@ class TerminatedState:
 
 @dataclass(frozen=True, slots=True)
 class ContainerState:
-    """The state of one container. It never started if it is neither running, terminated nor waiting.
+    """The state of one container: running, terminated, waiting for a restart or, if none of these, not yet started.
 
     Attributes:
         terminated: The final run, after which the container is not restarted.
         last_terminated: The run before the latest or pending restart.
         backoff: Delay of the latest restart in seconds, or None before the first.
         waiting_until: End of the current backoff, if any.
-        image: On a board, the image of the latest run, which a change of the spec does not affect.
+        image: On a board, the image with which the container last started, even if the spec has changed since.
     """
 
     name: str
@@ -80,9 +80,9 @@ class PodState:
     Attributes:
         stopping_since: When deletion started.
         failure: Set after a final rejection, an exceeded deadline or power loss.
-        on_board: Follow kube32's rules.
+        on_board: Whether the pod runs on a board, and therefore follows kube32's rules.
         admit_at: Time of the next admission attempt, if the containers wait for one.
-        blocked: The temporary rejection of the last attempt.
+        blocked: The rejection from the last admission attempt, if admission will be retried.
     """
 
     started: float
@@ -206,7 +206,10 @@ def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
 
 
 def fail_after_power_loss(state: PodState, stopped_at: float, now: float) -> tuple[PodState, PodLifecycleEvent]:
-    """Return the failed, stopping state and the warning event of a pod whose node lost power at `stopped_at`."""
+    """Return the state and warning event of a pod whose node lost power at `stopped_at`.
+
+    The pod is marked as failed and as stopping, so that the kubelet deletes it.
+    """
     lost = replace(
         state,
         init_containers=tuple(_power_off_container(container, stopped_at) for container in state.init_containers),

@@ -63,7 +63,7 @@ class PodEntry:
 
     Attributes:
         grant: The resources that the pod holds.
-        published: On a board, the `build_status_change_key` of the last status write.
+        published: On a board, the result of `build_status_change_key` at the last status write.
         due: Time of the next sync, or None to wait for a change.
         warnings: Annotation problems that were already reported.
         backoff: Seconds to wait before retrying a failed sync.
@@ -184,7 +184,7 @@ class PodManager:
                 entry.pending_events.extend(events)
 
     def on_event(self, event: WatchEvent) -> bool:
-        """Handle a pod watch event, and return whether it was a deletion or differed from the cached revision."""
+        """Update the tracked pods from a watch event. Return False if the event's revision was already cached."""
         pod = event.object
         entry = self._entries.get(_get_pod_key(pod))
         if event.type == "DELETED":
@@ -238,7 +238,10 @@ class PodManager:
         self._addresses.discard(entry.ip)
 
     async def sync(self, entry: PodEntry, node: JsonObject | None, *, defer_writes: bool = False) -> None:
-        """Advance a pod and publish its status. If `defer_writes`, defer all API writes."""
+        """Admit a pod if necessary, advance its lifecycle, publish its status and events, and delete it once stopped.
+
+        If `defer_writes` is set, all API writes are deferred to a later sync.
+        """
         if self._entries.get(_get_pod_key(entry.pod)) is not entry:
             return  # The pod was deleted after it became due.
         entry.due = None

@@ -77,7 +77,7 @@ class KubeletGroup:
         )
 
     async def start(self) -> None:
-        """Start all kubelets and wait for their first registration attempts. Failed ones keep retrying."""
+        """Start all kubelets and wait for their first registration attempts. Kubelets that fail keep retrying."""
         await self._start_kubelets(list(self._kubelets.values()))
 
     @property
@@ -207,7 +207,7 @@ def _connect(
 
 
 async def _warn_if_virtual_clock(client: Client) -> None:
-    """Warn if the server uses a virtual clock, which external kubelets cannot follow."""
+    """Log a warning if the server uses a virtual clock, because kubelets in another process run on real time."""
     try:
         clock = await client.get(CLOCKS, "", "cluster")
     except (ApiError, UnreachableError):

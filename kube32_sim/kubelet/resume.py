@@ -19,10 +19,10 @@ NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leas
 
 
 def list_local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str]]:
-    """Return the name and type of each `--nodes` node.
+    """Return the name and type name of each node that `serve --nodes` runs.
 
-    Older stores have `esp32-0` instead of `esp32-node-01`. Such a node keeps its name, so that its pods keep running,
-    and also its type unless the options set one.
+    Older versions named nodes `esp32-0` instead of `esp32-node-01`. If the store has such a node, its name is reused
+    so that its pods keep running. Its type is reused too, unless the options specify a type.
     """
     nodes = list(options.boards)
     for index, (name, kind) in enumerate(nodes):

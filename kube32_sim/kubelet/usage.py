@@ -14,8 +14,9 @@ _ANNOTATIONS = {"cpu": CPU_USAGE, "memory": MEMORY_USAGE}
 
 
 def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> dict[str, dict[str, int]]:
-    """Return the simulated usage of a node by node name, or of a pod's running containers by container name.
+    """Return the simulated resource usage of a node or pod.
 
+    The result maps the node's name, or the name of each running container of the pod, to amounts by resource.
     CPU is in nanocores, and memory and PSRAM are in bytes. The result is empty unless the node is simulated and Ready.
     """
     if resource == _PODS:
@@ -48,7 +49,7 @@ def _simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
             if psram := amounts.get("esp32.io/psram") or amounts.get("esp.io/psram"):
                 usage["esp32.io/psram"] = quantity.parse_value(psram)
             containers[container["name"]] = usage | overrides
-            overrides = dict.fromkeys(overrides, 0)  # An annotation sets the pod's total.
+            overrides = dict.fromkeys(overrides, 0)  # The annotation is the pod's total, so count it only once.
     return containers
 
 

@@ -59,7 +59,7 @@ class CronJobController(Controller):
         schedule = parse_schedule(spec["schedule"], spec.get("timeZone", ""))
         last = parse_time(status.get("lastScheduleTime") or metadata["creationTimestamp"])
         due, missed = find_most_recent_time(schedule, max(last, now - spec.get("startingDeadlineSeconds", inf)), now)
-        # Each write to the status triggers another reconciliation, which continues below.
+        # Update the status first. That write triggers another reconciliation, which performs the remaining steps.
         if actions := _plan_status_update(cron_job, jobs, due):
             return ReconcileResult(tuple(actions))
         actions += _plan_history_cleanup(cron_job, jobs)

@@ -58,7 +58,7 @@ def _find_next_time(fields: Sequence[CronField], zone: ZoneInfo, after: float) -
         local = datetime.fromtimestamp(at, zone)
         day_matches = combine((local.day in days.values, local.isoweekday() % 7 in weekdays.values))
         if local.month not in months.values or not day_matches:
-            at += max(1, 22 - local.hour) * 3600 - local.minute * 60  # The day may have only 22 hours.
+            at += max(1, 22 - local.hour) * 3600 - local.minute * 60  # DST can shorten a day to 22 hours.
         elif local.hour not in hours.values:
             at += 3600 - local.minute * 60
         elif local.minute not in minutes.values:

@@ -58,8 +58,8 @@ class NodeBackoff:
     """Per-node state that limits how quickly one DaemonSet deletes and recreates pods.
 
     Attributes:
-        failures: The time at which a finished pod was last deleted, and the delay before the next deletion.
-        creations: The number of attempts to create a pod during the Unix second `second`.
+        failures: Maps a node name to the time of the last deletion of a finished pod and the delay before the next.
+        creations: Maps a node name to the number of attempts to create a pod during the Unix second `second`.
     """
 
     failures: dict[str, tuple[float, float]] = field(default_factory=dict)

@@ -105,8 +105,8 @@ def build_size_annotations(deployment: JsonObject) -> dict[str, str]:
 def build_revision_annotations(deployment: JsonObject, new: JsonObject, old: Iterable[JsonObject]) -> dict[str, str]:
     """Return the new ReplicaSet's annotations merged with those that it inherits from the Deployment.
 
-    The revision is raised above that of every old ReplicaSet. After a rollback, the previous revision is appended to
-    the revision history.
+    The revision is raised above that of every old ReplicaSet. If a rollback has made an old ReplicaSet current again,
+    its former revision is appended to the revision history annotation.
     """
     copied = {key: value for key, value in get_annotations(deployment).items() if key not in _NOT_COPIED}
     annotations = {**get_annotations(new), **copied}

@@ -31,7 +31,7 @@ def was_scaled(deployment: JsonObject, replica_sets: Sequence[JsonObject]) -> bo
 
 
 def waits_for_old_pods(deployment: JsonObject, old: Sequence[JsonObject]) -> bool:
-    """Return whether a Recreate rollout still has old pods, including terminating ones."""
+    """Return whether the strategy is Recreate and old pods, including terminating ones, may still exist."""
     stopped = all(map(is_scaled_to_zero, old)) and not sum_status_field("terminatingReplicas", *old)
     return uses_recreate_strategy(deployment) and not stopped
 
@@ -72,7 +72,7 @@ def _count_available_pods(replica_set: JsonObject) -> int:
 def compute_scaled_sizes(deployment: JsonObject, new: JsonObject | None, replica_sets: Sequence[JsonObject]) -> Sizes:
     """Return the ReplicaSet sizes, by name, that apply `spec.replicas` without advancing the rollout.
 
-    During a rolling update, the active ReplicaSets are scaled proportionally.
+    During a rolling update, the ReplicaSets that have replicas are scaled in proportion to their sizes.
     """
     replicas, active = sum_desired_replicas(deployment), [item for item in replica_sets if sum_desired_replicas(item)]
     if len(active) <= 1:

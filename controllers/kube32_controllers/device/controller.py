@@ -41,7 +41,8 @@ class _DeviceState:
 
     Attributes:
         subscribed: Whether a pod subscribed to the Device at the last reconciliation.
-        replace_at: The time at which to replace the failed driver pod, by its UID.
+        backoff: Seconds to wait before replacing the next driver pod that fails.
+        replace_at: Maps the UID of the failed driver pod to the time at which to replace the pod.
     """
 
     subscribed: bool = False

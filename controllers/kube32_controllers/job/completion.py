@@ -76,7 +76,7 @@ def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonO
         completed = (previous | to_index_set(map(get_completion_index, observed.succeeded))).select_below(
             job["spec"]["completions"]
         )
-        # The pods that are deleted because the Job has failed do not fail their indexes.
+        # Once the Job has failed, its remaining pods are deleted. Their indexes must not count as failed.
         indexes = find_failed_indexes(job, () if find_true_condition(status, "FailureTarget") else pods)
         return JobCounts(len(completed), failed, (), failures, completed, indexes)
     successes = _merge_uids(recorded.get("succeeded", []), observed.succeeded)
@@ -174,6 +174,5 @@ def compute_active_deadline(job: JsonObject, status: JsonObject) -> float | None
 
 
 def _has_reached_completions(job: JsonObject, observed: JobPods, counts: JobCounts) -> bool:
-    return not observed.active and counts.succeeded >= job["spec"].get(
-        "completions", 1
-    )  # A work queue needs one success.
+    # A Job without `spec.completions` (a work queue) needs only one successful pod.
+    return not observed.active and counts.succeeded >= job["spec"].get("completions", 1)

@@ -192,7 +192,7 @@ def _plan_active_pod_deletions(
 def _plan_pod_actions(
     job: JsonObject, reference: JsonObject, observed: JobPods, counts: JobCounts, pods: Sequence[JsonObject], now: float
 ) -> tuple[list[Action], list[float | None]]:
-    """Return the actions that move the active pod count toward its target, and candidate requeue times."""
+    """Return the actions that create missing pods and delete surplus ones, and the times at which any delays end."""
     if job["spec"].get("suspend"):
         cause = _build_job_cause(job, "Suspended", f"Job {reference['name']} is suspended")
         return list(plan_uncounted_deletions(observed.active, reference, cause)), []
@@ -336,7 +336,11 @@ def _build_finished_event(reference: JsonObject, outcome: JobOutcome) -> Emit:
 
 
 class JobController(Controller):
-    """Reconciles Jobs. The key `namespace//name` denotes a pod that has the tracking finalizer but no Job."""
+    """Reconciles Jobs, and cleans up the pods that they leave behind.
+
+    The keys are `namespace/name` for a Job, `namespace/name/uid` for a deleted Job, and `namespace//name` for a pod
+    that has the tracking finalizer but no Job.
+    """
 
     name = "job"
     watches: tuple[Resource, ...] = (JOBS, PODS)

@@ -85,7 +85,7 @@ def _is_index(text: str) -> bool:
 
 
 def format_indexes(indexes: IndexSet) -> str:
-    """Format indexes such as `0-2,5`. Two consecutive indexes are written as `0,1`."""
+    """Format a set of indexes as text such as `0-2,5`. A range of only two indexes is written as `0,1`."""
     texts = []
     for first, last in indexes.intervals:
         separator = "-" if last - first > 1 else ","

@@ -72,7 +72,8 @@ def has_backoff_limit_per_index(job: JsonObject) -> bool:
 def count_index_failures(pods: Iterable[JsonObject], job: JsonObject, *, ignored: bool = False) -> dict[int, int]:
     """Count the pod failures of each completion index.
 
-    Failures that the podFailurePolicy ignores are excluded. If `ignored` is true, only those are counted instead.
+    Failures that match an Ignore rule of the podFailurePolicy are excluded, unless `ignored` is true, in which case
+    only they are counted.
     """
     counts: dict[int, int] = {}
     annotation = IGNORED_COUNT_ANNOTATION if ignored else FAILURE_COUNT_ANNOTATION
@@ -96,7 +97,7 @@ def _parse_count_annotation(pod: JsonObject, annotation: str) -> int:
 
 
 def find_failed_indexes(job: JsonObject, pods: Sequence[JsonObject]) -> IndexSet:
-    """Return the indexes that have failed permanently."""
+    """Return the completion indexes that have exceeded backoffLimitPerIndex or matched a FailIndex rule."""
     if not has_backoff_limit_per_index(job):
         return NO_INDEXES
     previous = parse_indexes(job.get("status", {}).get("failedIndexes", ""))
@@ -139,7 +140,7 @@ def compute_backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: 
     failures: dict[int, list[float]] = {}
     for pod in failed:
         index, at = _get_backoff_key(pod, per_index), get_finish_time(pod)
-        # A pod that is created and fails in the second of the last success would otherwise be replaced in a loop.
+        # Also count pods created in the same second as the last success, or they would be replaced without a backoff.
         if at > last_success.get(index, 0.0) or get_creation_time(pod) == last_success.get(index):
             failures.setdefault(index, []).append(at)
     until = {index: max(times) + _compute_backoff_delay(len(times)) for index, times in failures.items()}

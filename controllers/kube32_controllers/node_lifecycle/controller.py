@@ -82,7 +82,13 @@ class LeaseRenewal(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class NodeObservation:
-    """The inputs to `reconcile_node`. `pods` is populated only for a node that is down or recovering."""
+    """The observed state of a node, from which `reconcile_node` computes its actions.
+
+    Attributes:
+        expires: The Unix time at which the node's lease expires.
+        unknown_since: The Unix time from which the eviction delay is counted, or None to count from now.
+        pods: The node's pods. Empty unless the node is down or recovering.
+    """
 
     node: JsonObject
     expires: float
@@ -227,7 +233,11 @@ def _plan_pod_actions(observed: NodeObservation, added: float, now: float) -> tu
 
 
 def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: float) -> ReconcileResult:
-    """Compute the actions for a node and the time of its next check."""
+    """Compute the actions for a node and the time of its next check.
+
+    A node whose lease has expired is marked Unknown and tainted NoSchedule. After `eviction_timeout` seconds, it is
+    also tainted NoExecute, which starts the eviction of its pods. Renewing the lease removes both taints.
+    """
     node = observed.node
     if now < observed.expires:
         return ReconcileResult(_plan_recovery(node) if has_unreachable_taint(node) else (), observed.expires)
@@ -265,7 +275,7 @@ class _NodeHealth:
 
 
 class NodeLifecycleController(Controller):
-    """Tracks Lease renewals and reconciles node health. `now` returns the current Unix time."""
+    """Tracks Lease renewals, taints the nodes whose Lease has expired, and evicts their pods."""
 
     name = "node-lifecycle"
     watches: tuple[Resource, ...] = (NODES, LEASES, PODS)
@@ -315,8 +325,8 @@ class NodeLifecycleController(Controller):
     def _get_renewal_time(self, reported: float | None) -> float:
         """Return the Unix time to record for a Lease renewal.
 
-        This is `reported` if it lies within the past controller interval plus one second, and otherwise the current
-        time.
+        The node's clock may be wrong, so its `reported` time is used only if it is at most one controller interval plus
+        one second old. Otherwise, return the current time.
         """
         now = self._now()
         return reported if reported is not None and now - self._timeouts.interval - 1.0 <= reported <= now else now

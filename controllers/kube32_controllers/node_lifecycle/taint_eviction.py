@@ -35,7 +35,7 @@ _KUBELET_CONDITIONS = frozenset(("Ready", "ContainersReady", "Initialized", "Pod
 
 
 def tolerates(toleration: JsonObject, taint_key: str, value: str, effect: str = NO_EXECUTE) -> bool:
-    """Return whether the toleration matches a taint."""
+    """Return whether the toleration matches the taint with the given key, value and effect."""
     if toleration.get("effect") not in (None, "", effect):
         return False
     key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"

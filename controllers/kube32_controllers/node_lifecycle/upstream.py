@@ -99,7 +99,7 @@ class NodeMonitor(NodeLifecycleController):
         self._reported_at: dict[str, float] = {}
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        if resource == NODES:  # `obj` is also passed in its state before the write, which reveals a status heartbeat.
+        if resource == NODES:  # `keys` also gets the previous version of a node, so heartbeats can be compared.
             name = obj["metadata"]["name"]
             if (node := lister.get(NODES, "", name)) is None:
                 self._reported_at.pop(name, None)

@@ -40,7 +40,7 @@ class ZoneRateLimiter:
             self._counts[zone, ready] += 1
 
     def acquire(self, name: str, now: float) -> float | None:
-        """Reserve the zone's next taint for a node. Return None on success, or else the time at which to retry."""
+        """Request permission to taint a node NoExecute. Return None if granted, or else the time at which to retry."""
         zone, interval = self._nodes.get(name, ("", False))[0], self._interval
         ready, failed = self._counts[zone, True], self._counts[zone, False]
         if ready and failed >= UNHEALTHY_MIN_NODES and failed / (ready + failed) >= UNHEALTHY_FRACTION:

@@ -66,7 +66,7 @@ class StatefulSetController(AdoptingController):
         namespace = obj["metadata"]["namespace"]
         if resource in (STATEFUL_SETS, PODS) or get_controller_of(obj):
             yield from super().map_to_keys(resource, obj, lister)
-        if resource in (PODS, CLAIMS):  # They can block a StatefulSet by name, without belonging to it.
+        if resource in (PODS, CLAIMS):  # An unowned pod or claim may occupy a name that a StatefulSet needs.
             name, _ = split_name_and_ordinal(obj)
             while name:
                 if lister.get(STATEFUL_SETS, namespace, name):
@@ -264,5 +264,5 @@ class _StatefulSetSync:
 
 
 def _awaits_deletion(claim: JsonObject) -> bool:
-    """Return whether the claim of a missing pod is terminating, or is about to be garbage collected."""
+    """Return whether a deleted pod's claim is terminating, or will be garbage collected because a pod owns it."""
     return is_terminating(claim) or (get_controller_of(claim) or {}).get("kind") == "Pod"

@@ -28,7 +28,7 @@ def build_creation_cause(owner: ObjectRef, node: str) -> Cause:
 
 
 def compute_max_unavailable(spec: JsonObject, desired: int) -> int:
-    """Return how many nodes may lack an available pod during an update, rounded up and at least 1."""
+    """Resolve a DaemonSet's maxUnavailable for `desired` nodes. The result is rounded up and is at least 1."""
     rolling = spec.get("updateStrategy", {}).get("rollingUpdate", {})
     return max(1, resolve_int_or_percent(rolling.get("maxUnavailable", 1), desired, up=True))
 

@@ -24,7 +24,7 @@ def get_revision_template(revision: JsonObject) -> JsonObject:
     for key in ("data", "spec", "template"):
         value = value[key] if isinstance(value.get(key), dict) else {}
     template = {key: item for key, item in value.items() if key != "$patch"}
-    if isinstance(metadata := template.get("metadata"), dict):  # Before 1.34, it had `creationTimestamp: null`.
+    if isinstance(metadata := template.get("metadata"), dict):  # Kubernetes < 1.34 wrote `creationTimestamp: null`.
         template["metadata"] = {key: item for key, item in metadata.items() if item is not None}
     return template
 
@@ -34,7 +34,7 @@ class RevisionHistory:
 
     Attributes:
         revisions: The stored revisions, oldest first.
-        latest: The revision of the owner's template. It may not be stored until the actions of `sync` are applied.
+        latest: The revision of the owner's current template. If it is new, the actions from `sync` store it.
     """
 
     def __init__(self, resource: Resource, kind: str, owner: JsonObject, lister: Lister, hash_label: str) -> None:

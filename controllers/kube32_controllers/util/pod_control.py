@@ -38,7 +38,7 @@ def _compute_fnv_hash(data: bytes) -> str:
 
 
 def compute_template_hash(template: JsonObject) -> str:
-    """Return the FNV-1a hash of a template's canonical JSON, in the alphabet of generated names."""
+    """Return the FNV-1a hash of a template's canonical JSON, encoded with the characters used in generated names."""
     return _compute_fnv_hash(orjson.dumps(template, option=orjson.OPT_SORT_KEYS))
 
 

@@ -1,4 +1,4 @@
-"""Create the claims of generic ephemeral volumes. The garbage collector deletes them with their pod."""
+"""Create the PersistentVolumeClaims of generic ephemeral volumes. Each claim is garbage collected with its pod."""
 
 from __future__ import annotations
 

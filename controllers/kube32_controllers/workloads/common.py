@@ -19,8 +19,8 @@ def resize_hash(value: str, length: int) -> str:
 def has_hash(pod: JsonObject, label: str, value: str) -> bool:
     """Return whether the pod's label `label` matches the template hash `value`.
 
-    The label is first padded or truncated to the length of `value`, because pods from imports and older stores carry
-    the full hash.
+    The label is first padded or truncated to the length of `value`, because imported pods and pods stored by older
+    versions carry the full hash.
     """
     return resize_hash(pod["metadata"].get("labels", {}).get(label, ""), len(value)) == value
 
@@ -34,7 +34,7 @@ def is_running_and_ready(pod: JsonObject) -> bool:
 
 
 def drop_zero_counts(**counts: int) -> JsonObject:
-    """Drop zero counts, which the API omits from a status."""
+    """Return the non-zero counts as a dict, because the API omits zero counts from a status."""
     return {name: count for name, count in counts.items() if count}
 
 

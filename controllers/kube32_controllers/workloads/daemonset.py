@@ -59,7 +59,7 @@ def find_matching_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> l
 
 
 def build_pod(daemonset: JsonObject, reference: JsonObject, node: str) -> JsonObject:
-    """Build the pod for a node. A nodeName in the template is ignored."""
+    """Build a DaemonSet pod that is pinned to `node` by a node selector. A nodeName in the template is ignored."""
     labels = {HASH_LABEL: compute_revision_hash(daemonset)}
     pod = build_pod_from_template(daemonset["spec"]["template"], reference, f"{daemonset['metadata']['name']}-", labels)
     spec = pod["spec"]
@@ -70,7 +70,7 @@ def build_pod(daemonset: JsonObject, reference: JsonObject, node: str) -> JsonOb
 
 
 def _build_tolerations(existing: Sequence[JsonObject]) -> list[JsonObject]:
-    """Return the given tolerations with unlimited NoExecute tolerations set for `TOLERATED_TAINTS`."""
+    """Return the tolerations, changed so that the pod tolerates `TOLERATED_TAINTS` (NoExecute) indefinitely."""
     added = [{"key": key, "operator": "Exists", "effect": "NoExecute"} for key in TOLERATED_TAINTS]
     return [toleration for toleration in existing if not _is_node_failure_toleration(toleration)] + added
 

@@ -1,4 +1,4 @@
-"""Scale Deployments and replace one outdated pod per pass, regardless of availability.
+"""Scale Deployments as kube32 does, and replace one outdated pod per pass regardless of availability.
 
 A Deployment owns its pods directly. Every pod that is not terminating counts as a replica, even if it has failed.
 """
@@ -67,7 +67,7 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
         actions.append(build_pod_creation(pod, reference, COMPONENT, emit_success=number < MAX_EVENTS, cause=cause))
     created = len(actions)
     if missing < 0:
-        order = active[::-1]  # The sort is stable, so the greatest name goes first in a tie.
+        order = active[::-1]  # The sort is stable, so ties are deleted in reverse name order.
         order.sort(key=lambda pod: (is_running_and_ready(pod), has_hash(pod, HASH_LABEL, current_hash)))
         for number, pod in enumerate(order[: min(-missing, BURST)]):
             deletion, event = build_pod_deletion_with_event(pod, reference, COMPONENT, cause)

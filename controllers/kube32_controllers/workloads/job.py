@@ -1,4 +1,7 @@
-"""Run Jobs by `completions`, `parallelism` and `backoffLimit`, counting only the pods that still exist."""
+"""Run Jobs as kube32 does, honoring `completions`, `parallelism` and `backoffLimit`.
+
+Only existing pods are counted, so deleting a finished pod lowers its Job's succeeded or failed count.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +56,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     status = {
         key: value for key, value in job.get("status", {}).items() if key not in ("active", "succeeded", "failed")
     }
-    # Imported pods and those of older stores have upstream's finalizer.
+    # kube32 does not use the tracking finalizer, but imported pods and pods stored by older versions may have it.
     actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
     events = [] if find_finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
     outcome, created, resume_at = find_finished_condition({"status": status}), 0, None

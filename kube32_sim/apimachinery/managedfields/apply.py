@@ -43,7 +43,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 def merge_values(shape: Shape, live: Any, config: Any) -> Any:
-    """Merge `config` into `live`, recursing into granular maps and lists and replacing atomic values.
+    """Return `live` with `config` merged in. Granular maps and lists are merged recursively, atomic values replaced.
 
     Null leaves a non-empty granular map or list unchanged, and replaces any other value.
     """
@@ -140,7 +140,7 @@ def _remove_from_list(shape: Shape, value: Sequence[Any], fields: FieldSet) -> l
 
 
 _NAME = build_set_from_path((build_field_element("metadata"), build_field_element("name")))
-"""Treated as owned while pruning, so that releasing the last metadata field does not remove `metadata`."""
+"""`metadata.name` counts as owned during pruning, so that `metadata` survives the release of all its other fields."""
 
 
 class ApplyConflictError(Exception):

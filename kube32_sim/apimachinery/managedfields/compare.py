@@ -77,7 +77,7 @@ def _index_unique_items(shape: Shape, values: Any) -> dict[str, Any] | None:
 
 
 def get_effective_kind(shape: Shape, value: Any) -> int:
-    """Return the shape kind to use when traversing `value`. A value of the wrong type is a LEAF."""
+    """Return how to traverse `value`: as a MAP, KEYED, SET or LEAF. A value that does not fit `shape` is a LEAF."""
     if isinstance(value, dict):
         return MAP if shape.kind in (FREE, MAP) else LEAF
     return shape.kind if isinstance(value, list) and shape.kind in (KEYED, SET) else LEAF
@@ -189,7 +189,7 @@ def _compare_lists_with_duplicates(
 
 def _record_differences(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
     """Record the differences between two unequal values in `changed` and `removed`."""
-    # A null has the kind of the other value.
+    # If one value is null, traverse both with the kind of the non-null value.
     old_kind = get_effective_kind(shape, new if old is None else old)
     new_kind = old_kind if new is None else get_effective_kind(shape, new)
     if old_kind != new_kind or new_kind == LEAF or not (old or new):

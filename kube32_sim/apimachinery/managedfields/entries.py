@@ -72,7 +72,8 @@ def is_reset_request(entries: Any) -> bool:
 def decode_managed_fields(entries: Any, *, trusted: bool = False) -> ManagedFields:
     """Decode managedFields entries into a mapping from each manager to the fields that it owns.
 
-    The mapping is empty if any entry is invalid. Set `trusted` to skip parsing field sets that this server encoded.
+    The mapping is empty if any entry is invalid. Set `trusted` if this server wrote the entries, so that their field
+    sets are used without validation or normalization.
     """
     owners: ManagedFields = {}
     for entry in entries or ():

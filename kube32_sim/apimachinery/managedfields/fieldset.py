@@ -62,7 +62,7 @@ def _encode_json(value: Any) -> str:
 
 
 def expand_node(node: FieldSet) -> FieldSet:
-    """Return a node with its membership made explicit: a leaf becomes `{".": {}}`."""
+    """Return `{".": {}}`, the explicit form of a member without children, for an empty node, and otherwise `node`."""
     return node or {MEMBER: EMPTY_SET}
 
 
@@ -225,7 +225,7 @@ def _build_value_sort_key(value: Any) -> tuple[int, Any]:
 
 
 def iter_paths(fields: FieldSet, prefix: Path = ()) -> Iterator[Path]:
-    """Yield the path of each member, listing siblings before their children."""
+    """Yield the path of each member of the set. At each level, all members come before any of their children."""
     elements = [element for element in _sort_elements(fields) if element != MEMBER]
     for element in elements:
         if not fields[element] or MEMBER in fields[element]:

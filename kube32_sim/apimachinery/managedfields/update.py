@@ -103,7 +103,7 @@ _CUSTOM_STATUS_FILTER = FieldFilter(union(STRIPPED_FIELDS, _SPEC_AND_METADATA))
 
 
 def get_field_filter(resource_type: ResourceType, subresource: str) -> FieldFilter:
-    """Return the filter for writes to a resource or one of its subresources."""
+    """Return the filter that removes the fields which a write to this resource or subresource must not own."""
     if subresource == "status" and resource_type.unstructured:
         return _CUSTOM_STATUS_FILTER
     endpoint = (resource_type.group_resource, subresource)

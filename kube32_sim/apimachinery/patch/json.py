@@ -277,7 +277,10 @@ def has_copy_or_move(operations: Any) -> bool:
 
 
 def find_unknown_members(operations: Any) -> list[str]:
-    """Return the paths of unknown operation members. Raise a 400 if `op`, `path` or `from` is not a string."""
+    """Return the paths, such as `[0].foo`, of the keys in a patch's operations that JSON Patch does not define.
+
+    Raise an `ApiError` if `check_operations` rejects the patch, or if `op`, `path` or `from` is not a string.
+    """
     check_operations(operations)
     paths = []
     for index, operation in enumerate(operations or ()):

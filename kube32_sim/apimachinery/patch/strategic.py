@@ -23,10 +23,10 @@ from kube32_sim.apimachinery.types import JsonObject
 def normalize_order(
     merged: Sequence[Any], patch_order: Sequence[Any], original: Sequence[Any], merge_key: str
 ) -> list[Any]:
-    """Sort a merged list. `merge_key` is "" for a list of scalars.
+    """Return the items of a merged list in the order that upstream gives them.
 
     Items in the patch follow `patch_order`, and the others keep their `original` order. The two groups are interleaved
-    by original position, with new items first.
+    by original position, with new items first. Items are identified by `merge_key`, or by value if that is "".
     """
     patch_index, original_index = (
         _find_first_positions(patch_order, merge_key),

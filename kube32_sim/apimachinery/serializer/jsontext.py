@@ -52,9 +52,9 @@ def loads_exact(data: bytes) -> Any:
 
 
 def encode_within_limits(value: Any) -> bytes:
-    """Encode a value, raising `JsonError` if it is nested too deeply to store or exceeds `MAX_VALUES`.
+    """Encode a value as JSON, raising `JsonError` if it is nested too deeply to store or contains too many values.
 
-    The limit bounds the time and memory needed to process one object.
+    `MAX_VALUES` limits the time and memory needed to process one object.
     """
     try:
         encoded = orjson.dumps([[[[[[[[[[[[value]]]]]]]]]]]])[DEPTH_HEADROOM:-DEPTH_HEADROOM]

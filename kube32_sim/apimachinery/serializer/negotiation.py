@@ -222,7 +222,7 @@ def check_route_accept(accept: str, *produced: str) -> None:
 
 
 def check_log_accept(accept: str) -> None:
-    """Check the Accept header of a log request. The response is plain text whichever type is accepted."""
+    """Raise a 406 unless a log request accepts plain text, JSON, YAML or protobuf. Logs are always sent as text."""
     check_route_accept(accept, "text/plain", *_ROUTE_MEDIA_TYPES)
 
 
@@ -255,10 +255,10 @@ def _select_discovery_transform(requested: dict[str, str], _: str) -> tuple[str,
 
 @lru_cache(maxsize=128)
 def negotiate_discovery(accept: str, *, aggregated: bool, routed: bool = True) -> NegotiatedFormat:
-    """Choose the format of a discovery response.
+    """Choose the format of a discovery response, raising a 406 if none is acceptable.
 
-    Set `aggregated` for /api and /apis, which also serve aggregated discovery. Clear `routed` for /apis and
-    /apis/GROUP, which skip the route-level check upstream.
+    Set `aggregated` for /api and /apis, which also serve aggregated discovery. Pass `routed=False` for /apis and
+    /apis/GROUP, for which upstream's router does not check the Accept header.
     """
     if not accept or accept == JSON:
         return DEFAULT_FORMAT

@@ -24,7 +24,7 @@ _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?"
 _STRING_TAG = "tag:yaml.org,2002:str"
 _BINARY_TAG = "tag:yaml.org,2002:binary"
 
-# Includes expanded aliases. Limits how long parsing can block the event loop.
+# Limits how long parsing can block the event loop. Nodes from expanded aliases count too.
 MAX_NODES = 200_000
 # libyaml's cost per token grows with the nesting depth.
 MAX_DEPTH = 250
@@ -64,7 +64,10 @@ class _ParserState:
 
 
 def loads(data: bytes) -> tuple[Any, list[str]]:
-    """Return the first document (None if empty) and up to `MAX_STRICT_ERRORS` duplicate key messages."""
+    """Parse the first document of a YAML stream, raising `YamlError` if it is invalid or too large.
+
+    Return the document's value (None if it is empty) and up to `MAX_STRICT_ERRORS` messages about duplicate keys.
+    """
     import yaml
 
     state, handlers = _ParserState(), _get_event_handlers()

@@ -41,7 +41,10 @@ class TimerQueue:
         return self._size
 
     def add(self, deadline: float, when: float, callback: Callback) -> Callback:
-        """Schedule a callback and return a function that cancels it. `deadline` is `when` after rounding."""
+        """Schedule a callback for the time `when`, and return a function that cancels it.
+
+        `deadline` is `when` after rounding. Callbacks with the same deadline fire in the order of registration.
+        """
         due = self._due.get(deadline)
         if due is None:
             due = self._due[deadline] = deque()
@@ -260,7 +263,7 @@ class Clock(ABC):
         return _format_seconds(int(self.now()))
 
     def monotonic(self) -> float:
-        """Return a time for measuring durations, unaffected by changes to the system clock."""
+        """Return a time in seconds for measuring durations. Changes to the system clock do not affect it."""
         return self.now()
 
     @abstractmethod
@@ -382,7 +385,7 @@ class VirtualClock(Clock):
         return self._now
 
     def jump_forward(self, now: float) -> None:
-        """Move the clock to `now` without firing timers, unless `now` is in the past.
+        """Move the clock forward to `now` without firing timers. Do nothing if `now` is in the past.
 
         Timers that become overdue fire on the next advance.
         """

@@ -16,7 +16,8 @@ class IdGenerator:
     does not repeat IDs.
 
     Attributes:
-        name_override: Hook that names a new object, given its group-resource. Returns "" for a random name.
+        name_override: Hook that returns the name for a new object, given its group-resource and the object, or "" to
+            generate a random name. Replay uses it to reproduce recorded names.
     """
 
     name_override: Callable[[tuple[str, str], dict[str, Any]], str] = staticmethod(lambda group_resource, obj: "")

@@ -5,7 +5,7 @@ _MAX_DIGITS = 30
 
 
 def parse_clamped(text: str) -> int:
-    """Parse optionally signed decimal digits, clamping the magnitude to 10**30, which fits no Go integer type.
+    """Parse a decimal integer, clamping its magnitude to 10**30, which is out of range for every Go integer type.
 
     Use this for client input: `int()` raises ValueError for more than 4,300 digits, even if most are leading zeros.
     """

@@ -45,9 +45,9 @@ class ControllerMetrics:
         self.duration = Histogram(WORK_BUCKETS)
 
     def record(self, actions: Sequence[object], seconds: float, *, done: bool) -> None:
-        """Record the duration of one reconcile. This implementation ignores `actions` and `done`.
+        """Record the duration of one reconcile.
 
-        `done` indicates whether all of the reconcile's actions succeeded.
+        `actions` and `done`, which is true if all of the actions succeeded, are used only by subclasses.
         """
         self.duration.observe(seconds)
 

@@ -36,7 +36,7 @@ class WriteThrottle:
     async def wait_for_batch(self) -> None:
         """Yield to the event loop once if several writes were admitted in this iteration. Call this before responding.
 
-        Processing several writes and then sending their responses takes about 10% less CPU time than alternating.
+        Sending the responses together after the writes takes about 10% less CPU time than responding after each write.
         """
         if self._limit - self._remaining > 1:
             await yield_to_loop()

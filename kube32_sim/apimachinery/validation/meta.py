@@ -70,7 +70,7 @@ _RESOURCES_BY_PASSES = {
         volumeattributesclasses""",
 }
 _UPDATE_PASSES = {name: passes for passes, names in _RESOURCES_BY_PASSES.items() for name in names.split()}
-"""The create and update checks of metadata that upstream repeats when it validates an update, by resource.
+"""Maps a resource to the metadata checks ("create" or "update") that upstream runs again when it validates an update.
 
 Each repetition duplicates the errors. Unlisted resources repeat only the update checks.
 """
@@ -89,7 +89,7 @@ def validate_metadata(metadata: JsonObject, resource_type: ResourceType, path: s
 def validate_object_metadata(
     metadata: JsonObject, namespaced: bool, validate_name: Callable[..., list[str]], path: str
 ) -> list[FieldError]:
-    """Apply the generic metadata rules, which also hold for embedded objects."""
+    """Return the field errors for the metadata rules that apply to every object, including embedded resources."""
     errors = _validate_name_and_namespace(metadata, namespaced, validate_name, path)
     errors += _validate_mutable_fields(metadata, path)
     if finalizers := metadata.get("finalizers"):
@@ -307,7 +307,7 @@ def _validate_generate_name(
 
 
 def drop_duplicate_owners(metadata: JsonObject) -> list[str]:
-    """Remove the owner references that equal an earlier one, and return a warning if there were any."""
+    """Remove duplicate owner references from `metadata` in place. Return a list with a warning if there were any."""
     owners = metadata.get("ownerReferences") or ()
     if len(owners) < 2:
         return []

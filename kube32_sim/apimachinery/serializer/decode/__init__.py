@@ -20,7 +20,7 @@ MAX_DEPTH_MSG = "exceeded max depth"
 
 
 class DecodeError(ValueError):
-    """A value that does not fit the schema.  The message is Go's, such as `json: cannot unmarshal …`."""
+    """A value does not match its schema. The message matches Go, as in `json: cannot unmarshal …`."""
 
 
 class InexactNumberError(Exception):
@@ -44,7 +44,7 @@ def decode_value(
         exact: Raise `InexactNumberError` if the result depends on how a float was written.
         converting: Use the error messages that upstream gives for the result of a strategic merge patch.
         lenient: Accept kube32's volume source and unrecognized quantity suffixes.
-        warnings: Receives a message for each such quantity.
+        warnings: List to which a message is appended for each quantity with an unrecognized suffix.
 
     Raises:
         DecodeError: The value does not match the schema.

@@ -53,7 +53,7 @@ class DiagnosticDecoder:
     """Single-use decoder that records the first type error in `error` and unknown field paths in `unknown`.
 
     With `converting`, errors match those that upstream gives for the result of a strategic merge patch. With
-    `lenient`, kube32's exceptions apply, and `warnings` describes the quantities that were replaced by 0.
+    `lenient`, kube32's relaxed rules apply, and `warnings` describes the quantities that were replaced by 0.
     """
 
     def __init__(self, converting: bool = False, lenient: bool = False) -> None:
@@ -200,7 +200,7 @@ class DiagnosticDecoder:
         if self._lenient and tuple(self._fields[-3:]) in _LENIENT_QUANTITIES and leniency.has_unknown_suffix(value):
             if len(self.warnings) < MAX_UNKNOWN_FIELDS:
                 self.warnings.append(f'{"".join(self._path)}: quantity "{value}" {leniency.UNKNOWN_SUFFIX_MSG}')
-            return "0"  # Typed clients could not list pods or nodes if one of them had the original text.
+            return "0"  # Storing the invalid text would make Go clients fail to decode any list with this object.
         return (leaves.normalize_quantity if go_type.kind == "quantity" else leaves.normalize_resource_amount)(value)
 
     def decode_time(self, go_type: GoType, value: Any) -> Any:

@@ -18,7 +18,7 @@ _PREVIEW_BYTES = 30
 def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str, JsonObject]:
     """Decode a request body into (apiVersion, kind, object), raising a 400 if it is invalid.
 
-    `expected` is the request's (apiVersion, kind), used in error messages and as a default for the body's.
+    `expected` is the (apiVersion, kind) of the request path. It is used in error messages, and if the body omits them.
     """
     from google.protobuf.message import DecodeError
 

@@ -130,7 +130,7 @@ def _build_field(message: str, number: int, name: str, kind: str) -> Field:
 
 
 def find_message_name(api_version: str, kind: str) -> str | None:
-    """Return the full name of a kind's protobuf message, if it has one."""
+    """Return the fully qualified name of a kind's protobuf message, or None if the kind has no protobuf encoding."""
     group, _, version = api_version.rpartition("/")
     package = _PACKAGES.get(group) or (f"k8s.io.api.{group.partition('.')[0]}" if group in _GROUPS else None)
     message = f"{package}.{version}.{kind}"
