@@ -128,6 +128,7 @@ class LocalKubelets:
 
     async def _start_pending(self) -> None:
         while self._pending:
+            await self._store.wait_until_writable()  # A kubelet must find all of its imported pods.
             names, self._pending = self._pending, {}
             nodes = (self._store.get(NODE_RESOURCE, name) for name in names)
             await self._ensure_kubelet_group().start_imported(

@@ -200,14 +200,28 @@ class Store(Protocol):
     def atomic(self) -> AbstractContextManager[None]:
         """Group the enclosed writes into one commit if the store is `deferred`.
 
-        The block must not yield to the event loop.
+        The block must not yield to the event loop, unless it is inside `bulk_write`.
         """
+
+    def bulk_write(self) -> AbstractAsyncContextManager[None]:
+        """Let the current task make many writes as one `atomic` change, and yield to the event loop between them.
+
+        Until the writes are durable, `wait_until_writable` and `guard` suspend all other tasks, and `list_revision`
+        stays at the revision before the first write. This has no effect in an `optimistic` store.
+        """
+
+    async def wait_until_writable(self) -> None:
+        """Wait until no other task is in `bulk_write`. Call this before reading the state that a write depends on."""
+
+    @property
+    def list_revision(self) -> int:
+        """The latest revision that is not part of an unfinished `bulk_write`."""
 
     def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         """Serialize writes that depend on the given subjects, such as "services", in an `optimistic` store.
 
         The block holds a local lock. Its writes conflict if another process has written under the same subjects. In
-        other stores, this does nothing.
+        other stores, entering the block calls `wait_until_writable`.
         """
 
     def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:

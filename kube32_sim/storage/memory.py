@@ -1,17 +1,18 @@
 """Implement the in-memory store, which the SQLite and etcd stores also use for reads.
 
-The coroutines never suspend, so every read-modify-write is atomic.
+The coroutines that write never suspend, so every read-modify-write is atomic.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, nullcontext
 from heapq import merge
 from itertools import pairwise
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import orjson
 from sortedcontainers import SortedDict
@@ -141,6 +142,14 @@ class BucketMap(dict[GroupResource, Bucket]):
         self.pop(bucket.group_resource, None)
 
 
+class _BulkWrite(NamedTuple):
+    """A `bulk_write` in progress. `revision` precedes its first write."""
+
+    task: asyncio.Task[Any] | None
+    revision: int
+    finished: asyncio.Event
+
+
 class MemoryStore:
     """In-memory implementation of `interface.Store`.
 
@@ -161,7 +170,7 @@ class MemoryStore:
     ) -> None:
         self.revision = self.last_revision = 1  # last_revision also counts rolled-back writes
         self._clock = clock
-        self._limits = (history_events, history_bytes, history_seconds)
+        self._limits: tuple[float, float, float] = (history_events, history_bytes, history_seconds)
         self._buckets = BucketMap(table)
         self._log: deque[Event] = deque()
         self._log_bytes = 0
@@ -171,6 +180,7 @@ class MemoryStore:
         self._decode_cache = DecodeCache()
         self._compressor = Compressor()
         self._private: dict[str, bytes] = {}
+        self._bulk: _BulkWrite | None = None
 
     @property
     def durable_revision(self) -> int:
@@ -208,8 +218,38 @@ class MemoryStore:
     def atomic(self) -> AbstractContextManager[None]:
         return _NULL_CONTEXT
 
+    def bulk_write(self) -> AbstractAsyncContextManager[None]:
+        return _NULL_ASYNC_CONTEXT if self.optimistic else self._exclude_other_writers()
+
+    @asynccontextmanager
+    async def _exclude_other_writers(self) -> AsyncIterator[None]:
+        await self.wait_until_writable()
+        bulk = self._bulk = _BulkWrite(asyncio.current_task(), self.revision, asyncio.Event())
+        limits, self._limits = self._limits, (inf, inf, inf)  # Lists need the history since `bulk.revision`.
+        try:
+            await self.wait_until_durable(self.revision)  # Earlier writes must not wait for this commit.
+            with self.atomic():
+                yield
+            await self.wait_until_durable(self.revision)
+        finally:
+            self._bulk, self._limits = None, limits
+            bulk.finished.set()
+
+    async def wait_until_writable(self) -> None:
+        while self._bulk is not None and self._bulk.task is not asyncio.current_task():
+            await self._bulk.finished.wait()
+
+    @property
+    def list_revision(self) -> int:
+        return self.revision if self._bulk is None else min(self._bulk.revision, self.revision)
+
     def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:
-        return _NULL_ASYNC_CONTEXT
+        return _NULL_ASYNC_CONTEXT if self._bulk is None else self._enter_when_writable()
+
+    @asynccontextmanager
+    async def _enter_when_writable(self) -> AsyncIterator[None]:
+        await self.wait_until_writable()
+        yield
 
     def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         return _NULL_ASYNC_CONTEXT

@@ -80,6 +80,8 @@ class ResourceHandler:
         }
 
     async def __call__(self, context: RequestContext, accept: str) -> web.StreamResponse:
+        if context.info.verb not in READ_VERBS:
+            await self._registry.store.wait_until_writable()
         await self._registry.clock.wait_until_idle()
         if paths.is_board_upload(context.resource_type, context.info):
             return await board_requests.handle_upload(self._registry, context)
@@ -205,7 +207,7 @@ class ResourceHandler:
             self._registry.store,
             context.resource_type,
             selection,
-            revision=version if exact else None,
+            revision=version if exact else max(version or 0, self._registry.store.list_revision),
             limit=0 if version == 0 and not opts.continue_ else opts.limit,
             continue_token=opts.continue_,
         )

@@ -207,6 +207,7 @@ class ComputedEndpoints:
             return
         async with lock:  # concurrent readers wait for the refresh in progress
             while self._dirty[group_resource]:
+                await self._store.wait_until_writable()
                 key = next(iter(self._dirty[group_resource]))
                 del self._dirty[group_resource][key]
                 try:

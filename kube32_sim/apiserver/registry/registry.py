@@ -215,6 +215,7 @@ class Registry:
         """
         resource_type = request.resource_type
         self.reject_if_computed(resource_type, "create")
+        await self.store.wait_until_writable()  # Quota admission must not be separated from the write.
         metadata = obj.setdefault("metadata", {})
         identity.ensure_namespace_matches(request, metadata)
         if request.name and "name" in metadata:
@@ -545,6 +546,7 @@ class Registry:
             if current.deleting or current.uid != obj["metadata"]["uid"]:
                 raise KeyNotFoundError(request.key)
 
+        await self.store.wait_until_writable()
         try:
             change = await self.store.replace(resource_type.group_resource, request.key, check, new)
         except KeyNotFoundError:
@@ -601,6 +603,7 @@ class Registry:
             return RemoveMarker() if outcome.immediate else outcome.obj
 
         async def write() -> StoredObject:
+            await self.store.wait_until_writable()
             change = await self.store.update(resource_type.group_resource, request.key, compute_deletion)
             self._hooks.after_change(request, change, removed=outcome.removed)
             return change.stored

@@ -42,6 +42,7 @@ class Store(Protocol):
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[Any]: ...
     def list_by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[Any]: ...
     def list_by_owner(self, uid: str) -> Sequence[Any]: ...
+    async def wait_until_writable(self) -> None: ...
     def subscribe(
         self,
         listener: Callable[[Any], None],
@@ -99,6 +100,10 @@ class StoreLister:
 
     def list_by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
         return [stored.get_object() for stored in self._store.list_by_field(to_group_resource(resource), field, value)]
+
+    async def wait_until_complete(self) -> None:
+        """Wait until the store does not contain a partial change, such as part of a snapshot."""
+        await self._store.wait_until_writable()
 
     def list_stored(self, resource: Resource) -> Sequence[Any]:
         """Return all objects of a resource without decoding them."""

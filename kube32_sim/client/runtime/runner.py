@@ -40,6 +40,7 @@ class Informer(Lister, Protocol):
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]: ...
+    async def wait_until_complete(self) -> None: ...
     async def prefetch_owned(self, resource: Resource, uid: str) -> Lister: ...
 
 
@@ -249,6 +250,7 @@ class ControllerRunner:
         return (when - self._start) / (self._interval or 1.0)
 
     async def _run_pass(self) -> None:
+        await self._informer.wait_until_complete()
         now = self._clock.now()
         if self._interval is not None:
             self._last_pass = floor(self._compute_intervals_since_start(now) + INTERVAL_EPSILON)
@@ -272,6 +274,7 @@ class ControllerRunner:
                     await yield_to_loop()
                 else:
                     await self._reconcile(key)
+                await self._informer.wait_until_complete()
         except Exception:
             log.exception("%s: failed to list the keys to reconcile", self._controller.name)
 
@@ -284,6 +287,7 @@ class ControllerRunner:
         result, done = ReconcileResult(), False
         try:
             lister = await self._prefetch(key)
+            await self._informer.wait_until_complete()
             now = self._clock.now()
             result = self._controller.reconcile(key, lister, now)
             del lister  # release the prefetched objects early

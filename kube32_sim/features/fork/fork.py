@@ -159,6 +159,7 @@ async def create_fork(
     try:
         await clock.wait_until_idle()
         await store.wait_until_durable(store.revision)
+        await store.wait_until_writable()
     except BaseException:
         await server.stop()
         raise

@@ -216,11 +216,10 @@ class StoreFile:
             values[name] = value
         return values
 
-    def stage(self, rows: Iterable[Row], deleted: Iterable[int], private: Iterable[tuple[str, bytes]]) -> int:
+    def stage(self, deleted: Iterable[int], private: Iterable[tuple[str, bytes]]) -> int:
         """Begin a transaction with the given changes, and return the number of rows actually deleted."""
         database = self.database
         database.execute("BEGIN IMMEDIATE")
-        database.executemany("INSERT INTO log VALUES (?, ?, ?, ?)", rows)
         count = database.executemany(
             "DELETE FROM log WHERE revision = ?", ((revision,) for revision in deleted)
         ).rowcount
@@ -229,6 +228,9 @@ class StoreFile:
                 "INSERT INTO private VALUES (?, ?, ?)", (name, value, compute_checksum(0, name.encode(), value))
             )
         return max(count, 0)
+
+    def stage_rows(self, rows: Iterable[Row]) -> None:
+        self.database.executemany("INSERT INTO log VALUES (?, ?, ?, ?)", rows)
 
     def stage_state(self, state: JsonObject) -> None:
         header = orjson.dumps(state)

@@ -1,8 +1,8 @@
 """Batch writes into group commits.
 
 A batch holds the writes of one event loop iteration, plus those made during the previous commit. Rows are staged on the
-event loop and committed in a worker thread. After a failed commit, uncommitted writes are rolled back, and new ones are
-rejected until a periodic probe succeeds.
+event loop, a limited number per iteration, and committed in a worker thread. After a failed commit, uncommitted writes
+are rolled back, and new ones are rejected until a periodic probe succeeds.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -29,6 +30,7 @@ log = logging.getLogger(__name__)
 
 MAX_PENDING_BYTES = 16 << 20
 MAX_PENDING_WRITES = 20_000  # above either limit, a write blocks until the current commit finishes
+STAGE_ROWS = 2000  # rows staged per event loop iteration
 COMMIT_TIMEOUT = 10.0  # seconds that such a write may block the event loop
 RETRY_INTERVAL = 1.0  # seconds between probes of an unwritable file
 
@@ -62,6 +64,7 @@ class _Batch:
     revision: int = 0
     changes: RowChanges | None = None
     state: JsonObject = field(default_factory=dict)
+    unstaged: Iterator[Event] = field(default_factory=lambda: iter(()))
     commit: Future[None] | None = None
 
 
@@ -98,10 +101,16 @@ class Journal:
 
     @contextmanager
     def atomic(self) -> Iterator[None]:
-        """Put all enclosed writes into one commit, regardless of size."""
+        """Put all enclosed writes into one commit, regardless of size.
+
+        If the block is cancelled, which happens only when the process exits, nothing is committed any more.
+        """
         self._in_atomic = True
         try:
             yield
+        except asyncio.CancelledError:
+            self._closed, self.health_error = True, f"the store is closed ({self._file.path})"
+            raise
         finally:
             self._in_atomic, self._atomic_error = False, ""
             self.schedule()
@@ -149,16 +158,29 @@ class Journal:
         batch, self._next = self._next, _Batch()
         self._in_flight = batch
         batch.revision = self._store.revision
+        self._stage_next_rows(batch)
+
+    def _stage_next_rows(self, batch: _Batch) -> None:
+        """Stage the next rows of a batch, and start its commit if they were the last ones."""
+        if self._in_flight is not batch or batch.commit is not None:
+            return
         try:
-            self._stage(batch)
+            if batch.changes is None:
+                self._begin_staging(batch)
+            rows = list(map(encode_row, islice(batch.unstaged, STAGE_ROWS)))
+            self._file.stage_rows(rows)
         except Exception as error:
             self._finish_batch(batch, error)
             return
-        self._commit(batch, self._file.commit)
+        if len(rows) == STAGE_ROWS:
+            asyncio.get_running_loop().call_soon(self._stage_next_rows, batch)
+        else:
+            self._commit(batch, self._file.commit)
 
-    def _stage(self, batch: _Batch) -> None:
+    def _begin_staging(self, batch: _Batch) -> None:
         changes = batch.changes = self._ledger.plan(batch.written, batch.compacted)
-        deleted = self._file.stage(map(encode_row, changes.written), changes.deleted, batch.private.items())
+        batch.unstaged = iter(changes.written)
+        deleted = self._file.stage(changes.deleted, batch.private.items())
         if deleted != len(changes.deleted):
             raise RuntimeError(f"expected to delete {len(changes.deleted)} rows, but deleted {deleted}")
         batch.state = {
@@ -205,7 +227,8 @@ class Journal:
         Raises:
             StoreUnavailableError: The commit timed out or the file is unwritable.
         """
-        batch = self._in_flight
+        while (batch := self._in_flight) is not None and batch.commit is None:
+            self._stage_next_rows(batch)
         if batch is not None and batch.commit is not None:
             try:
                 error = batch.commit.exception(COMMIT_TIMEOUT)

@@ -257,7 +257,7 @@ def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Row
     state = _build_initial_state(store) if file.is_new else _read_into_store(store, table, file, ledger)
     try:
         file.probe()
-        file.stage((), (), ())
+        file.stage((), ())
         file.stage_state(state)
         file.commit()
     except (sqlite3.Error, FileMovedError) as error:

@@ -1,7 +1,7 @@
 """Check a staged snapshot against the existing objects, then store it.
 
 CustomResourceDefinitions are stored first so that their types are served. The memory and SQLite stores write the
-remaining objects atomically. With etcd, other replicas see the writes one by one.
+remaining objects in one `bulk_write`. With etcd, other replicas see the writes one by one.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apiserver.registry.admission_runner import MAX_ATTEMPTS
@@ -96,7 +97,7 @@ def batch_by_dependency(objects: Sequence[ValidatedObject]) -> list[list[Validat
 
 SERVICES: GroupResource = ("", "services")
 _REWRITTEN_RESOURCES = frozenset((SERVICES, NODES))
-BATCH_SIZE = 64  # concurrent writes to etcd
+BATCH_SIZE = 64  # concurrent writes to etcd, or writes to another store between yields to the event loop
 
 MAX_REPORTED = 20  # errors per import, and names per note
 
@@ -160,24 +161,39 @@ class ImportTransaction:
     async def run(self) -> ImportResult:
         """Import the objects. After an ApiError, `format_recovery_hint` describes how to continue."""
         self._objects.sort(key=lambda validated: get_import_rank(validated.resource_type))
-        objects = self._resolve_conflicts(self._objects)
-        self._objects = []
-        namespaces = self._find_missing_namespaces(objects)
-        self._check_cluster_ips(objects)
-        if not self._options.dry_run:
-            crds = [validated for validated in objects if validated.resource_type.group_resource == CRD_RESOURCE]
-            for validated in crds:
-                await self._persist(validated, partial(self._import_crd, validated))
-            objects = [validated for validated in objects if validated.resource_type.group_resource != CRD_RESOURCE]
-            if crds:  # Other tasks may have written while the CRDs were stored.
-                self._to_replace.clear()
-                objects = self._resolve_conflicts(self._filter_served(objects))
-            with pause_gc(), self._store.atomic():
-                await self._put_all(namespaces, objects)
-        elif objects:
-            self._result.loaded = len(objects) + len(namespaces)
+        objects, self._objects = self._objects, []
+        if not self._options.dry_run and objects and objects[0].resource_type.group_resource == CRD_RESOURCE:
+            objects = await self._import_crds(objects)
+        with pause_gc():
+            async with self._store.bulk_write():
+                objects = await self._check(objects)
+                namespaces = self._find_missing_namespaces(objects)
+                if not self._options.dry_run:
+                    await self._put_all(namespaces, objects)
+                elif objects:
+                    self._result.loaded = len(objects) + len(namespaces)
         self._add_summary_notes()
         return self._result
+
+    async def _check(self, objects: Sequence[ValidatedObject]) -> list[ValidatedObject]:
+        """Return the objects to store. Raises ApiError 409 if they conflict with the existing objects."""
+        self._to_replace.clear()
+        accepted = self._resolve_conflicts(objects)
+        self._check_cluster_ips(accepted)
+        await yield_to_loop()
+        return accepted
+
+    async def _import_crds(self, objects: Sequence[ValidatedObject]) -> list[ValidatedObject]:
+        """Check all objects and store the CRDs. Return the other objects, which must be checked again."""
+        await self._store.wait_until_writable()
+        others = []
+        for validated in await self._check(objects):
+            if validated.resource_type.group_resource == CRD_RESOURCE:
+                await self._store.wait_until_writable()
+                await self._persist(validated, partial(self._import_crd, validated))
+            else:
+                others.append(validated)
+        return self._filter_served(others)
 
     def format_recovery_hint(self) -> str:
         """Return an error message suffix that explains a partial import, or "" if nothing was stored."""
@@ -231,7 +247,8 @@ class ImportTransaction:
                     path = f"spec.lines[{validated.line}].spec.clusterIPs"
                     conflicts.append(FieldError("FieldValueDuplicate", path, message))
         if conflicts:
-            raise build_import_error(conflicts, 409, "cluster IPs are already allocated; nothing was loaded")
+            suffix = "" if self._result.loaded else "; nothing was loaded"
+            raise build_import_error(conflicts, 409, f"cluster IPs are already allocated{suffix}")
 
     def _filter_served(self, objects: Sequence[ValidatedObject]) -> list[ValidatedObject]:
         """Drop custom resources whose CRD is not served because of a naming conflict."""
@@ -299,6 +316,8 @@ class ImportTransaction:
             objects.reverse()
             while objects:
                 await self._put_local(objects.pop())
+                if len(objects) % BATCH_SIZE == 0:
+                    await yield_to_loop()
             return
         for batch in batch_by_dependency(objects):
             for start in range(0, len(batch), BATCH_SIZE):

@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import StoreUnavailableError
+from kube32_sim.storage.sqlite.rows import encode_row
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.store_model import MAPS, PODS, Model, step
 from tests.support.stores import dump_store
@@ -79,7 +80,8 @@ class StoreDriver:
         journal = self.store.journal
         batch, journal._next = journal._next, type(journal._next)()
         batch.revision = self.store.revision
-        journal._stage(batch)
+        journal._begin_staging(batch)
+        journal._file.stage_rows(map(encode_row, batch.unstaged))
         self.number += 1
         source, path = self.directory / "store", self.directory / f"left-{self.number}"
         for suffix in ("", "-wal"):

@@ -1,0 +1,138 @@
+"""Test what clients, controllers and a restarted server see of a load that is in progress."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.client import Resource
+from kube32_sim.client.http import HttpClient
+from kube32_sim.features.snapshot.importer import transaction
+from kube32_sim.storage.sqlite import journal
+from tests.support.snapshots import config_map, load_objects, owner_reference
+
+CONFIG_MAPS, GROUP_RESOURCE = Resource("", "v1", "configmaps"), ("", "configmaps")
+UID = "11111111-2222-4333-8444-555555555555"
+# Until the last object is stored, the others look like garbage.
+OBJECTS = [
+    *(config_map(f"m{number}", ownerReferences=[owner_reference("owner", UID)]) for number in range(200)),
+    config_map("owner", uid=UID),
+]
+
+
+@pytest.fixture(params=["memory", "sqlite"])
+async def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Cluster]:
+    store = "memory" if request.param == "memory" else f"sqlite:{tmp_path / 'store'}"
+    async with Cluster(nodes=0, store=store) as cluster:
+        await cluster.settle()
+        yield cluster
+
+
+@asynccontextmanager
+async def suspended_load(cluster: Cluster) -> AsyncIterator[asyncio.Task[object]]:
+    """Suspend a load of OBJECTS at a yield between two batches, and return the server's task."""
+    suspended, resume = asyncio.get_running_loop().create_future(), asyncio.Event()
+
+    async def suspend() -> None:
+        if cluster.store.get(GROUP_RESOURCE, "default/m70") and not suspended.done():
+            suspended.set_result(asyncio.current_task())
+            await resume.wait()
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(transaction, "yield_to_loop", suspend)
+        load = asyncio.ensure_future(load_objects(cluster, OBJECTS))
+        await asyncio.wait((load, suspended), return_when=asyncio.FIRST_COMPLETED)
+        try:
+            yield suspended.result()
+        finally:
+            resume.set()
+            if suspended.result().cancelled():
+                load.cancel()
+            else:
+                await load
+
+
+def count_loaded(cluster: Cluster) -> int:
+    return sum(stored.name.startswith("m") for stored in cluster.store.list(GROUP_RESOURCE, "default"))
+
+
+async def test_reads_are_served_and_lists_omit_the_partial_load(cluster: Cluster) -> None:
+    cluster.store._limits = (10, 1 << 20, 600.0)
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("old"))
+    async with HttpClient(cluster.access) as client:
+        before = (await client.list(CONFIG_MAPS, "default")).items
+        async with suspended_load(cluster):
+            assert 0 < count_loaded(cluster) < 200
+            assert await client.get(CONFIG_MAPS, "default", "old")
+            assert (await client.list(CONFIG_MAPS, "default")).items == before
+        assert len((await client.list(CONFIG_MAPS, "default")).items) == len(before) + len(OBJECTS)
+
+
+async def test_writes_forks_and_controllers_wait_for_the_whole_load(cluster: Cluster) -> None:
+    async def count_in_fork() -> int:
+        async with cluster.fork() as fork:
+            return count_loaded(fork)
+
+    client = cluster.client
+    for name in ("patched", "deleted"):
+        await client.create(CONFIG_MAPS, "default", config_map(name))
+    async with suspended_load(cluster):
+        revision = cluster.store.revision
+        results = asyncio.gather(
+            client.create(CONFIG_MAPS, "default", config_map("owner")),
+            client.patch(CONFIG_MAPS, "default", "patched", {"data": {"a": "c"}}),
+            client.delete(CONFIG_MAPS, "default", "deleted"),
+            count_in_fork(),
+            return_exceptions=True,
+        )
+        for _ in range(100):
+            await yield_to_loop()
+        assert cluster.store.revision == revision
+    created, patched, deleted, forked = await results
+    assert isinstance(created, ApiError)
+    assert (created.reason, patched["data"], deleted["status"], forked) == ("AlreadyExists", {"a": "c"}, "Success", 200)
+    await cluster.settle()
+    assert count_loaded(cluster) == 200
+
+
+@pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
+async def test_interrupted_load_leaves_nothing_in_the_file(cluster: Cluster, tmp_path: Path) -> None:
+    async with suspended_load(cluster) as task:
+        task.cancel()
+        await asyncio.wait([task])
+    await cluster.stop()
+    cluster.store.journal._file.close()  # as the exit of the process would
+    async with Cluster(nodes=0, store=f"sqlite:{tmp_path / 'store'}") as restarted:
+        assert count_loaded(restarted) == 0
+
+
+@pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
+async def test_rows_are_staged_in_several_iterations_but_committed_together(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file, sizes = cluster.store.journal._file, []
+    stage_rows = file.stage_rows
+
+    def stage_and_copy(rows: list[object]) -> None:
+        stage_rows(rows)
+        sizes.append(len(rows))
+        if len(rows) == 50:
+            for suffix in ("", "-wal"):
+                shutil.copy(tmp_path / f"store{suffix}", tmp_path / f"crashed{suffix}")
+
+    monkeypatch.setattr(journal, "STAGE_ROWS", 50)
+    monkeypatch.setattr(file, "stage_rows", stage_and_copy)
+    await load_objects(cluster, OBJECTS)
+    assert (max(sizes), sizes.count(50)) == (50, 4)
+    await cluster.stop()
+    for name, expected in (("crashed", 0), ("store", 200)):
+        async with Cluster(nodes=0, store=f"sqlite:{tmp_path / name}") as restarted:
+            assert count_loaded(restarted) == expected
