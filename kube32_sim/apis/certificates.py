@@ -199,7 +199,7 @@ class CertificateSigningRequestStrategy(SpecStrategy):
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
         if conditions := get_conditions(obj):
-            # Only `/approval` can modify a decision. Validation rejects one that is added or removed.
+            # Only `/approval` can change Approved or Denied, so restore them. Validation rejects adding or removing.
             decisions = {item["type"]: item for item in get_conditions(old) if item["type"] in _DECISIONS}
             conditions = [decisions.get(item.get("type"), item) for item in conditions]
             timestamped = _populate_timestamps(conditions, get_conditions(old), context.now)

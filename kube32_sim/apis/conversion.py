@@ -92,7 +92,7 @@ class _ConversionPendingError(Exception):
 
 
 T = TypeVar("T")
-_CallKey = tuple[WebhookConverter, str, bytes]  # target, source apiVersion and object
+_CallKey = tuple[WebhookConverter, str, bytes]  # (target converter, source apiVersion, object as JSON)
 _Results = dict[_CallKey, bytes | ConversionFailedError]
 _RESULTS: ContextVar[_Results] = ContextVar("conversions")
 MAX_CONVERSIONS = 1000  # per step
@@ -103,6 +103,9 @@ def convert_by_webhook(obj: JsonObject, source: ResourceType | None, target: Res
 
     Must be called under `run_with_conversions`, which makes the webhook call. `source` is None for a stored object. The
     object is returned unchanged if `source` is `target` or there is no webhook.
+
+    Raises:
+        ConversionFailedError: The webhook failed or returned an invalid object.
     """
     if source is target or target.converter is None:
         return obj
@@ -117,9 +120,10 @@ def convert_by_webhook(obj: JsonObject, source: ResourceType | None, target: Res
 
 
 async def run_with_conversions(step: Callable[..., T], *args: Any, size: int = 0) -> T:
-    """Run a step with `run_step`, making any conversion webhook calls that the step needs.
+    """Return `step(*args)`, making any conversion webhook calls that the step needs.
 
-    The step is restarted each time `convert_by_webhook` needs a new call, so it must be safe to repeat.
+    The step is restarted each time `convert_by_webhook` needs a new call, so it must be safe to repeat. `size` is
+    the length of its input in bytes, which `run_step` uses to decide whether to run it in a worker thread.
     """
     results: _Results = {}
     while len(results) < MAX_CONVERSIONS:

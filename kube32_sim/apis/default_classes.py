@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 BETA_STORAGE_CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 INGRESS_CLASS_ANNOTATION = "kubernetes.io/ingress.class"
 
-STANDARD_CLASS, LOCAL_PROVISIONER = "standard", "rancher.io/local-path"  # the default StorageClass, as in kind
+STANDARD_CLASS, LOCAL_PROVISIONER = "standard", "rancher.io/local-path"  # the default StorageClass of kind clusters
 
 DEFAULT_STORAGE_CLASS_KEYS = (
     "storageclass.kubernetes.io/is-default-class",

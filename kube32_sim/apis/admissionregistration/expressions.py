@@ -107,7 +107,7 @@ RETURN_TYPES = {APPLY: CelType(OBJECT), JSON_PATCH: build_list_type(JSON_PATCH_T
 PATCH_FIELDS = {APPLY: "applyConfiguration", JSON_PATCH: "jsonPatch"}  # patchType -> field with the expression
 
 _PRESERVED_TYPES = (BOOL, BYTES, DOUBLE, DURATION, INT, NULL, STRING, TIMESTAMP, UINT)
-"""Variable types that later expressions can see. Other scalar and object types become `dyn`."""
+"""Types that a policy variable retains in later expressions. Other scalar and object types become `dyn`."""
 
 
 class ExpressionError(ValueError):

@@ -1,7 +1,7 @@
 """Support the CEL literals of mutating policies, such as `Object.spec{replicas: 3}` and `JSONPatch{op: "add"}`.
 
-CEL needs a type's fields in advance, so they are inferred from the source. For type checking, dots in type names are
-replaced because types cannot be nested. For evaluation, each literal becomes a map tagged with its type.
+The type checker needs each type's fields in advance, so they are inferred from the source. It cannot nest types, so
+`Object.spec` is checked as `Object_spec`. For evaluation, each literal becomes a map that is tagged with its type.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ class _LiteralScanner:
         self.evaluated.append(text)
 
     def _scan_literal(self, text: str) -> str:
-        """Register a literal's type and return its flattened name."""
+        """Register a literal's type and return its name for type checking, such as `Object_spec`."""
         flat = re.sub(r"\s", "", text.replace(".", "_"))
         self.names[flat] = re.sub(r"\s", "", text)
         self.fields.setdefault(flat, {})

@@ -209,7 +209,7 @@ def _validate_resources(resources: Sequence[str], path: str) -> list[FieldError]
 
 
 def validate_match_conditions(owner: JsonObject, path: str, *, params: bool = False) -> list[FieldError]:
-    """Validate and compile matchConditions. Set `params` if they may use the `params` variable."""
+    """Validate and compile the matchConditions of a webhook or policy. Set `params` if they may use that variable."""
     conditions, compiler = owner.get("matchConditions") or (), ExpressionCompiler(params=params)
     errors: list[FieldError] = []
     if len(conditions) > _MAX_CONDITIONS:

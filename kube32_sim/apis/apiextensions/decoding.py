@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 def decode_custom_resource(
     value: JsonObject, kind: str, resource_type: ResourceType, *, keep_nulls: bool = False
 ) -> tuple[JsonObject, list[str]]:
-    """Call `coerce_custom_resource`, and convert a DecodeError to a 400 ApiError."""
+    """Decode a custom resource like `coerce_custom_resource`, but raise a 400 ApiError instead of a DecodeError."""
     try:
         return coerce_custom_resource(value, kind, resource_type, keep_nulls=keep_nulls)
     except DecodeError as error:
@@ -24,12 +24,16 @@ def decode_custom_resource(
 def coerce_custom_resource(
     value: JsonObject, kind: str, resource_type: ResourceType, *, keep_nulls: bool = False
 ) -> tuple[JsonObject, list[str]]:
-    """Decode a custom resource's metadata and prune the rest. Raise DecodeError or ApiError if it is malformed.
+    """Decode a custom resource's metadata and prune its other fields.
 
     `keep_nulls` leaves nulls in non-nullable fields for validation to reject, as server-side apply does.
 
     Returns:
         The object without apiVersion and kind, and the paths of its unknown fields.
+
+    Raises:
+        DecodeError: The metadata or an embedded resource cannot be decoded, or the object is nested too deeply.
+        ApiError: 400 if the metadata is not an object, or 422 if `kind` is set and differs from the resource's kind.
     """
     metadata = value.get("metadata")
     if metadata is not None and not isinstance(metadata, dict):

@@ -62,7 +62,7 @@ class CustomVersion:
         self._preserve_unknown = bool(spec.get("preserveUnknownFields"))
         self.uses_webhook = (spec.get("conversion") or {}).get("strategy") == "Webhook"
         if self.uses_webhook:
-            stored = None  # Requests stay in their own version, and the registry converts at the store.
+            stored = None  # Objects stay in the requested version until the registry calls the webhook to store them.
         self._stored = stored
         self._kind: str = spec["names"]["kind"]
         self.api_version = f"{spec['group']}/{version['name']}"
@@ -109,7 +109,7 @@ class CustomVersion:
         return self.schema.prune(obj, preserve=self._preserve_unknown, stored=True, keep_nulls=keep_nulls)[0]
 
     def from_storage(self, stored: JsonObject) -> JsonObject:
-        """Convert a stored object to this version, pruning the fields that its schema lacks."""
+        """Convert a stored object to this version by pruning. If the CRD has a conversion webhook, it is unchanged."""
         return stored if self.matches_storage_schema else self.coerce(stored)
 
     def to_storage(self, obj: JsonObject) -> JsonObject:

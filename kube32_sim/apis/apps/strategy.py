@@ -137,7 +137,7 @@ class ReplicationControllerStrategy(WorkloadStrategy):
         return validation.validate_replication_controller(obj["spec"])
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        """Return the workload warnings. As upstream, those for an update describe the old template."""
+        """Return the name and pod template warnings. As upstream, an update checks the old template, not the new."""
         return super().get_warnings(obj, None, context) if old is None else super().get_warnings(old, obj, context)
 
 
@@ -155,7 +155,8 @@ class DaemonSetStrategy(WorkloadStrategy):
             rolling.setdefault("maxUnavailable", 1)
         if "rollingUpdate" in strategy:
             strategy["rollingUpdate"] = {"maxUnavailable": 0, "maxSurge": 0} | strategy["rollingUpdate"]
-        _set_template_generation(obj, _get_template_generation(obj))  # The writer owns the annotation, as upstream.
+        # Set the annotation during defaulting, so that the client's field manager owns it, as upstream.
+        _set_template_generation(obj, _get_template_generation(obj))
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)

@@ -296,7 +296,7 @@ def _convert_status_to_v2(status: JsonObject, annotations: JsonObject) -> JsonOb
     if utilization is not None and not metrics:
         metrics.append(_build_cpu_metric("current", {"averageUtilization": utilization}))
     result["currentMetrics"] = metrics or None
-    if result.get("currentReplicas") == 0:  # Only v2 omits a zero.
+    if result.get("currentReplicas") == 0:  # v2 omits a zero count, whereas v1 includes it.
         del result["currentReplicas"]
     parsed = _try_parse_json(annotations.get(CONDITIONS))
     decoded = (

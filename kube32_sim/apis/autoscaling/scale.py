@@ -30,7 +30,8 @@ def to_scale(resource_type: ResourceType, obj: JsonObject, default_replicas: int
     """Return the Scale of an object. As in Go, `spec.replicas` is omitted if it is 0.
 
     Raises:
-        ApiError: A custom resource has no replicas field and `default_replicas` is None.
+        ApiError: Only for a custom resource. 404 if it has no scale subresource, or if its replicas field is unset and
+            `default_replicas` is None. 400 if a field has the wrong type.
     """
     if resource_type.custom is not None:
         return _build_custom_scale(resource_type, obj, default_replicas)
@@ -96,7 +97,7 @@ def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject)
 
     Raises:
         ApiError: 400 for a wrong name or namespace or missing replicas, 409 for a UID or resourceVersion mismatch, or
-            422 for invalid metadata or a negative count.
+            422 for invalid metadata or a negative count in the Scale of a built-in kind.
     """
     metadata, scale_metadata = obj["metadata"], scale.get("metadata") or {}
     name = metadata.get("name", "")

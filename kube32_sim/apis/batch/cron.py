@@ -70,7 +70,10 @@ def expand_fields(schedule: str) -> list[CronField]:
 
 
 def validate_schedule(schedule: str, zone: str | None, *, allow_inline_zone: bool) -> list[str]:
-    """Return the error messages for a schedule. `allow_inline_zone` permits the legacy `TZ=` prefix."""
+    """Return the error messages for a CronJob's schedule.
+
+    The legacy `TZ=` prefix is valid only if `allow_inline_zone` is true and `zone`, the `spec.timeZone`, is None.
+    """
     syntax_error = _find_schedule_error(schedule)
     errors = [syntax_error] if syntax_error else []
     if "TZ" in schedule:

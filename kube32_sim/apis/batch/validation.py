@@ -224,7 +224,7 @@ _NON_NEGATIVE_FIELDS = (
 )
 _MAX_INDEXES = 100_000
 _COMPLETIONS_SOFT_LIMIT, _LIMIT_FOR_HIGH_COMPLETIONS = 100_000, 10_000
-"""With backoffLimitPerIndex, Jobs above the soft limit have a lower cap on parallelism and maxFailedIndexes."""
+"""If a Job with backoffLimitPerIndex exceeds the first limit, the second caps its parallelism and maxFailedIndexes."""
 
 
 def validate_job(job: JsonObject) -> list[FieldError]:

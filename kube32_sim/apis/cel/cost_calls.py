@@ -131,9 +131,9 @@ def _estimate_replace_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 
 def _count_replacements(size: int, old: int, *, replace_all: bool) -> tuple[int, int]:
-    """Return the number of replacements and of retained characters for one bound of the result size.
+    """Return the number of replacements and of retained characters for the smallest or the largest result.
 
-    `replace_all` is true if that bound is reached by making as many replacements as possible.
+    `replace_all` is true if that result is reached by making as many replacements as possible.
     """
     if old == 0:  # An empty string matches between all characters.
         return min(size + 1, MAX_UINT64), size

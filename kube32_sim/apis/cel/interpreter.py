@@ -178,7 +178,8 @@ class ClosureCompiler:
         parts = expr.iter_range, expr.accu_init, expr.loop_condition, expr.loop_step, expr.result
         source, initial, condition, step, result = map(self.compile, parts)
         first, second, accumulator = expr.iter_var, expr.iter_var2, expr.accu_var
-        step_work = 1 + sum(1 for _ in walk(expr.loop_step)) // 8  # A step of literals and `&&` has no cost.
+        # Charge work for each iteration, because a step that has only literals and `&&` has no cost to limit the loop.
+        step_work = 1 + sum(1 for _ in walk(expr.loop_step)) // 8
 
         def fold(frame: _Frame) -> Any:
             values, outer = source(frame), frame.variables
@@ -197,7 +198,8 @@ class ClosureCompiler:
                     if condition(frame) is False:
                         break
                     charge_work(visits=step_work)
-                    scope[accumulator] = _try_evaluate(step, frame)  # A later element can still decide `all`.
+                    # An error does not end the loop, because a later element can still decide `all` or `exists`.
+                    scope[accumulator] = _try_evaluate(step, frame)
                     if frame.cost - frame.reported > _COST_CHECK_INTERVAL:
                         frame.check_cost()
                 return result(frame)

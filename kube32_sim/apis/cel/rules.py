@@ -1,7 +1,7 @@
 """Compile and evaluate a schema's `x-kubernetes-validations` rules.
 
-Follows `schema/cel/validation.go` in apiextensions-apiserver, with one difference. Set and map lists are unordered
-only when `self` is compared with `oldSelf`, and `+` appends to them.
+Follows `schema/cel/validation.go` in apiextensions-apiserver, except for lists of type `set` and `map`: their order is
+ignored only when `self` is compared with `oldSelf`, and `+` concatenates them instead of merging them.
 """
 
 from __future__ import annotations
@@ -58,10 +58,9 @@ def normalize_field_path(path: str, schema: dict[str, Any]) -> str:
     return normalized
 
 
-# Rules were type-checked when the CRD was stored. Compiling them untyped lets CRDs share compiled programs.
-
 RULES = "x-kubernetes-validations"
 EMBEDDED = "x-kubernetes-embedded-resource"
+# Rules were type-checked when the CRD was stored. Declaring `self` as `dyn` here lets CRDs share compiled programs.
 _DEFAULT_ENV = Environment({"self": DYN, "oldSelf": DYN}, typed=True)
 _OPTIONAL_OLD_SELF_ENV = Environment({"self": DYN, "oldSelf": build_optional_type(DYN)}, typed=True)
 

@@ -1,7 +1,7 @@
-"""Compute the cost of a CEL call from its arguments, the first of which is the receiver of a method.
+"""Compute the runtime cost of a CEL call from its arguments. A method's receiver counts as the first argument.
 
 The formulas are those of cel-go and of apiserver's `pkg/cel/library/cost.go`. Unlisted functions cost one unit.
-Upstream charges after a call. Charging before it has the same outcome and avoids the work.
+Upstream charges the cost after a call. Here it is charged first, so that a call that exceeds the limit never runs.
 """
 
 from __future__ import annotations

@@ -128,7 +128,7 @@ def are_equal(left: Any, right: Any) -> bool:
 
 def contains(values: list[Any], target: Any) -> bool:
     """Return whether a list has an element that equals `target` with CEL semantics."""
-    # Python differs from CEL for 0 and 1, which equal booleans, and for integers that a double cannot represent.
+    # Python's `in` disagrees with CEL for 0 and 1, which equal booleans, and for integers too large for a double.
     if type(target) is str or (type(target) is int and 1 < abs(target) <= 2**53):
         charge_work(len(values) * (1 + len(str(target)) // 1024) // 32)  # Python's `in` is cheaper than `are_equal`.
         return target in values

@@ -9,10 +9,10 @@ from kube32_sim.version import PROVIDER
 BOARD_LABEL = "kube32.io/board"
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 WORKER_LABEL = "node-role.kubernetes.io/worker"
-_BOARD_LABELS = (BOARD_LABEL, "esp32.io/board")  # Nodes in older stores and snapshots have only the second.
+_BOARD_LABELS = (BOARD_LABEL, "esp32.io/board")  # Nodes in older stores and snapshots have only the latter label.
 _BOARD_RESOURCES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
 _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
-"""Bytes. The largest ESP32 modules have 32Mi of PSRAM and less than 1Mi of internal memory."""
+"""Memory sizes in bytes that identify a board. An ESP32 has up to 32Mi of PSRAM and under 1Mi of internal memory."""
 
 
 def get_simulated_node_type(node: JsonObject) -> str:
@@ -43,7 +43,7 @@ def reports_free_resources(node: JsonObject) -> bool:
     if any(label in labels for label in _BOARD_LABELS) or labels.get("kubernetes.io/arch") == "xtensa":
         return True
     resources = {**(status.get("allocatable") or {}), **(status.get("capacity") or {})}
-    if labels.get("kubernetes.io/os") == "linux":  # It may advertise attached ESP32 hardware as extended resources.
+    if labels.get("kubernetes.io/os") == "linux":  # A Linux node may advertise attached ESP32 hardware.
         return False
     if any(name.startswith(_BOARD_RESOURCES) for name in resources):
         return True

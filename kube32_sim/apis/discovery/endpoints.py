@@ -44,7 +44,7 @@ def selects_pods(service: JsonObject) -> bool:
 
 
 def resolve_active_pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
-    """Return the result of `resolve_pod_endpoints`, or an empty tuple if the pod is terminating."""
+    """Return a pod's endpoints for a Service, one per IP family, or an empty tuple if the pod is terminating."""
     return () if is_terminating(pod) else resolve_pod_endpoints(service, pod)
 
 

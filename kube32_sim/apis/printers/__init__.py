@@ -1,6 +1,6 @@
 """Table columns that `kubectl get` prints for built-in kinds.
 
-Each module defines `COLUMNS`, keyed by (group, kind). Other kinds show their name and creation time.
+Each printer module defines `COLUMNS`, keyed by (group, kind). Other kinds show their name and creation time.
 """
 
 from __future__ import annotations

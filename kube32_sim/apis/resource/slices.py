@@ -81,7 +81,7 @@ def _validate_pool(pool: JsonObject) -> list[FieldError]:
 
 
 def _validate_node_selection(parent: JsonObject, path: str, *, is_device: bool) -> list[FieldError]:
-    """Require a slice's spec or a device to select its nodes in exactly one way."""
+    """Require a slice's spec or a device to set exactly one node selection field, such as `nodeName`."""
     errors: list[FieldError] = []
     if node := parent.get("nodeName"):
         errors += validate_format(node, names.validate_dns1123_subdomain, f"{path}.nodeName")

@@ -24,7 +24,8 @@ FAULT = PREFIX + "fault"
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet/imported_nodes`)
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
-ASSUME_SECRETS_FOR = PREFIX + "assume-secrets-for"  # on a Namespace: the installations whose pods do not wait
+# Like `assume-secrets`, but only for a comma-separated list of installations (see `get_installation_name`).
+ASSUME_SECRETS_FOR = PREFIX + "assume-secrets-for"
 
 FOREVER = "forever"  # value of `run-seconds`
 
@@ -126,7 +127,9 @@ _USAGE_RULES = dict.fromkeys(
 
 KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
     "Pod": {
-        RUN_SECONDS: ValueRule(lambda text: text == FOREVER or _SECONDS.is_valid(text), _SECONDS.error_detail),
+        RUN_SECONDS: ValueRule(
+            lambda text: text == FOREVER or _SECONDS.is_valid(text), f'not a number of seconds or "{FOREVER}"'
+        ),
         EXIT_CODE: ValueRule(lambda text: parse_exit_code(text) is not None, "not an exit code between 0 and 255"),
         READY_AFTER_SECONDS: _SECONDS,
         LOG: ValueRule(lambda text: True, "not a string"),

@@ -1,7 +1,7 @@
 """Prune, default and validate custom resources according to a version's openAPIV3Schema.
 
 Each step is compiled on first use. `validation` reports the errors in a value that `fast_validation` rejected,
-`embedded` handles embedded resources, and `defaults` validates a schema's default values.
+`embedded` handles embedded resources, and `default_validation` validates a schema's default values.
 CEL rules are in `apis.cel`. The schema itself is validated by `apis.apiextensions.validation`.
 """
 

@@ -1,4 +1,4 @@
-"""String formats that upstream checks (kube-openapi's `strfmt` with the library govalidator)."""
+"""Check the string formats of CRD schemas as upstream does with kube-openapi's `strfmt` and govalidator."""
 
 from __future__ import annotations
 
@@ -81,7 +81,10 @@ _CARD = (
     "|3(?:0[0-5]|[68][0-9])[0-9]{11}|(?:2131|1800|35[0-9]{3})[0-9]{11})"
 )
 _HOSTNAME = re.compile(r"a(?:-?a{0,62})?|(?:a(?:[a-]{0,61}a)?\.)+a(?:-?a){1,62}")
-"""Matches the output of `_classify_char`. As upstream, a single-label name allows a dash only in second position."""
+"""Matches a hostname whose letters and digits `_classify_char` has replaced with `a`.
+
+As upstream, a single-label name allows a dash only in second position.
+"""
 _BASE64 = "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
 _TIME = re.compile("([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})", re.ASCII)
 _DATE = re.compile("([0-9]{4})-([0-9]{2})-([0-9]{2})")

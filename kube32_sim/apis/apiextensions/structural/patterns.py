@@ -105,7 +105,7 @@ def estimate_program_size(pattern: str) -> int:
 
 
 def check_limits(pattern: str) -> None:
-    """Reject an oversized pattern early, before RE2 spends time and memory on it."""
+    """Raise `PatternError` for an oversized pattern, before RE2 spends time and memory on it."""
     if estimate_program_size(pattern) > _MAX_WEIGHT:
         raise PatternError(TOO_LARGE, pattern)
 

@@ -300,7 +300,7 @@ def validate_object(schema: JsonObject, value: JsonObject, old: JsonObject) -> V
 def validate_value(
     schema: JsonObject, value: Any, name: str = "", pair: CorrelatedObject | None = None
 ) -> ValidationResult:
-    """Validate a value, ignoring its violations if `pair` shows that it is unchanged."""
+    """Validate the value at the path `name`. Violations are ignored if `pair` shows that the value is unchanged."""
     result = _validate_value(schema, value, name, pair)
     if result.violations and pair is not None and pair.is_equal:
         return ValidationResult((), result.matches)

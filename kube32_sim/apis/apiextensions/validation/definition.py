@@ -242,7 +242,7 @@ def _validate_scale_path(scale: JsonObject, field: str, path: str, *prefixes: st
 
 
 class RatchetOptions(NamedTuple):
-    """The rules to enforce on a CRD spec. `old` holds the previous schemas by version name."""
+    """The rules to enforce on a CRD spec, which an update may relax. `old` has the old schemas by version name."""
 
     options: ValidationOptions = ValidationOptions()
     require_schemas: bool = True

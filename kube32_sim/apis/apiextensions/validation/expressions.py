@@ -65,7 +65,7 @@ def _validate_default(node: _SchemaNode) -> list[FieldError]:
 
 
 def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
-    """Yield the subschemas that have rules or defaults, children first to match upstream's error order."""
+    """Yield the subschemas that have rules or defaults. Children come first, to match upstream's error order."""
     schema, path = node.schema, node.path
     cardinality = node.cardinality.compute_child_cardinality(schema)
     for name, inner in sorted((schema.get("properties") or {}).items()):

@@ -35,7 +35,7 @@ class FieldPath(NamedTuple):
 
 
 def resolve_field_path(text: str, schema: JsonObject, *, brackets: bool = True) -> FieldPath:
-    """Resolve a path against a schema, raising `FieldPathError` if it is invalid. `brackets` allows `['name']`."""
+    """Resolve a path against a schema, or raise `FieldPathError`. `['name']` is valid only if `brackets` is true."""
     tokens = _tokenize(text)
     current: JsonObject | None = schema
     steps: list[tuple[str, bool]] = []

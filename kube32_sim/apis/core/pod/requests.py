@@ -43,7 +43,7 @@ def compute_effective_pod_requests(
             totals[name] = totals.get(name, 0) + value
     for name, value in init_peak.items():
         totals[name] = max(totals.get(name, 0), value)
-    if resources := spec.get("resources"):  # A pod-level limit counts only if nothing requests the resource.
+    if resources := spec.get("resources"):  # Precedence: pod-level requests, container totals, pod-level limits.
         totals = amounts_of(spec) | totals | amounts_of({"resources": {"requests": resources.get("requests")}})
     totals = {"memory": DEFAULT_MEMORY, **totals} if defaults is None else {**defaults, **totals}
     if overhead := spec.get("overhead"):

@@ -124,7 +124,7 @@ def _preserve_allocated_values(spec: JsonObject, old_spec: JsonObject) -> None:
 
 
 def _preserve_node_ports(spec: JsonObject, old_spec: JsonObject) -> None:
-    """Give each port without a `nodePort` that of the old port with the same name, unless another port now uses it."""
+    """Copy an omitted `nodePort` from the old port of the same name, unless another port now uses that number."""
     used = _collect_node_ports(spec) & _collect_node_ports(old_spec)
     old_ports = {port.get("name", ""): port.get("nodePort", 0) for port in old_spec.get("ports") or ()}
     for port in spec.get("ports") or ():

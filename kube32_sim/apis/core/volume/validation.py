@@ -126,7 +126,7 @@ _IMMUTABLE_SPEC_MSG = (
 
 
 def validate_claim_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Validate a claim update.
+    """Reject changes to the immutable fields of a PersistentVolumeClaim.
 
     The volume name and storage class may be set once. A bound claim may also change its size and attributes class.
     """

@@ -46,7 +46,13 @@ def pod(**annotations: str) -> JsonObject:
 @pytest.mark.parametrize(
     ("kind", "name", "good", "bad", "reason"),
     [
-        ("Pod", "run-seconds", ["0", "1.5", "3600"], ["soon", "-1", "inf", "nan", ""], "not a valid number of seconds"),
+        (
+            "Pod",
+            "run-seconds",
+            ["0", "1.5", "3600"],
+            ["soon", "-1", "inf", "nan", ""],
+            'not a number of seconds or "forever"',
+        ),
         ("Pod", "ready-after-seconds", ["0", "2"], ["", "1s"], "not a valid number of seconds"),
         ("Pod", "exit-code", ["0", "255"], ["256", "-1", "²", "", "0001"], "not an exit code between 0 and 255"),
         ("Pod", "log", ["", "led on\n"], [], ""),
@@ -76,7 +82,7 @@ def test_unknown_or_misplaced_annotation_is_reported() -> None:
 def test_invalid_annotation_warns_only_when_new_or_changed() -> None:
     bad = pod(run_seconds="soon", exit_code="3")
     (text,) = warnings_for(PODS, bad)
-    assert "run-seconds is not a valid number of seconds: 'soon'" in text
+    assert "run-seconds is not a number of seconds or \"forever\": 'soon'" in text
     assert warnings_for(PODS, bad, old=bad) == []
     assert warnings_for(PODS, bad, old=pod(run_seconds="later")) == [text]
     assert warnings_for(PODS, pod(run_seconds="1")) == []

@@ -108,7 +108,7 @@ def _get_host_process(parent: JsonObject) -> bool | None:
 
 
 def validate_host_process(spec: JsonObject, path: str) -> list[FieldError]:
-    """Validate that all or none of the containers are host processes, which require `hostNetwork`."""
+    """Validate that all or none of the containers set `hostProcess`, and that such a pod uses `hostNetwork`."""
     pod_value = _get_host_process(spec)
     errors: list[FieldError] = []
     containers = list(iter_all_containers(spec, path))

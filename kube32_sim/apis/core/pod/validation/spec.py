@@ -100,7 +100,8 @@ def validate_pod_object(pod: JsonObject, exempt: Collection[str] = ()) -> list[F
         if MIRROR_POD_ANNOTATION in annotations:
             reason = "static pods do not support resource claims"
             errors += [forbidden_field("[]", reason) for _ in spec.get("resourceClaims") or ()]
-    named = any("ephemeral" in volume for volume in spec.get("volumes") or ())  # Claim names include the pod name.
+    # The claim name of an ephemeral volume includes the pod's name, so the result for such a spec cannot be cached.
+    named = any("ephemeral" in volume for volume in spec.get("volumes") or ())
     if named or not _is_valid_encoded_spec(orjson.dumps(spec)):
         errors += validate_pod_spec(spec, "spec", pod_name=metadata.get("name", ""), is_pod=True)
     if not spec.get("serviceAccountName") and "volumes" in spec:
@@ -142,7 +143,7 @@ def validate_pod_template(template: JsonObject, path: str) -> list[FieldError]:
 
 
 def validate_pod_spec(spec: JsonObject, path: str, *, pod_name: str = "", is_pod: bool = False) -> list[FieldError]:
-    """Validate a PodSpec."""
+    """Validate a PodSpec. For a Pod rather than a template, pass `pod_name` and set `is_pod`, which adds rules."""
     errors: list[FieldError] = []
     grace = spec.get("terminationGracePeriodSeconds")
     if grace is None:

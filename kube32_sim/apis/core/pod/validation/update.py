@@ -68,9 +68,9 @@ def validate_pod_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
 
 
 def find_ratcheted_annotations(old: JsonObject) -> frozenset[str]:
-    """Return a set with the deletion cost annotation's key if its old value is invalid, or else an empty set.
+    """Return the keys of the annotations that an update may leave invalid, because they are invalid in the `old` pod.
 
-    An update is allowed to leave that annotation invalid.
+    Only the pod deletion cost annotation qualifies.
     """
     cost = (old["metadata"].get("annotations") or {}).get(DELETION_COST)
     return frozenset((DELETION_COST,)) if cost is not None and not is_valid_deletion_cost(cost) else frozenset()

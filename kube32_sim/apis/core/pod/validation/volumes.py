@@ -89,7 +89,7 @@ def validate_volume_source(volume: JsonObject, pod_name: str, path: str, *, is_p
 
 _VALIDATION_PATHS = {"gcePersistentDisk": "persistentDisk"}
 _FORBIDDEN_PATHS = {"cephfs": "cephFS", "downwardAPI": "downwarAPI"}
-"""These error paths differ from the field names, exactly as upstream spells them."""
+"""Volume sources whose names upstream spells differently in error paths, including its typo."""
 
 
 def _validate_empty_dir(source: JsonObject, path: str) -> list[FieldError]:

@@ -135,7 +135,8 @@ def _get_address_warnings(spec: JsonObject, path: str) -> list[str]:
 def _get_annotation_warnings(container: JsonObject, annotations: JsonObject, path: str, has_profile: bool) -> list[str]:
     """Return warnings for a container's seccomp and AppArmor annotations if it lacks the fields that replace them.
 
-    `has_profile` suppresses the AppArmor warning.
+    The AppArmor warning is omitted if `has_profile` is true. That is the case for a template with a pod-level profile,
+    and for a Pod, which `get_app_armor_warnings` covers.
     """
     name, security = container.get("name", ""), container.get("securityContext") or {}
     warnings: list[str] = []
