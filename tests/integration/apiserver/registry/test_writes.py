@@ -46,7 +46,7 @@ async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.Mo
         return call
 
     strategy = write_request(cluster, MAPS).resource_type.strategy
-    for name in ("default", "prepare_create", "validate", "warnings", "prepare_update", "validate_update"):
+    for name in ("set_defaults", "prepare_create", "validate", "get_warnings", "prepare_update", "validate_update"):
         monkeypatch.setattr(strategy, name, spy(name, getattr(strategy, name)))
     for name in ("mutate", "validate"):
         monkeypatch.setattr(plugins, name, spy(f"admission.{name}", getattr(plugins, name)))
@@ -58,13 +58,13 @@ async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.Mo
     cluster.store.subscribe(lambda event: steps.append(event.type))
     await cluster.client.create(MAPS, "default", config_map("a"))
     assert steps == [
-        "default",
+        "set_defaults",
         "admission.mutate",
         "prepare_create",
         "validate_metadata",
         "validate",
         "admission.validate",
-        "warnings",
+        "get_warnings",
         "before_create",
         "ADDED",
         "after_create",
@@ -72,13 +72,13 @@ async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.Mo
     steps.clear()
     await cluster.client.update(MAPS, "default", config_map("a", k="v"))
     assert [step for step in steps if step != "validate"] == [
-        "default",
+        "set_defaults",
         "admission.mutate",
         "prepare_update",
         "validate_update",
         "validate_metadata_update",
         "admission.validate",
-        "warnings",
+        "get_warnings",
         "before_update",
         "MODIFIED",
     ]
