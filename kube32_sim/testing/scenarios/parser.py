@@ -331,6 +331,8 @@ def _parse_check(value: Any, location: str) -> Check:
     for name in fields.value:
         if name != kind and name not in allowed:
             raise ScenarioValidationError(f"{fields.format_path(name)}: cannot be combined with {kind}")
+        if fields.value[name] in (None, []):  # The criterion would be skipped, so the check could not fail.
+            raise ScenarioValidationError(f"{fields.format_path(name)}: must not be empty")
     if kind == "object":
         if "has" not in fields.value:
             raise ScenarioValidationError(

@@ -217,7 +217,10 @@ class AbsenceCheck:
 
 @dataclass(frozen=True, slots=True)
 class ListCheck:
-    """Check of the count, nodes, phase and fields of the selected objects. Unset criteria are skipped."""
+    """Check of the count, nodes, phase and fields of the selected objects. Unset criteria are skipped.
+
+    Exactly `count` objects are expected, or at least one if `count` is None.
+    """
 
     kind: str
     labels: str = ""
@@ -234,6 +237,8 @@ class ListCheck:
     async def verify(self, operations: ClusterOperations, namespace: str) -> None:
         objects = await operations.list(self.kind, namespace, labels=self.labels)
         problems = []
+        if self.count is None and not objects:
+            problems.append("found 0, expected at least 1")
         if self.count is not None and len(objects) != self.count:
             problems.append(f"found {len(objects)}, expected {self.count}")
         for obj in objects:
