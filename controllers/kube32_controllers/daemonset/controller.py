@@ -261,6 +261,7 @@ class DaemonSetController(AdoptingController):
             backoff.failures.clear()
         nodes = self._nodes.list_nodes(lister)
         result = reconcile_daemonset(owner, pods, nodes, now, _get_revision_hash(history.latest), backoff)
+        result = self.reject_mismatched_creations(owner, result)
         live = set(map(_get_revision_hash, pods))
         pruning = history.truncate(lambda revision: _get_revision_hash(revision) in live, count_live=True)
         return ReconcileResult((*result.actions, *pruning), now + MIN_AGE if mismatched else result.requeue_at)

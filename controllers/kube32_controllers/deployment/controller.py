@@ -64,7 +64,7 @@ class DeploymentController(AdoptingController):
         orphans, mismatched = self.find_ownership_changes(deployment, replica_sets, lister)
         if claims := orphans + mismatched:
             return ReconcileResult(tuple(self.build_ownership_patch(deployment, item) for item in claims))
-        return _DeploymentSync(deployment, replica_sets, now).run(lister)
+        return self.reject_mismatched_creations(deployment, _DeploymentSync(deployment, replica_sets, now).run(lister))
 
 
 class _DeploymentSync:

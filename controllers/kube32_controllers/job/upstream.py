@@ -51,6 +51,7 @@ class UpstreamJobController(JobController, AdoptingController):
         if claims := self.build_pod_ownership_patches(job, orphans, mismatched, now):
             return ReconcileResult(claims)
         result = reconcile_job(job, pods, now, self._failed_pods.setdefault(job["metadata"]["uid"], {}))
+        result = self.reject_mismatched_creations(job, result)
         return ReconcileResult(result.actions, now + MIN_AGE) if mismatched else result
 
     def build_ownership_patch(self, owner: JsonObject, obj: JsonObject) -> Patch:

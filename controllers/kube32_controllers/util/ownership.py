@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from kube32_controllers.util.pod_control import BURST, build_owned_pods_query, get_creation_time
 from kube32_sim.apimachinery.meta import get_labels
@@ -10,7 +11,7 @@ from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selec
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.client import PODS, REPLICATION_CONTROLLERS, Resource
-from kube32_sim.client.runtime.controller import Controller, Lister, Patch
+from kube32_sim.client.runtime.controller import Action, Controller, Create, Lister, Patch, ReconcileResult
 
 MIN_AGE = 1.0
 """Age in seconds below which controllers may postpone releasing or replacing a dependent.
@@ -125,6 +126,25 @@ class AdoptingController(Controller):
         patch = {"metadata": {**preconditions, "ownerReferences": references or None}}
         cause = Cause(self.component, reason, message, build_object_ref(self.kind, owner))
         return Patch(self.dependents, metadata["namespace"], metadata["name"], patch, cause=cause)
+
+    def reject_mismatched_creations(self, owner: JsonObject, result: ReconcileResult) -> ReconcileResult:
+        """Make each creation of a dependent fail if the dependent does not match the owner's selector.
+
+        This happens if the selector uses a label that the controller sets, such as `pod-template-hash`. Upstream
+        creates, releases and replaces such dependents forever, which would fill the memory as a virtual clock advances.
+        """
+        matches = self._get_selector(owner).matches
+        message = (
+            f"`selector` conflicts with a label that the {self.kind} controller sets; "
+            f"Kubernetes would create {self.dependents.plural} without limit"
+        )
+
+        def check(action: Action) -> Action:
+            if isinstance(action, Create) and action.resource == self.dependents:
+                return action if matches(get_labels(action.obj)) else replace(action, rejection=message)
+            return action
+
+        return replace(result, actions=tuple(map(check, result.actions)))
 
     def _get_selector(self, owner: JsonObject) -> LabelSelector:
         selector = owner["spec"].get("selector")

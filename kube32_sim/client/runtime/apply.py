@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, Protocol
 
-from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, attribute_writes_to
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Client, Resource
@@ -73,6 +73,8 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: EventSink)
 
 async def _create(action: Create, client: Client, recorder: EventSink) -> bool:
     try:
+        if action.rejection:
+            raise bad_request(action.rejection)
         created = await client.create(
             action.resource, action.namespace, action.obj, subresource=action.subresource, name=action.name
         )

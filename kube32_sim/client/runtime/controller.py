@@ -26,6 +26,7 @@ class Create:
         success_event: Event to record on success. `{name}` in its message is replaced with the object's name.
         failure_event: Event to record on failure. `{error}` is replaced with the error message.
         subresource: A subresource to create, such as `binding`, on the object `name`.
+        rejection: If set, the action sends no request and fails with this message.
     """
 
     resource: Resource
@@ -35,6 +36,7 @@ class Create:
     failure_event: Emit | None = None
     subresource: str = ""
     name: str = ""
+    rejection: str = ""
     cause: Cause | None = field(default=None, compare=False)
 
 
