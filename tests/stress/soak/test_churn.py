@@ -106,7 +106,7 @@ async def run_week(profile: str, store: str, folder: Path) -> None:
         print(json.dumps([changed_counts(before, await take_idle_census(sim)), memory, [*in_use(), resident_bytes()]]))
 
 
-@pytest.mark.parametrize(("profile", "store"), [("kube32", "sqlite"), ("kubernetes", "memory")])
+@pytest.mark.parametrize(("profile", "store"), [("kube32", "memory"), ("kube32", "sqlite"), ("kubernetes", "memory")])
 def test_week_of_churn_keeps_memory_stable(profile: str, store: str, tmp_path: Path) -> None:
     """Runs in a dedicated process, on the same event loop implementation as `serve`."""
     command = [sys.executable, "-m", "tests.stress.soak.test_churn", profile, store, str(tmp_path)]
