@@ -77,6 +77,15 @@ PARAMETERS = {
     "allowWatchBookmarks": ("true", "x"),
     "timeout": ("30s", "1us", "0", "-1s", "5", "x", "9" * 400 + "h", "1h1h", "\u0663s"),
 }
+WIDE_BODIES = (
+    b"{" + b",".join(b'"k%d":1' % (n % 3) for n in range(3_000)) + b"}",
+    b'{"metadata":{"name":"n","labels":{' + b",".join(b'"k%d":"v"' % n for n in range(3_000)) + b"}}}",
+)
+LONG_JSON_PATCHES = (
+    [{"op": "add", "path": "/metadata/labels", "value": {}}] * 1_000,
+    [{"op": "copy", "from": "/metadata", "path": f"/metadata/x{n}"} for n in range(1_000)],
+    [{"op": "copy", "from": "/data", "path": "/data/x"}] * 40,
+)
 
 
 @dataclass
@@ -102,9 +111,19 @@ def conversations() -> list[list[dict[str, Any]]]:
     return [[request for request in requests if request["path"].startswith("/")] for requests in by_case]
 
 
-@cache
 def recorded_requests() -> list[dict[str, Any]]:
     return [request for requests in conversations() for request in requests]
+
+
+@cache
+def recorded_object_paths() -> list[str]:
+    methods = ("GET", "PATCH", "PUT", "DELETE")
+    return [r["path"] for r in recorded_requests() if r["method"] in methods and "?" not in r["path"]]
+
+
+@cache
+def recorded_bodies() -> list[str]:
+    return [json.dumps(r["body"]) for r in recorded_requests() if isinstance(r.get("body"), dict)]
 
 
 @cache
@@ -235,14 +254,10 @@ class Fuzzer:
 
     def _object_path(self) -> str:
         """Return the path of an object that is likely to exist."""
-        requests = [
-            r for r in recorded_requests() if r["method"] in ("GET", "PATCH", "PUT", "DELETE") and "?" not in r["path"]
-        ]
-        return self._fill(self._rng.choice(requests)["path"])
+        return self._fill(self._rng.choice(recorded_object_paths()))
 
     def _random_body(self) -> Any:
-        bodies = [r["body"] for r in recorded_requests() if isinstance(r.get("body"), dict)]
-        return json.loads(self._fill(json.dumps(self._rng.choice(bodies))))
+        return json.loads(self._fill(self._rng.choice(recorded_bodies())))
 
     def _patch(self) -> FuzzRequest:
         rng, media = self._rng, self._rng.choice(PATCHES)
@@ -307,8 +322,7 @@ class Fuzzer:
         bodies = [
             b'{"data":' + b'{"a":' * depth + b"1" + b"}" * depth + b"}",
             b'{"data":' + b"[" * depth + b"]" * depth + b"}",
-            b"{" + b",".join(b'"k%d":1' % (n % 3) for n in range(3_000)) + b"}",
-            b'{"metadata":{"name":"n","labels":{' + b",".join(b'"k%d":"v"' % n for n in range(3_000)) + b"}}}",
+            *WIDE_BODIES,
             b'{"metadata":{"name":"n","generation":' + b"9" * rng.choice((30, 5_000)) + b"}}",
             b'{"metadata":{"name":"n"},"data":{"k":1' + b"0" * 400 + b".5e-400}}",
             json.dumps({"metadata": {"name": text}}).encode(),
@@ -317,12 +331,7 @@ class Fuzzer:
         ]
         if rng.random() < 0.5:
             return FuzzRequest("POST", path, rng.choice(bodies), {"Content-Type": rng.choice(MEDIA[:2])})
-        operations = [
-            [{"op": "add", "path": "/metadata/labels", "value": {}}] * 1_000,
-            [{"op": "copy", "from": "/metadata", "path": f"/metadata/x{n}"} for n in range(1_000)],
-            [{"op": "copy", "from": "/data", "path": "/data/x"}] * 40,
-        ]
         if rng.random() < 0.6:
-            body = json.dumps(rng.choice(operations)).encode()
+            body = json.dumps(rng.choice(LONG_JSON_PATCHES)).encode()
             return FuzzRequest("PATCH", f"{path}/kept", body, {"Content-Type": "application/json-patch+json"})
         return FuzzRequest("PATCH", f"{path}/kept", rng.choice(bodies), {"Content-Type": rng.choice(PATCHES)})

@@ -55,12 +55,13 @@ class RawConnection:
 
     async def read_head(self) -> RawResponse:
         """Read the status line and headers of the next response."""
-        line = await self._read_line()
-        assert line.startswith(b"HTTP/1."), line
-        response = RawResponse(int(line.split()[1]))
-        while header := (await self._read_line()).strip():
-            name, _, value = header.decode("latin-1").partition(":")
-            response.headers.setdefault(name.lower(), []).append(value.strip())
+        async with asyncio.timeout(self.timeout):
+            line = await self._reader.readuntil(b"\n")
+            assert line.startswith(b"HTTP/1."), line
+            response = RawResponse(int(line.split()[1]))
+            while header := (await self._reader.readuntil(b"\n")).strip():
+                name, _, value = header.decode("latin-1").partition(":")
+                response.headers.setdefault(name.lower(), []).append(value.strip())
         return response
 
     async def read_response(self, *, bodyless: bool = False) -> RawResponse:

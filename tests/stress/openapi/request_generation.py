@@ -94,6 +94,7 @@ class OpenAPIFuzzer:
         self._url = url
         self._seeds = Seeds()
         self._session = requests.Session()
+        self._session.trust_env = False  # Otherwise, every request scans the environment for proxies.
         self._number = itertools.count()
         self._shared_inputs: dict[str, list[JsonObject]] = {}
         self._document_inputs: dict[str, list[JsonObject]] = {}  # inputs that depend on the pruned schemas

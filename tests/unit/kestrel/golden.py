@@ -35,8 +35,10 @@ def as_text(result: Any) -> str:
 
 def first_difference(operations: list[Any], results: list[Any], expected: list[Any]) -> str:
     """Describe the first unexpected result, or return "" if all results match."""
+    if as_text(results) == as_text(expected):
+        return ""
     for number, operation in enumerate(operations):
         got, want = (as_text(values[number]) if number < len(values) else "nothing" for values in (results, expected))
         if got != want:
             return f"operation {number}, {json.dumps(operation)}:\n  returned {got}\n  expected {want}"
-    return "" if len(results) == len(expected) else f"{len(results)} results instead of {len(expected)}"
+    return f"{len(results)} results instead of {len(expected)}"
