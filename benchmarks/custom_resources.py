@@ -9,7 +9,7 @@ import orjson
 
 from benchmarks.bodies import encode_create_request
 from benchmarks.load import drive, encode_request, send_request
-from benchmarks.measurement import BARE, Bench, Measurement
+from benchmarks.measurement import NO_KUBELET_OPTIONS, Bench, Measurement
 from kube32_sim.apimachinery.types import JsonObject
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -130,7 +130,7 @@ async def measure_many_crds(bench: Bench) -> list[Measurement]:
 
 async def _register_definitions(bench: Bench, count: int, *, with_rules: bool) -> tuple[float, float]:
     """Return the seconds until all CRDs are served, and the memory per CRD in KB."""
-    async with bench.run_server(*BARE) as server:
+    async with bench.run_server(*NO_KUBELET_OPTIONS) as server:
         await send_request(server.port, encode_create_request(DEFINITIONS, build_crd(count)))  # warm up lazy imports
         before, started = server.read_memory()[0], time.perf_counter()
         await drive(

@@ -24,7 +24,7 @@ from benchmarks.bodies import (
     generate_node_requests,
 )
 from benchmarks.load import LoadResult, connect, drive, encode_request, send_request
-from benchmarks.measurement import BARE, Bench, Cost, Measurement, measure_cost
+from benchmarks.measurement import NO_KUBELET_OPTIONS, Bench, LoadCost, Measurement, measure_cost
 from benchmarks.processes import Process
 
 OBJECTS = 100_000
@@ -34,15 +34,15 @@ STORES = ("memory", "sqlite")
 Work = Callable[[str, int, int], Awaitable[LoadResult]]  # takes (store name, port, run number)
 
 
-async def _run_alternating(bench: Bench, servers: dict[str, Process], work: Work) -> dict[str, list[Cost]]:
-    by_store: dict[str, list[Cost]] = {store: [] for store in servers}
+async def _run_alternating(bench: Bench, servers: dict[str, Process], work: Work) -> dict[str, list[LoadCost]]:
+    by_store: dict[str, list[LoadCost]] = {store: [] for store in servers}
     for run in range(max(2, bench.runs)):
         for store, server in servers.items():
             by_store[store].append(await measure_cost(server, work(store, server.port, run)))
     return by_store
 
 
-def _compare(name: str, title: str, by_store: dict[str, list[Cost]]) -> list[Measurement]:
+def _compare(name: str, title: str, by_store: dict[str, list[LoadCost]]) -> list[Measurement]:
     """Return SQLite's throughput and CPU cost relative to the in-memory store."""
     rates = {store: max(costs, key=lambda run: run.load.rate) for store, costs in by_store.items()}
     min_cpu = {store: min(run.cpu_per_op for run in costs) for store, costs in by_store.items()}
@@ -59,7 +59,10 @@ def _compare(name: str, title: str, by_store: dict[str, list[Cost]]) -> list[Mea
 async def measure_durable_writes(bench: Bench) -> list[Measurement]:
     """Measure ConfigMap creates, pod status patches and Lease renewals on both stores."""
     with tempfile.TemporaryDirectory(prefix="benchmarks-") as folder:
-        async with bench.run_server() as memory, bench.run_server(*BARE, "--store", f"sqlite:{folder}/state") as sqlite:
+        async with (
+            bench.run_server() as memory,
+            bench.run_server(*NO_KUBELET_OPTIONS, "--store", f"sqlite:{folder}/state") as sqlite,
+        ):
             servers = dict(zip(STORES, (memory, sqlite), strict=True))
             results = await _measure_creates(bench, servers)
             results += await _measure_patches(bench, servers)
@@ -129,7 +132,7 @@ async def measure_durable_startup(bench: Bench) -> list[Measurement]:
     """Measure startup with 100,000 ConfigMaps in the file, and the cost of reads afterward."""
     count = OBJECTS // 20 if bench.quick else OBJECTS
     with tempfile.TemporaryDirectory(prefix="benchmarks-") as folder:
-        options = (*BARE, "--store", f"sqlite:{folder}/state")
+        options = (*NO_KUBELET_OPTIONS, "--store", f"sqlite:{folder}/state")
         async with bench.run_server() as memory:
             async with bench.run_server(*options) as sqlite:
                 for server in (memory, sqlite):

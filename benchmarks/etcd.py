@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from benchmarks.bodies import CONFIG_MAPS, build_config_map, encode_create_request
 from benchmarks.load import drive, encode_request, send_request
-from benchmarks.measurement import BARE, Bench, Measurement
+from benchmarks.measurement import NO_KUBELET_OPTIONS, Bench, Measurement
 
 if TYPE_CHECKING:
     from kube32_sim.storage.etcd.store import EtcdStore
@@ -87,7 +87,7 @@ async def measure_writes(bench: Bench) -> list[Measurement]:
             await store.close()
             samples.append((100 * store_rate / baseline, store_rate, baseline))
         await client.close()
-        async with bench.run_server("--store", f"{etcd.url}/served", *BARE) as server:
+        async with bench.run_server("--store", f"{etcd.url}/served", *NO_KUBELET_OPTIONS) as server:
             bodies = [encode_create_request(CONFIG_MAPS, build_config_map(f"c-{number}")) for number in range(count)]
             served = await drive(server.port, bodies, CONCURRENCY)
     share, store_rate, baseline = sorted(samples)[len(samples) // 2]  # use the median, because both rates are noisy
@@ -143,7 +143,7 @@ async def measure_lag(bench: Bench) -> list[Measurement]:
 async def measure_reads(bench: Bench) -> list[Measurement]:
     """Compare the GET throughput of three replicas with that of one."""
     count, get_request = bench.scale_count(6000), encode_request("GET", f"{CONFIG_MAPS}/one")
-    options = ("--controllers", "none", *BARE)
+    options = ("--controllers", "none", *NO_KUBELET_OPTIONS)
     async with _run_etcd() as etcd:
         store_options = ("--store", f"{etcd.url}/reads")
         async with (

@@ -7,7 +7,7 @@ import time
 
 from benchmarks.bodies import PODS, build_pod, encode_create_request, generate_node_requests
 from benchmarks.load import drive, encode_request, send_request
-from benchmarks.measurement import BARE, Bench, Measurement
+from benchmarks.measurement import NO_KUBELET_OPTIONS, Bench, Measurement
 from benchmarks.processes import Process
 
 STORED_POD_BYTES = 4400
@@ -66,7 +66,7 @@ async def calibrate_padding(server: Process) -> int:
 async def measure_pod_memory(bench: Bench) -> list[Measurement]:
     """Measure the resident memory per stored pod, using 10,000 pods padded to 4.4 KB."""
     count = bench.scale_count(10_000)
-    async with bench.run_server(*BARE) as server:
+    async with bench.run_server(*NO_KUBELET_OPTIONS) as server:
         await drive(server.port, generate_node_requests(100), 8)
         padding = await calibrate_padding(server)
         before = server.read_memory()[0]

@@ -46,7 +46,7 @@ PAGE = ROOT / "docs" / "design" / "performance.md"
 CHART = ROOT / "docs" / "pictures" / "kube-apiserver.svg"
 GENERATED_SECTION = re.compile(r"(?<=<!-- begin kube-apiserver -->\n).*(?=<!-- end kube-apiserver -->)", re.DOTALL)
 
-REAL = "kube-apiserver"
+REAL_SERVER = "kube-apiserver"
 CONNECTIONS = 32
 STORED_PODS = 5000
 WATCHERS = 500
@@ -197,7 +197,10 @@ async def run_servers(etcd: str) -> AsyncIterator[list[Server]]:
         tempfile.TemporaryDirectory(prefix="benchmarks-kubernetes-") as directory,
         running_control_plane(Path(directory), etcd_executable=etcd) as plane,
     ):
-        servers, processes = [Server(REAL, plane.port, plane.pids, plane.tls, plane.token)], ProcessManager()
+        servers, processes = (
+            [Server(REAL_SERVER, plane.port, plane.pids, plane.tls, plane.token)],
+            ProcessManager(),
+        )
         try:
             for profile in PROFILE_COLORS:
                 options = (f"--profile={profile}", "--controllers=none", "--nodes=0", *plane.simulator_flags())
@@ -239,13 +242,13 @@ def format_table(results: Results) -> str:
     """Format the results as Markdown, with each profile's throughput relative to kube-apiserver in parentheses."""
     headers = [
         "Operation",
-        f"{REAL}, requests/s",
+        f"{REAL_SERVER}, requests/s",
         *(f"`{name}` profile" for name in PROFILE_COLORS),
         "CPU ms per request",
     ]
     rows = [headers, ["---"] * len(headers)]
     for title, samples in results.items():
-        real, simulated = samples[REAL], [samples[name] for name in PROFILE_COLORS]
+        real, simulated = samples[REAL_SERVER], [samples[name] for name in PROFILE_COLORS]
         rates = (f"{format_number(sample.rate)} ({sample.rate / real.rate:.1f}x)" for sample in simulated)
         cpu = " / ".join(format_number(sample.cpu_ms) for sample in (real, *simulated))
         rows.append([title, format_number(real.rate), *rates, cpu])
@@ -258,12 +261,12 @@ def draw_chart(results: Results, path: Path) -> None:
     with open_svg_chart(path, height_inches=1 + 0.45 * len(results)) as (axes,):
         for index, (profile, color) in enumerate(PROFILE_COLORS.items()):
             positions = [row + (index - 0.5) * bar_height for row in range(len(results))]
-            ratios = [samples[profile].rate / samples[REAL].rate for samples in results.values()]
+            ratios = [samples[profile].rate / samples[REAL_SERVER].rate for samples in results.values()]
             bars = axes.barh(positions, ratios, bar_height, color=color, label=f"{profile} profile")
             axes.bar_label(bars, fmt="%.1fx", padding=3)
-        axes.axvline(1, color="black", linestyle="--", linewidth=1, label=REAL)
+        axes.axvline(1, color="black", linestyle="--", linewidth=1, label=REAL_SERVER)
         axes.set_yticks(range(len(results)), list(results))
-        axes.set_xlabel(f"Throughput relative to {REAL}")
+        axes.set_xlabel(f"Throughput relative to {REAL_SERVER}")
         axes.invert_yaxis()
 
 
@@ -289,7 +292,7 @@ def main() -> None:
         parser.error(f'invalid value "{etcd}" for --etcd: must be an etcd executable')
     results = uvloop.run(compare(etcd, select_workloads(version), quick=options.quick))
     report = (
-        f"{format_table(results)}\nMeasured with {REAL} {KUBE_APISERVER.version}, etcd {version} and Python "
+        f"{format_table(results)}\nMeasured with {REAL_SERVER} {KUBE_APISERVER.version}, etcd {version} and Python "
         f"{platform.python_version()} on {len(os.sched_getaffinity(0))} cores."
     )
     print(report)

@@ -11,7 +11,7 @@ from typing import Any
 
 from benchmarks.bodies import NODES, PODS, build_node, build_pod, encode_create_request
 from benchmarks.load import drive, encode_request, send_request, with_token
-from benchmarks.measurement import BARE, Bench, Measurement
+from benchmarks.measurement import NO_KUBELET_OPTIONS, Bench, Measurement
 
 HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 APPS, ZONES = 20, 10
@@ -80,7 +80,9 @@ async def compare(bench: Bench) -> list[Measurement]:
         with tempfile.TemporaryDirectory(prefix="benchmarks-kubernetes-", dir="/dev/shm") as directory:
             with running_control_plane(Path(directory)) as plane, plane.running_scheduler():
                 real = await _measure(bench, bool(constraints), plane.port, plane.tls, plane.token)
-            async with bench.run_server(*BARE, "--profile", "kubernetes", *plane.simulator_flags()) as server:
+            async with bench.run_server(
+                *NO_KUBELET_OPTIONS, "--profile", "kubernetes", *plane.simulator_flags()
+            ) as server:
                 rate = await _measure(bench, bool(constraints), server.port, plane.tls, plane.token)
         title = (
             f"{bench.scale_count(2000):,} pods on {bench.scale_count(1000):,} nodes, profile kubernetes{constraints}"

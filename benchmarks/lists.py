@@ -14,7 +14,7 @@ NODES = 500
 
 
 @dataclass(frozen=True, slots=True)
-class Listing:
+class ListCase:
     """A list benchmark. `goal` is in CPU milliseconds, and `count` is the number of requests per run."""
 
     name: str
@@ -26,11 +26,11 @@ class Listing:
 
 
 LISTINGS = (
-    Listing("list", "list 5,000 pods as JSON", "", 15, 4),
-    Listing("list-page", "the same, limit=500", "?limit=500", 2, 40),
-    Listing("list-label", "the same, label selector of 1 %", "?labelSelector=group%3Dg7", 1, 100),
-    Listing("list-field", "the same, spec.nodeName", "?fieldSelector=spec.nodeName%3Dnode-0007", 0.2, 400),
-    Listing("list-table", "list 5,000 pods as Table", "", 40, 3, TABLE),
+    ListCase("list", "list 5,000 pods as JSON", "", 15, 4),
+    ListCase("list-page", "the same, limit=500", "?limit=500", 2, 40),
+    ListCase("list-label", "the same, label selector of 1 %", "?labelSelector=group%3Dg7", 1, 100),
+    ListCase("list-field", "the same, spec.nodeName", "?fieldSelector=spec.nodeName%3Dnode-0007", 0.2, 400),
+    ListCase("list-table", "list 5,000 pods as Table", "", 40, 3, TABLE),
 )
 
 
@@ -51,7 +51,7 @@ async def measure_lists(bench: Bench) -> list[Measurement]:
         return [await measure_listing(bench, server, listing) for listing in LISTINGS]
 
 
-async def measure_listing(bench: Bench, server: Process, listing: Listing) -> Measurement:
+async def measure_listing(bench: Bench, server: Process, listing: ListCase) -> Measurement:
     list_request = encode_request("GET", PODS + listing.query, accept=listing.accept)
     await send_request(server.port, list_request)
     count = max(2, listing.count // 4) if bench.quick else listing.count

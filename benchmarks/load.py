@@ -143,7 +143,7 @@ class LoadResult:
         return self.latencies[min(self.count - 1, int(fraction * self.count))]
 
 
-class Connections:
+class ConnectionGroup:
     """Open connections to one port that have not sent anything yet."""
 
     def __init__(self, connections: Sequence[Connection], ended: asyncio.Event) -> None:
@@ -174,7 +174,7 @@ class Connections:
         return LoadResult(seconds, latencies, sum(connection.bytes for connection in self._connections))
 
 
-async def connect(port: int, sources: Sequence[Source], tls: SSLContext | None = None) -> Connections:
+async def connect(port: int, sources: Sequence[Source], tls: SSLContext | None = None) -> ConnectionGroup:
     """Open one connection per source."""
     running = len(sources)
     all_ended = asyncio.Event()
@@ -191,7 +191,7 @@ async def connect(port: int, sources: Sequence[Source], tls: SSLContext | None =
         connection = Connection(source, lambda number=number: on_connection_done(number))  # type: ignore[misc]
         await loop.create_connection(lambda connection=connection: connection, "127.0.0.1", port, ssl=tls)
         connections.append(connection)
-    return Connections(connections, all_ended)
+    return ConnectionGroup(connections, all_ended)
 
 
 async def drive(port: int, requests: Iterable[bytes], connections: int, tls: SSLContext | None = None) -> LoadResult:

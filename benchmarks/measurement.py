@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from benchmarks.load import LoadResult, drive, encode_request
 from benchmarks.processes import Process, ProcessManager
 
-BARE = ("--nodes", "0", "--not-ready-timeout", "24h")
+NO_KUBELET_OPTIONS = ("--nodes", "0", "--not-ready-timeout", "24h")
 """Options for a server with all controllers and no kubelets, whose nodes stay Ready without heartbeats."""
 
 
@@ -48,7 +48,7 @@ class Measurement:
 
 
 @dataclass(frozen=True, slots=True)
-class Cost:
+class LoadCost:
     """The result of one load run, and the CPU seconds that the server used for it."""
 
     load: LoadResult
@@ -66,13 +66,13 @@ class Cost:
         return f"{load.rate:,.0f}/s, p50 {1000 * p50:.2f} ms, p99 {1000 * p99:.2f} ms"
 
 
-async def measure_cost(process: Process, work: Awaitable[LoadResult]) -> Cost:
+async def measure_cost(process: Process, work: Awaitable[LoadResult]) -> LoadCost:
     before = process.read_cpu_seconds()
     load = await work
-    return Cost(load, process.read_cpu_seconds() - before)
+    return LoadCost(load, process.read_cpu_seconds() - before)
 
 
-async def measure_lowest_cost(runs: int, measure: Callable[[int], Awaitable[Cost]]) -> Cost:
+async def measure_lowest_cost(runs: int, measure: Callable[[int], Awaitable[LoadCost]]) -> LoadCost:
     """Call `measure` with each run number, and return the run with the lowest CPU cost."""
     return min([await measure(run) for run in range(runs)], key=lambda result: result.cpu_per_op)
 
@@ -95,7 +95,7 @@ class Bench:
 
     @asynccontextmanager
     async def run_server(self, *options: str) -> AsyncIterator[Process]:
-        process = await self.processes.serve(*(options or BARE))
+        process = await self.processes.serve(*(options or NO_KUBELET_OPTIONS))
         try:
             yield process
         finally:
@@ -109,7 +109,7 @@ class Bench:
     async def _measure_baseline(self, raw_request: bytes, count: int, connections: int) -> float:
         process = await self.ensure_baseline()
 
-        async def measure(run: int) -> Cost:
+        async def measure(run: int) -> LoadCost:
             return await measure_cost(process, drive(process.port, [raw_request] * count, connections))
 
         return (await measure_lowest_cost(max(2, self.runs), measure)).cpu_per_op
@@ -125,10 +125,10 @@ class Bench:
 
     async def measure_requests(
         self, server: Process, requests: Callable[[int], Iterable[bytes]], connections: int = 32
-    ) -> Cost:
+    ) -> LoadCost:
         """Send `requests(run)` in each run, and return the run with the lowest CPU cost."""
 
-        async def measure(run: int) -> Cost:
+        async def measure(run: int) -> LoadCost:
             prepared = list(requests(run))
             return await measure_cost(server, drive(server.port, prepared, connections))
 

@@ -15,7 +15,7 @@ from benchmarks.bodies import (
     encode_create_request,
 )
 from benchmarks.load import drive, encode_request
-from benchmarks.measurement import Bench, Cost, Measurement, measure_cost, measure_lowest_cost
+from benchmarks.measurement import Bench, LoadCost, Measurement, measure_cost, measure_lowest_cost
 
 
 async def measure_create_latency(bench: Bench) -> list[Measurement]:
@@ -72,7 +72,7 @@ async def measure_delete(bench: Bench) -> list[Measurement]:
     async with bench.run_server() as server:
         baseline = await bench.measure_baseline_get(200)
 
-        async def measure(run: int) -> Cost:
+        async def measure(run: int) -> LoadCost:
             names = [f"map-{run}-{number}" for number in range(count)]
             await drive(server.port, (encode_create_request(CONFIG_MAPS, build_config_map(name)) for name in names), 8)
             deletes = [encode_request("DELETE", f"{CONFIG_MAPS}/{name}") for name in names]

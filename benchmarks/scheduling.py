@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 
 from benchmarks.bodies import PODS, build_pod, encode_create_request, generate_node_requests
 from benchmarks.load import drive, encode_request, send_request
-from benchmarks.measurement import BARE, Bench, Cost, Measurement, measure_cost, measure_lowest_cost
+from benchmarks.measurement import NO_KUBELET_OPTIONS, Bench, LoadCost, Measurement, measure_cost, measure_lowest_cost
 from benchmarks.processes import Process
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
@@ -21,12 +21,12 @@ def build_scheduling_benchmark(nodes: int, profile: str = "") -> Callable[[Bench
 
     async def measure_all(bench: Bench) -> list[Measurement]:
         count = bench.scale_count(1000)
-        options = (*BARE, "--scheduler-profile", profile) if profile else ()
+        options = (*NO_KUBELET_OPTIONS, "--scheduler-profile", profile) if profile else ()
         async with bench.run_server(*options) as server:
             await drive(server.port, generate_node_requests(nodes), 8)
             await bench.settle(1.0)
 
-            async def measure(run: int) -> Cost:
+            async def measure(run: int) -> LoadCost:
                 creates = [encode_create_request(PODS, build_pod(f"pod-{run}-{number}")) for number in range(count)]
                 return await measure_cost(server, drive(server.port, creates, 32))
 

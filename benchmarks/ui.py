@@ -26,8 +26,8 @@ BOARDS = 500
 CHANGES = 20
 IDLE_SECONDS = 30.0
 SETTLE_SECONDS = 15.0  # lets the burst of activity at startup spread out
-_TICKS = os.sysconf("SC_CLK_TCK")
-PAINTED = """
+_TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+PAINT_OBSERVER_SCRIPT = """
     const [name] = arguments;
     const card = document.getElementById(`board-${name}`).closest(".board");
     window.seen = new Promise((resolve) => new MutationObserver((_, observer) => {
@@ -67,7 +67,7 @@ def sum_cpu_seconds(pids: list[int]) -> float:
         except OSError:
             continue
         total += int(fields[11]) + int(fields[12])
-    return total / _TICKS
+    return total / _TICKS_PER_SECOND
 
 
 def measure_load_time(browser: Browser, url: str) -> float:
@@ -83,7 +83,7 @@ async def measure_updates(bench: Bench, server: Process, browser: Browser) -> li
     latencies = []
     for number in range(3 if bench.quick else CHANGES):
         name = f"esp32-node-{number % 2 + 1:02}"
-        browser.run(PAINTED, name)
+        browser.run(PAINT_OBSERVER_SCRIPT, name)
         body = b'{"spec":{"unschedulable":%s}}' % (b"null" if number % 4 > 1 else b"true")
         path = f"/api/v1/nodes/{name}"
         started = time.time()

@@ -268,12 +268,12 @@ def _plan_writes(resource: Resource, existing: Sequence[JsonObject], desired: It
             del stale[meta["name"]]
             metadata = {key: meta[key] for key in ("labels", "annotations") if key in meta}
             body = {key: value for key, value in obj.items() if key != "metadata"}
-            if _any_field_differs(old, body) or _any_field_differs(old["metadata"], metadata):
+            if _has_changed_field(old, body) or _has_changed_field(old["metadata"], metadata):
                 yield Update(resource, meta["namespace"], {**body, "metadata": old["metadata"] | metadata})
     for name, obj in stale.items():
         if not is_terminating(obj):
             yield Delete(resource, obj["metadata"]["namespace"], name, obj["metadata"]["uid"])
 
 
-def _any_field_differs(old: JsonObject, fields: JsonObject) -> bool:
+def _has_changed_field(old: JsonObject, fields: JsonObject) -> bool:
     return any((old.get(key) or None) != (value or None) for key, value in fields.items())

@@ -48,7 +48,7 @@ from kube32_sim.apiserver.registry.custom_types import CRDController, CRDRecover
 from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.policies import (
     POLICIES,
-    AdmissionPolicies,
+    StorePolicyDispatcher,
     create_status_updater,
     sync_policy_statuses,
 )
@@ -291,7 +291,7 @@ class Cluster:
             client,
             skip_simulated=self.profile.api.skip_simulated_webhooks,
         )
-        policies = AdmissionPolicies(self.store, table, registry.authorizer)
+        policies = StorePolicyDispatcher(self.store, table, registry.authorizer)
         registry.dynamic_admission.register(policies, webhooks=webhooks)
         if self.profile.controllers:
             self.hooks.add_post_write_hook(POLICIES, create_status_updater(registry))

@@ -134,7 +134,7 @@ def _load_builtin_node_types() -> Mapping[str, NodeType]:
     return get_builtin_node_types()
 
 
-_UPSTREAM_ONLY = {
+_UPSTREAM_ONLY_CONTROLLERS = {
     "root-ca-cert-publisher",
     "service-lb",
     "replicaset",
@@ -162,7 +162,7 @@ KUBE32 = Profile(
         pin_annotations=True,
         kube32_group=True,
     ),
-    controllers=frozenset(CONTROLLER_NAMES) - _UPSTREAM_ONLY,
+    controllers=frozenset(CONTROLLER_NAMES) - _UPSTREAM_ONLY_CONTROLLERS,
     scheduler="kube32",
     load_node_types=_load_builtin_node_types,
 )

@@ -22,9 +22,11 @@ DOWNLOAD_SECONDS, CONFIRM_SECONDS, RETRY_SECONDS = 5.0, 30.0, 1.0
 MIN_STEP_SECONDS = 0.1
 ROLLBACK_SECONDS = 300.0  # limit on running an unconfirmed image
 
-_FALLBACK = "kube32.io/firmware-fallback"  # the previous image's `_IDENTITY` values, separated by commas
-_IDENTITY = (kube32.FIRMWARE_SHA256, kube32.FIRMWARE_SLOT, kube32.FIRMWARE_VERSION)
-_CONFIRMED = {kube32.FIRMWARE_STATE: "Confirmed", _FALLBACK: None}
+_FALLBACK_ANNOTATION = (
+    "kube32.io/firmware-fallback"  # the previous image's `_IDENTITY_ANNOTATIONS` values, separated by commas
+)
+_IDENTITY_ANNOTATIONS = (kube32.FIRMWARE_SHA256, kube32.FIRMWARE_SLOT, kube32.FIRMWARE_VERSION)
+_CONFIRMED_ANNOTATIONS = {kube32.FIRMWARE_STATE: "Confirmed", _FALLBACK_ANNOTATION: None}
 _ACTIVE_STEPS = ("Downloading", "Rebooting", "Verifying")
 _EVENTS = {
     "Downloading": ("Normal", "FirmwareDownloading"),
@@ -64,7 +66,7 @@ class FirmwareUpdater:
 
     async def _advance(self, annotations: JsonObject) -> float | None:
         target, failed = annotations.get(kube32.FIRMWARE_TARGET), annotations.get(kube32.FIRMWARE_FAILED)
-        if _FALLBACK in annotations:
+        if _FALLBACK_ANNOTATION in annotations:
             return await self._confirm_or_roll_back(annotations)
         if self._node.is_write_blocked:
             return None
@@ -82,8 +84,8 @@ class FirmwareUpdater:
                 "UpdateFailed", f"image {target[:12]} is not staged", {kube32.FIRMWARE_FAILED: target}
             )
         elif step == "Rebooting":
-            changes = dict(zip(_IDENTITY, (target, slot, image.get("version", "unknown")), strict=True))
-            changes[_FALLBACK] = ",".join(annotations.get(key, "") for key in _IDENTITY)
+            changes = dict(zip(_IDENTITY_ANNOTATIONS, (target, slot, image.get("version", "unknown")), strict=True))
+            changes[_FALLBACK_ANNOTATION] = ",".join(annotations.get(key, "") for key in _IDENTITY_ANNOTATIONS)
             changes[kube32.FIRMWARE_STATE] = "Verifying"
             await self._report_progress("Verifying", f"verifying image {target[:12]}", changes)
         elif step != "Downloading":
@@ -109,8 +111,8 @@ class FirmwareUpdater:
             self._step_ends_at = None
             return None if self._aborted else self._rollback_at
         if self._aborted:
-            previous = dict(zip(_IDENTITY, annotations[_FALLBACK].split(",", 2), strict=False))
-            changes = {**previous, **_CONFIRMED, kube32.FIRMWARE_FAILED: digest}
+            previous = dict(zip(_IDENTITY_ANNOTATIONS, annotations[_FALLBACK_ANNOTATION].split(",", 2), strict=False))
+            changes = {**previous, **_CONFIRMED_ANNOTATIONS, kube32.FIRMWARE_FAILED: digest}
             await self._report_progress(
                 "RolledBack", f"image {digest[:12]} was not confirmed and was rolled back", changes
             )
@@ -118,7 +120,7 @@ class FirmwareUpdater:
         self._step_ends_at = self._step_ends_at or now + CONFIRM_SECONDS
         if now < self._step_ends_at:
             return min(self._step_ends_at, self._rollback_at)
-        await self._report_progress("UpToDate", "firmware is up to date", _CONFIRMED)
+        await self._report_progress("UpToDate", "firmware is up to date", _CONFIRMED_ANNOTATIONS)
         self._record_event("Normal", "FirmwareUpdated", f"confirmed image {digest[:12]}")
         return now
 

@@ -43,7 +43,7 @@ from kube32_sim.scheduler.translation.resources import (
 )
 from kube32_sim.scheduler.translation.unsupported import (
     EFFECTS,
-    Problem,
+    FieldProblem,
     build_unsupported_problem,
     check_creation_fields,
     check_pod_spec,
@@ -65,14 +65,14 @@ class Translator:
 
     releases_pods = False
 
-    def translate_node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
+    def translate_node(self, obj: JsonObject) -> tuple[Node, list[FieldProblem]]:
         return translate_node(obj)
 
-    def translate_pod(self, obj: JsonObject) -> Translation:
+    def translate_pod(self, obj: JsonObject) -> PodTranslation:
         return translate_pod(obj)
 
 
-def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
+def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
     """Convert a node to Kestrel's model, and return it with its validation problems.
 
     Allocatable resources serve as the capacity. A node without a zone label gets a zone of its own, and
@@ -88,13 +88,13 @@ def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
     return Node(name, zone, labels, hard_taints, amounts, amounts), problems
 
 
-def _validate_node(node: JsonObject) -> Iterator[Problem]:
+def _validate_node(node: JsonObject) -> Iterator[FieldProblem]:
     for resource, amount in get_node_quantities(node).items():
         if resource in (*RESOURCES, "pods") and (reason := find_quantity_error(amount)):
-            yield Problem(f"status.allocatable[{resource}]", reason, unsupported=False)
+            yield FieldProblem(f"status.allocatable[{resource}]", reason, unsupported=False)
     for index, taint in enumerate(_parse_taints(node)):
         if taint.effect not in (*EFFECTS, PREFER_NO_SCHEDULE):
-            yield Problem(
+            yield FieldProblem(
                 f"spec.taints[{index}].effect", f"{taint.effect!r} is not a valid taint effect", unsupported=False
             )
 
@@ -109,7 +109,7 @@ def _parse_taints(node: JsonObject) -> list[Taint]:
 
 
 @dataclass(frozen=True, slots=True)
-class Translation:
+class PodTranslation:
     """A translated pod.
 
     Attributes:
@@ -121,17 +121,17 @@ class Translation:
     """
 
     spec: PodSpec
-    accounting_problems: tuple[Problem, ...]
-    placement_problems: tuple[Problem, ...]
+    accounting_problems: tuple[FieldProblem, ...]
+    placement_problems: tuple[FieldProblem, ...]
     unsupported_terms: tuple[ParsedTerm, ...]
-    notes: tuple[Problem, ...]
+    notes: tuple[FieldProblem, ...]
 
     @property
     def terms(self) -> tuple[Term, ...]:
         return (*self.spec.affinity_terms, *self.spec.anti_terms)
 
 
-def translate_pod(pod: JsonObject) -> Translation:
+def translate_pod(pod: JsonObject) -> PodTranslation:
     """Convert a pod to Kestrel's model. For a pod that does not exist yet, also call `validate_new_pod`."""
     spec = pod["spec"]
     affinity, anti = parse_required_terms(pod, "podAffinity"), parse_required_terms(pod, "podAntiAffinity")
@@ -140,7 +140,7 @@ def translate_pod(pod: JsonObject) -> Translation:
         amounts = compute_effective_requests(pod)
     except QuantityError as error:
         amounts = (0, 0)
-        accounting_problems += _find_invalid_quantities(spec) or [Problem("status", str(error), unsupported=False)]
+        accounting_problems += _find_invalid_quantities(spec) or [FieldProblem("status", str(error), unsupported=False)]
     record = PodSpec(
         _translate_request(spec, amounts),
         spec.get("priority") or 0,
@@ -152,7 +152,7 @@ def translate_pod(pod: JsonObject) -> Translation:
     placement_problems = [*check_pod_spec(spec), *check_preferred_terms(pod)]
     placement_problems += [problem for parsed in (*affinity, *anti) for problem in parsed.problems]
     unsupported_terms = tuple(parsed for parsed in anti if parsed.term is None)
-    return Translation(
+    return PodTranslation(
         record,
         tuple(accounting_problems),
         tuple(placement_problems),
@@ -165,16 +165,16 @@ class CachingTranslator(Translator):
     """Translator that caches pods by object identity. The pods must not be mutated."""
 
     def __init__(self) -> None:
-        self._cache: dict[int, tuple[JsonObject, Translation]] = {}
+        self._cache: dict[int, tuple[JsonObject, PodTranslation]] = {}
 
-    def translate_pod(self, obj: JsonObject) -> Translation:
+    def translate_pod(self, obj: JsonObject) -> PodTranslation:
         cached = self._cache.get(id(obj))
         if cached is None:
             cached = self._cache[id(obj)] = obj, translate_pod(obj)
         return cached[1]
 
 
-def validate_new_pod(pod: JsonObject, translation: Translation) -> tuple[Problem, ...]:
+def validate_new_pod(pod: JsonObject, translation: PodTranslation) -> tuple[FieldProblem, ...]:
     """Return all problems that prevent Kestrel from scheduling a new pod."""
     return (*check_creation_fields(pod["spec"]), *translation.accounting_problems, *translation.placement_problems)
 
@@ -206,27 +206,27 @@ def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
             yield Toleration(key, operator, value, effect)
 
 
-def _find_accounting_problems(pod: JsonObject) -> Iterator[Problem]:
+def _find_accounting_problems(pod: JsonObject) -> Iterator[FieldProblem]:
     spec = pod["spec"]
     if spec.get("resources"):
         yield build_unsupported_problem("spec.resources", "counts only container requests")
     if (pod.get("status") or {}).get("nodeAllocatableResourceClaimStatuses"):
         yield build_unsupported_problem("status.nodeAllocatableResourceClaimStatuses", "counts only container requests")
     if spec.get("priorityClassName") and spec.get("priority") is None:
-        yield Problem(
+        yield FieldProblem(
             "spec.priorityClassName", f"unknown PriorityClass {spec['priorityClassName']!r}", unsupported=False
         )
 
 
-def _find_invalid_quantities(spec: JsonObject) -> list[Problem]:
+def _find_invalid_quantities(spec: JsonObject) -> list[FieldProblem]:
     return [
-        Problem(field, reason, unsupported=False)
+        FieldProblem(field, reason, unsupported=False)
         for field, name, amount in iter_requests(spec)
         if name in RESOURCES and (reason := find_quantity_error(amount))
     ]
 
 
-def _iter_affinity_caveats(spec: PodSpec) -> Iterator[Problem]:
+def _iter_affinity_caveats(spec: PodSpec) -> Iterator[FieldProblem]:
     if len({term.match for term in spec.affinity_terms}) > 1:
         yield build_unsupported_problem(
             "spec.affinity.podAffinity",

@@ -24,7 +24,7 @@ _PREFIX, _ALIAS_PREFIX = "esp32.io/", "esp.io/"
 UNSCHEDULABLE = "node(s) were unschedulable"
 NOT_READY = "node(s) were not ready"
 
-_NAMES = [(name.replace(_PREFIX, _ALIAS_PREFIX), name) for name in KUBE32.fitted]
+_ALIAS_NAME_PAIRS = [(name.replace(_PREFIX, _ALIAS_PREFIX), name) for name in KUBE32.fitted]
 
 
 def parse_amount(text: object) -> int:
@@ -96,7 +96,7 @@ def get_container_memory(container: JsonObject) -> dict[str, int]:
 
 def _read_tracked_amounts(quantities: JsonObject) -> Amounts:
     """Return the amount of each tracked resource. An `esp.io/` alias takes precedence over the `esp32.io/` name."""
-    return _parse_amounts(*[str(quantities.get(alias, quantities.get(name, "0"))) for alias, name in _NAMES])
+    return _parse_amounts(*[str(quantities.get(alias, quantities.get(name, "0"))) for alias, name in _ALIAS_NAME_PAIRS])
 
 
 @lru_cache(maxsize=1024)

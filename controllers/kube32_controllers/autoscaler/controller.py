@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from kube32_controllers.autoscaler.behavior import ScalingHistory
-from kube32_controllers.autoscaler.replicas import MetricError, PodUsage, Proposal, ReplicaCalculator
+from kube32_controllers.autoscaler.replicas import MetricError, PodUsage, ReplicaCalculator, ReplicaProposal
 from kube32_controllers.util.pod_conditions import with_condition
 from kube32_controllers.util.source import to_resource
 from kube32_controllers.util.status import build_status_patch
@@ -191,7 +191,7 @@ class AutoscalerController(Controller):
             raise ScalingError("ScalingActive", "AmbiguousSelector", detail)
         return pods
 
-    def _propose_replicas(self, run: AutoscalerEvaluation, pods: Sequence[JsonObject], current: int) -> Proposal:
+    def _propose_replicas(self, run: AutoscalerEvaluation, pods: Sequence[JsonObject], current: int) -> ReplicaProposal:
         """Evaluate the autoscaler's metrics and return the proposal with the most replicas.
 
         Raises:

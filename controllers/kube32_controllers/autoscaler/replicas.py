@@ -26,7 +26,7 @@ class MetricError(Exception):
     """A metric cannot be computed."""
 
 
-class Proposal(NamedTuple):
+class ReplicaProposal(NamedTuple):
     """The result of evaluating one autoscaler metric.
 
     `replicas` is the replica count that the metric proposes, `description` names the metric in events, and `status` is
@@ -51,7 +51,7 @@ class ReplicaCalculator:
     behavior: JsonObject
     now: float
 
-    def propose(self, metric: JsonObject) -> Proposal:
+    def propose(self, metric: JsonObject) -> ReplicaProposal:
         """Evaluate an entry of `spec.metrics`, raising `MetricError` if that is not possible."""
         field = _SOURCE_FIELDS.get(metric["type"])
         if field is None:
@@ -69,7 +69,7 @@ class ReplicaCalculator:
         description = f"{source['name']} {'container ' if relative and 'container' in source else ''}resource"
         description += " utilization (percentage of request)" if relative else ""
         status = {key: value for key, value in source.items() if key != "target"} | {"current": current}
-        return Proposal(replicas, description, {"type": metric["type"], field: status})
+        return ReplicaProposal(replicas, description, {"type": metric["type"], field: status})
 
     def _calculate_resource_replicas(self, source: JsonObject, *, relative: bool) -> tuple[int, JsonObject]:
         pods = [pod for pod in self.pods if not is_terminating(pod) and pod["status"].get("phase") != "Failed"]

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import build_object_reference
 from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector
 
-_TOLERATED = {
+_TOLERATED_TAINTS = {
     "not-ready": "NoExecute",
     "unreachable": "NoExecute",
     "disk-pressure": "NoSchedule",
@@ -86,7 +86,7 @@ def _build_tolerations(spec: JsonObject) -> list[JsonObject]:
 
     A default replaces an existing toleration that has the same key, operator and effect.
     """
-    effects = _TOLERATED | ({"network-unavailable": "NoSchedule"} if spec.get("hostNetwork") else {})
+    effects = _TOLERATED_TAINTS | ({"network-unavailable": "NoSchedule"} if spec.get("hostNetwork") else {})
     added = [{"key": f"node.kubernetes.io/{key}", "operator": "Exists", "effect": effects[key]} for key in effects]
     existing = [next((new for new in added if new.items() <= old.items()), old) for old in spec.get("tolerations", ())]
     return existing + [new for new in added if new not in existing]

@@ -16,7 +16,7 @@ REVISION_HISTORY = "deployment.kubernetes.io/revision-history"
 DESIRED_REPLICAS = "deployment.kubernetes.io/desired-replicas"
 MAX_REPLICAS = "deployment.kubernetes.io/max-replicas"
 MAX_HISTORY_LENGTH = 2000  # characters
-_NOT_COPIED = (
+_UNCOPIED_ANNOTATIONS = (
     *(REVISION, REVISION_HISTORY, DESIRED_REPLICAS, MAX_REPLICAS),
     *("kubectl.kubernetes.io/last-applied-configuration", "deprecated.deployment.rollback.to"),
 )
@@ -108,7 +108,7 @@ def build_revision_annotations(deployment: JsonObject, new: JsonObject, old: Ite
     The revision is raised above that of every old ReplicaSet. If a rollback has made an old ReplicaSet current again,
     its former revision is appended to the revision history annotation.
     """
-    copied = {key: value for key, value in get_annotations(deployment).items() if key not in _NOT_COPIED}
+    copied = {key: value for key, value in get_annotations(deployment).items() if key not in _UNCOPIED_ANNOTATIONS}
     annotations = {**get_annotations(new), **copied}
     previous, revision = get_revision(new), max(map(get_revision, old), default=0) + 1
     if previous < revision:

@@ -26,8 +26,8 @@ SLOT_BYTES = 0x340000  # a board's app partition
 MAX_RANGE_BYTES = 256 << 10
 PART_BYTES = 32 << 10  # firmware per Blob
 
-_EMPTY = {"phase": "Empty", "sha256": "", "size": 0, "received": 0, "version": "", "message": ""}
-_VERSION = re.compile(rb"kube32-version:([-+._a-zA-Z0-9]{1,31})\0")
+_EMPTY_FIRMWARE_STATUS = {"phase": "Empty", "sha256": "", "size": 0, "received": 0, "version": "", "message": ""}
+_VERSION_PATTERN = re.compile(rb"kube32-version:([-+._a-zA-Z0-9]{1,31})\0")
 
 
 class Kube32Handler:
@@ -71,7 +71,10 @@ class Kube32Handler:
         return build_response(orjson.dumps(image))
 
     def _get_firmware_status(self) -> JsonObject:
-        return {**_EMPTY, **(self._registry.lookup.get(BLOBS, "", FIRMWARE_BLOB) or {}).get("status", {})}
+        return {
+            **_EMPTY_FIRMWARE_STATUS,
+            **(self._registry.lookup.get(BLOBS, "", FIRMWARE_BLOB) or {}).get("status", {}),
+        }
 
     def _find_passive_slot(self) -> str:
         nodes = (
@@ -137,7 +140,7 @@ class Kube32Handler:
             await self._delete_blobs()
             await self._blobs.write(FIRMWARE_BLOB, **status | {"phase": "Failed", "message": message})
             raise ApiError(422, "Invalid", message)
-        version = _VERSION.search(image)
+        version = _VERSION_PATTERN.search(image)
         return {"phase": "Staged", **({"version": version[1].decode()} if version else {})}
 
     async def _discard_firmware(self) -> None:

@@ -14,7 +14,7 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.logs import check_node_exists, resolve_container
 from kube32_sim.apiserver.registry.registry import Registry
 
-_FLAGS = ("stdin", "stdout", "stderr", "tty")
+_STREAM_FLAGS = ("stdin", "stdout", "stderr", "tty")
 
 
 async def admit(registry: Registry, request: WriteRequest, query: Query) -> None:
@@ -28,7 +28,7 @@ async def admit(registry: Registry, request: WriteRequest, query: Query) -> None
 def _build_connect_options(kind: str, query: Query) -> JsonObject:
     """Convert query parameters to an options object such as PodExecOptions."""
     first = {name: values[0] for name, values in query.items() if values}
-    options: JsonObject = {name: True for name in _FLAGS if first.get(name, "").lower() in ("1", "t", "true")}
+    options: JsonObject = {name: True for name in _STREAM_FLAGS if first.get(name, "").lower() in ("1", "t", "true")}
     if kind == "PodPortForwardOptions":
         ports = [_parse_port(port) for values in query.get("ports", ()) for port in values.split(",")]
         return {"ports": ports} if ports else {}

@@ -146,7 +146,7 @@ def _compile_mutating(obj: JsonObject) -> Policy:
     return compile_mutating(obj)
 
 
-class AdmissionPolicies:
+class StorePolicyDispatcher:
     """The `PolicyDispatcher` for validating and mutating admission policies."""
 
     def __init__(self, store: Store, table: ResourceTable, authorizer: Authorizer) -> None:

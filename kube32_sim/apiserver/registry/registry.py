@@ -93,7 +93,7 @@ async def ensure_deleted(store: Store, stored: StoredObject) -> StoredObject:
         return stored
 
 
-class StoreLookup:
+class StoreObjectReader:
     """An `ObjectReader` backed by the store."""
 
     def __init__(self, store: Store) -> None:
@@ -157,7 +157,7 @@ class Registry:
         self.store = store
         self.clock = clock
         self.ids = ids
-        self.lookup = StoreLookup(store)
+        self.lookup = StoreObjectReader(store)
         self.virtual = VirtualRegistry(store)
         self.without_finalizers: Container[GroupResource] = ()  # their deletion ignores finalizers and propagation
         self.logs = LogStore()

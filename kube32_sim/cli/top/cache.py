@@ -22,7 +22,7 @@ _RESOURCE_BY_SORT_KEY = {"cpu": CPU, "memory": MEMORY, "heap": MEMORY, "psram": 
 
 
 @dataclass(frozen=True, slots=True)
-class Layout:
+class TableLayout:
     """The columns of the node table.
 
     Attributes:
@@ -39,8 +39,8 @@ class Layout:
         return dict(pairwise(keys)).get(current, "name")
 
 
-BOARD_LAYOUT = Layout("board", {MEMORY: "HEAP", PSRAM: "PSRAM", PINS: "PINS"})
-NODE_LAYOUT = Layout("node", {CPU: "CPU", MEMORY: "MEMORY"})
+BOARD_LAYOUT = TableLayout("board", {MEMORY: "HEAP", PSRAM: "PSRAM", PINS: "PINS"})
+NODE_LAYOUT = TableLayout("node", {CPU: "CPU", MEMORY: "MEMORY"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,11 +174,11 @@ class ClusterCache:
         prefix = f"{self._namespace}/" if self._namespace else ""
         return (pod for key, pod in self._pods.items() if key.startswith(prefix))
 
-    def select_layout(self) -> Layout:
+    def select_layout(self) -> TableLayout:
         """Return the columns for boards if the cluster has any, and otherwise the CPU and memory columns."""
         return BOARD_LAYOUT if any(node.is_board for node in self._nodes.values()) else NODE_LAYOUT
 
-    def _compute_free_by_node(self, layout: Layout) -> Mapping[str, Mapping[str, int]]:
+    def _compute_free_by_node(self, layout: TableLayout) -> Mapping[str, Mapping[str, int]]:
         """Return each node's free resources, by kube32's rules for the board layout and kube-scheduler's otherwise."""
         if layout is BOARD_LAYOUT:
             return {name: index_amounts_by_name(node.free) for name, node in self._cache.table.nodes.items()}

@@ -13,7 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
-from kube32_sim.cli.top.cache import CPU, MEMORY, PINS, ClusterCache, Layout, NodeRow, PendingPod
+from kube32_sim.cli.top.cache import CPU, MEMORY, PINS, ClusterCache, NodeRow, PendingPod, TableLayout
 
 KEY_HELP = "q quit   s sort   arrows, page keys scroll"
 WIDE_LAYOUT_WIDTH, NARROW_LAYOUT_WIDTH = 110, 56  # minimum widths for the KIND column and for all resources
@@ -69,7 +69,7 @@ def render_plain(cache: ClusterCache, sort: str) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _format_plain_row(node: NodeRow, layout: Layout) -> list[str]:
+def _format_plain_row(node: NodeRow, layout: TableLayout) -> list[str]:
     cells = [node.name, node.status]
     for resource in layout.titles:
         if resource in node.capacity:
@@ -134,7 +134,7 @@ def _get_alert_style(alert: bool) -> str:
     return "bold red" if alert else "bold"
 
 
-def _render_table(nodes: Sequence[NodeRow], layout: Layout, view: Viewport) -> Table:
+def _render_table(nodes: Sequence[NodeRow], layout: TableLayout, view: Viewport) -> Table:
     table = Table(box=None, padding=(0, COLUMN_GAP, 0, 0), expand=False, header_style="bold", show_edge=False)
     resources = tuple(layout.titles) if view.width >= NARROW_LAYOUT_WIDTH else (MEMORY,)
     columns: list[tuple[str, Callable[[NodeRow], Text]]] = [(layout.noun.upper(), lambda node: _render_line(node.name))]

@@ -35,7 +35,7 @@ from kube32_sim.apiserver.registry.lists import (
     encode_continue_token,
 )
 from kube32_sim.features.faults.resource import ActiveScenario, InjectedFault
-from kube32_sim.features.faults.scenario import Effect, RequestAttributes, WatchFault
+from kube32_sim.features.faults.scenario import FaultEffect, RequestAttributes, WatchFault
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 
@@ -191,7 +191,7 @@ async def _apply_fault(
     return response
 
 
-def _inject_error(effect: Effect, context: RequestContext) -> None:
+def _inject_error(effect: FaultEffect, context: RequestContext) -> None:
     """Raise the error that `effect` specifies, or arrange for a watch to receive a 410 inside its stream."""
     if effect.reset:
         reset_connection(context.request)
@@ -202,7 +202,7 @@ def _inject_error(effect: Effect, context: RequestContext) -> None:
     raise _build_error(effect, context)
 
 
-def _build_error(effect: Effect, context: RequestContext) -> ApiError:
+def _build_error(effect: FaultEffect, context: RequestContext) -> ApiError:
     resource_type, code = context.resource_type, effect.status
     if code == 409:
         return errors.conflict(resource_type.group, resource_type.plural, context.info.name, errors.OPTIMISTIC_LOCK_MSG)

@@ -22,7 +22,7 @@ from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
 if TYPE_CHECKING:
-    from kube32_sim.features.faults.scenario import Effect, RequestAttributes, Rule, Scenario, WatchFault
+    from kube32_sim.features.faults.scenario import FaultEffect, RequestAttributes, Rule, Scenario, WatchFault
 
 NAME = "cluster"
 PLURAL = "faultscenarios"
@@ -38,7 +38,7 @@ class InjectedFault(NamedTuple):
     rules: tuple[str, ...] = ()
     delay_before: float = 0.0
     delay_after: float = 0.0
-    failure: Effect | None = None
+    failure: FaultEffect | None = None
     watch_fault: WatchFault | None = None
 
 

@@ -68,7 +68,7 @@ class WatchFault:
 
 
 @dataclass(frozen=True, slots=True)
-class Effect:
+class FaultEffect:
     """The effect of a rule on a request.
 
     Attributes:
@@ -127,7 +127,7 @@ class Rule:
     """
 
     name: str
-    effect: Effect
+    effect: FaultEffect
     patterns: Mapping[str, Sequence[str]] = field(default_factory=dict)
     probability: float = 1.0
     every: int | None = None
@@ -246,7 +246,7 @@ class _ScenarioParser:
             ends_at,
         )
 
-    def parse_patterns(self, path: str, match: JsonObject, effect: Effect) -> dict[str, Sequence[str]]:
+    def parse_patterns(self, path: str, match: JsonObject, effect: FaultEffect) -> dict[str, Sequence[str]]:
         by_field: dict[str, Sequence[str]] = {}
         for plural, name in _MATCH_FIELDS.items():
             patterns = match.get(plural)
@@ -261,7 +261,7 @@ class _ScenarioParser:
                 by_field[name] = tuple(patterns)
         return by_field
 
-    def validate_pattern(self, path: str, name: str, pattern: str, effect: Effect) -> None:
+    def validate_pattern(self, path: str, name: str, pattern: str, effect: FaultEffect) -> None:
         if len(pattern) > MAX_PATTERN_LENGTH:
             self.errors.append(errors.too_long(path, MAX_PATTERN_LENGTH))
         elif not pattern and name != "group":
@@ -282,7 +282,7 @@ class _ScenarioParser:
                 errors.invalid_value(path, pattern, "must have the form pods, pods/status, */scale or *")
             )
 
-    def parse_effect(self, path: str, effect: JsonObject) -> Effect:
+    def parse_effect(self, path: str, effect: JsonObject) -> FaultEffect:
         status, reset, watch = effect.get("status"), bool(effect.get("reset")), effect.get("watch")
         self.check_supported(f"{path}.status", status, STATUSES)
         self.check_supported(f"{path}.when", effect.get("when"), TIMINGS)
@@ -300,7 +300,7 @@ class _ScenarioParser:
         retry_after = self.check_minimum(f"{path}.retryAfter", effect.get("retryAfter"), 0)
         if retry_after is not None and status not in RETRY_AFTER_STATUSES:
             self.forbid(f"{path}.retryAfter", f"requires status {' or '.join(map(str, RETRY_AFTER_STATUSES))}")
-        return Effect(status or 0, retry_after, reset, after, latency, watch_fault)
+        return FaultEffect(status or 0, retry_after, reset, after, latency, watch_fault)
 
     def validate_post_write_effect(self, path: str, status: int | None, watch: JsonObject | None) -> None:
         if status in STATUSES and status not in POST_WRITE_STATUSES:

@@ -38,7 +38,7 @@ _CONFIG = AdmissionConfig()
 SYSTEM_PRIORITY_CLASSES = (("system-cluster-critical", 2_000_000_000), ("system-node-critical", 2_000_001_000))
 
 
-class StateLookup:
+class StateObjectReader:
     """An `ObjectReader` over the objects of a `ClusterState` that admission reads."""
 
     def __init__(self, state: ClusterState) -> None:
@@ -56,7 +56,7 @@ class StateLookup:
         return [obj for (obj_namespace, _), obj in objects if namespace in ("", obj_namespace)]
 
 
-class QuotaLedger(StateLookup):
+class QuotaLedger(StateObjectReader):
     """A tracker of ResourceQuota usage that checks new pods against quotas and Pod Security."""
 
     def __init__(self, state: ClusterState) -> None:
@@ -141,7 +141,7 @@ def with_priority_class(state: ClusterState, obj: JsonObject, title: str) -> Clu
     Raises:
         PreviewError: The class is a second global default or changes an immutable field.
     """
-    cluster, name = StateLookup(state), _get_name(obj)
+    cluster, name = StateObjectReader(state), _get_name(obj)
     existing = cluster.get(priority.PRIORITY_CLASSES, "", name)
     context = build_write_context(obj, PRIORITY_CLASS, cluster)
     if existing is not None:
@@ -157,7 +157,7 @@ def with_priority_class(state: ClusterState, obj: JsonObject, title: str) -> Clu
     return replace(state, priority_classes=[*others, obj])
 
 
-def admit(pod: JsonObject, cluster: StateLookup, title: str, *, lenient: bool = True) -> None:
+def admit(pod: JsonObject, cluster: StateObjectReader, title: str, *, lenient: bool = True) -> None:
     """Apply defaults and admission to a pod in place. Raise PreviewError if the pod is rejected."""
     select_pod_strategy(lenient).set_defaults(pod)
     context = build_write_context(pod, POD, cluster)

@@ -9,7 +9,7 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
 from kube32_sim.features.preview.explain import Explanation
-from kube32_sim.features.preview.pod_changes import Change
+from kube32_sim.features.preview.pod_changes import ProposedChange
 from kube32_sim.features.preview.printer import NONE, Row, abbreviate_names, dump_yaml
 from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 
@@ -53,7 +53,7 @@ def _format_headroom(explanation: Explanation) -> list[str]:
     return ["", *format_table(rows)]
 
 
-def _format_changes(changes: Sequence[Change], *, wide: bool) -> list[str]:
+def _format_changes(changes: Sequence[ProposedChange], *, wide: bool) -> list[str]:
     rows: list[Row] = [("CHANGE", "FROM", "TO", "FITS ON", *(["OBJECT", "FIELD"] if wide else []))]
     for change in changes:
         nodes = ", ".join(change.nodes) if wide else abbreviate_names(change.nodes)
@@ -94,7 +94,7 @@ def build_document(explanation: Explanation) -> JsonObject:
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "PlacementExplanation", "spec": spec, "status": status}
 
 
-def _serialize_change(change: Change) -> JsonObject:
+def _serialize_change(change: ProposedChange) -> JsonObject:
     obj: JsonObject = {"kind": change.kind, "object": change.target}
     if change.field:
         obj["field"] = change.field

@@ -19,7 +19,7 @@ from kube32_sim.features.preview.node_changes import (
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement, PreviewError
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.pod_changes import (
-    Change,
+    ProposedChange,
     compute_request_headroom,
     list_container_requests,
     propose_pod_changes,
@@ -59,8 +59,8 @@ class Explanation:
 
     placement: Placement
     profile: str
-    changes: tuple[Change, ...] = ()
-    change_pair: tuple[Change, ...] = ()
+    changes: tuple[ProposedChange, ...] = ()
+    change_pair: tuple[ProposedChange, ...] = ()
     limits: tuple[RequestHeadroom, ...] = ()
     warnings: tuple[str, ...] = ()
 
@@ -91,12 +91,12 @@ def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str
 
 
 def would_run(placement: Placement) -> bool:
-    """Return whether a pod is scheduled and admitted. `placement` must not have been through `Placer.finalize`."""
+    """Return whether a pod is scheduled and admitted. `placement` must not have been through `PodPlacer.finalize`."""
     return bool(placement.node) and not placement.note
 
 
 def apply_changes(
-    changes: Iterable[Change], state: ClusterState, candidate: CandidatePod
+    changes: Iterable[ProposedChange], state: ClusterState, candidate: CandidatePod
 ) -> tuple[ClusterState, CandidatePod]:
     """Return the state and the pod with the changes applied, without modifying the arguments."""
     obj = candidate.obj
@@ -139,7 +139,7 @@ def _with_node_name(pod: JsonObject, node: str) -> JsonObject:
 
 def _propose_changes(
     state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
-) -> Iterator[tuple[int | None, Iterator[Change]]]:
+) -> Iterator[tuple[int | None, Iterator[ProposedChange]]]:
     """Yield a `(limit, changes)` pair for each category of unverified changes.
 
     `limit` is the maximum number of changes to report from the category, or None to report all of them.
@@ -173,7 +173,9 @@ class ChangeVerifier:
         self._translator = translator
         self._state, self._candidate, self._profile, self._simulation = state, candidate, profile, simulation
 
-    def select_verified(self, candidates: Iterable[tuple[int | None, Iterator[Change]]]) -> Iterator[Change]:
+    def select_verified(
+        self, candidates: Iterable[tuple[int | None, Iterator[ProposedChange]]]
+    ) -> Iterator[ProposedChange]:
         """Yield the changes that let the pod run, up to the limit of each category (None for no limit)."""
         for limit, changes in candidates:
             verified = 0
@@ -184,7 +186,7 @@ class ChangeVerifier:
                 if limit is not None and (verified == limit or attempt == _MAX_ATTEMPTS):
                     break
 
-    def verify(self, changes: tuple[Change, ...]) -> tuple[Change, ...] | None:
+    def verify(self, changes: tuple[ProposedChange, ...]) -> tuple[ProposedChange, ...] | None:
         """Return the changes annotated with the resulting nodes and victims, or None if the pod cannot run."""
         state, candidate = apply_changes(changes, self._state, self._candidate)
         try:
@@ -201,7 +203,7 @@ class ChangeVerifier:
             nodes = sorted(self._simulation.iter_feasible_nodes(candidate.obj)) or nodes
         return tuple(replace(change, nodes=tuple(nodes), victims=victims) for change in changes)
 
-    def find_change_pair(self) -> tuple[Change, ...]:
+    def find_change_pair(self) -> tuple[ProposedChange, ...]:
         """Return two changes that together let the pod run, or an empty tuple if no such pair is found.
 
         Only the `_MAX_ATTEMPTS` least disruptive pairs are tried, in that order.
@@ -213,7 +215,7 @@ class ChangeVerifier:
         results = (self.verify(pair) for pair in pairs[:_MAX_ATTEMPTS])
         return next((result for result in results if result is not None), ())
 
-    def _iter_candidate_pairs(self) -> Iterator[tuple[Change, Change]]:
+    def _iter_candidate_pairs(self) -> Iterator[tuple[ProposedChange, ProposedChange]]:
         """Yield unverified pairs of changes that together might let the pod run.
 
         A pair either reduces two resource requests, or combines a relaxed constraint or a node fix with a second
@@ -234,11 +236,11 @@ class ChangeVerifier:
                 yield (first, second) if first.sort_key[0] <= second.sort_key[0] else (second, first)
         yield from propose_paired_fixes(self._state, simulation, pod)
 
-    def _propose_zeroed_requests(self) -> Iterator[Change]:
+    def _propose_zeroed_requests(self) -> Iterator[ProposedChange]:
         for request in list_container_requests(self._candidate.obj, defaults=bool(self._simulation.policy.defaults)):
             edit = wrap_pod_edit(partial(request.with_amount, amount=0))
-            yield Change("request", "", request.field, request.text, None, "", edit)
+            yield ProposedChange("request", "", request.field, request.text, None, "", edit)
 
 
-def _get_changed_resource(change: Change) -> str:
+def _get_changed_resource(change: ProposedChange) -> str:
     return change.field.partition("requests[")[2].removesuffix("]")

@@ -26,8 +26,8 @@ from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.kestrel import Translation, Translator, translate_node, translate_pod
-from kube32_sim.scheduler.translation.unsupported import Problem
+from kube32_sim.scheduler.kestrel import PodTranslation, Translator, translate_node, translate_pod
+from kube32_sim.scheduler.translation.unsupported import FieldProblem
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -179,8 +179,8 @@ class TranslationCache(Translator):
         self._pods: dict[str, tuple[int, JsonObject]] = {}
         self._nodes: dict[str, tuple[int, JsonObject]] = {}
         self._empty_nodes: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
-        self._pod_translations: dict[int, Translation] = {}
-        self._node_translations: dict[int, tuple[Node, list[Problem]]] = {}
+        self._pod_translations: dict[int, PodTranslation] = {}
+        self._node_translations: dict[int, tuple[Node, list[FieldProblem]]] = {}
         self.pods: list[JsonObject] = []
         self.nodes: list[JsonObject] = []
 
@@ -211,7 +211,7 @@ class TranslationCache(Translator):
         self._empty_nodes = empty_nodes
         return [node for _, node in empty_nodes.values()]
 
-    def translate_node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
+    def translate_node(self, obj: JsonObject) -> tuple[Node, list[FieldProblem]]:
         translation = self._node_translations.get(id(obj))
         if translation is None:
             translation = translate_node(obj)
@@ -219,7 +219,7 @@ class TranslationCache(Translator):
                 self._node_translations[id(obj)] = translation
         return translation
 
-    def translate_pod(self, obj: JsonObject) -> Translation:
+    def translate_pod(self, obj: JsonObject) -> PodTranslation:
         translation = self._pod_translations.get(id(obj))
         if translation is None:
             translation = translate_pod(obj)

@@ -14,7 +14,7 @@ from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_res
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.features.preview.boards import KubeletAdmission
 from kube32_sim.features.preview.placements import ClusterState
-from kube32_sim.features.preview.pod_changes import Change, Edit, propose_pod_changes
+from kube32_sim.features.preview.pod_changes import Edit, ProposedChange, propose_pod_changes
 from kube32_sim.features.preview.profiles import PROFILES
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
@@ -28,7 +28,9 @@ _MAX_ZONES = 5
 _MAX_NODE_FIXES = 20  # node fixes to try when searching for a pair of changes
 
 
-def propose_node_fixes(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def propose_node_fixes(
+    state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
+) -> Iterator[ProposedChange]:
     """Yield changes that uncordon a node or make it Ready so that the pod fits, highest score first."""
     ranked = []
     for obj in state.nodes:
@@ -46,7 +48,7 @@ def _score_fixed_node(simulation: SchedulingSimulation, pod: JsonObject, obj: Js
         return simulation.framework.evaluate(simulation.get_spec(pod), [simulation.table.nodes[name]])[0].get(name)
 
 
-def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
+def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, JsonObject]]:
     """Yield each applicable fix together with the fixed Node object."""
     name, spec = obj["metadata"]["name"], obj.get("spec") or {}
     taints = spec.get("taints") or []
@@ -55,7 +57,9 @@ def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObjec
         fixed = {**obj, "spec": {**spec, "unschedulable": False, "taints": remaining}}
         edit = _build_node_replacement(name, fixed)
         yield (
-            Change("uncordon", f"node/{name}", "spec.unschedulable", True, False, f"uncordon node {name}", edit),
+            ProposedChange(
+                "uncordon", f"node/{name}", "spec.unschedulable", True, False, f"uncordon node {name}", edit
+            ),
             fixed,
         )
     status = obj.get("status") or {}
@@ -68,7 +72,7 @@ def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObjec
         fixed = {**obj, "spec": {**spec, "taints": remaining}, "status": {**status, "conditions": conditions}}
         before = ready[0] if ready else None
         field, edit = "status.conditions[Ready]", _build_node_replacement(name, fixed)
-        yield Change("ready", f"node/{name}", field, before, "True", f"make node {name} Ready", edit), fixed
+        yield ProposedChange("ready", f"node/{name}", field, before, "True", f"make node {name} Ready", edit), fixed
 
 
 def _build_node_replacement(name: str, fixed: JsonObject) -> Edit:
@@ -81,7 +85,7 @@ def _build_node_replacement(name: str, fixed: JsonObject) -> Edit:
 
 def propose_paired_fixes(
     state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
-) -> Iterator[tuple[Change, Change]]:
+) -> Iterator[tuple[ProposedChange, ProposedChange]]:
     """Yield ordered pairs of changes: a pod change and a node fix, or two fixes to the same node."""
     fixes = (fix for obj in state.nodes for fix in _propose_fixes_for_node(obj))
     for change, after in islice(fixes, _MAX_NODE_FIXES):
@@ -93,7 +97,7 @@ def propose_paired_fixes(
                 yield first, change
 
 
-def propose_pod_deletions(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def propose_pod_deletions(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield single pod deletions that make the pod fit, lowest priority first and then smallest first."""
     candidates = sorted(_find_blocking_pods(simulation, pod), key=lambda item: item[0])
     for _, bound_pod in candidates[:MAX_REMOVALS]:
@@ -127,7 +131,7 @@ def _find_blocking_pods(
                 )
 
 
-def _build_deletion(victim: JsonObject) -> Change:
+def _build_deletion(victim: JsonObject) -> ProposedChange:
     name, owner = format_namespaced_name(victim), get_controller_ref(victim)
     node = victim["spec"]["nodeName"]
     hint = f" (scale down {owner.get('kind')} {owner.get('name')})" if owner is not None else ""
@@ -137,7 +141,7 @@ def _build_deletion(victim: JsonObject) -> Change:
         return replace(state, pods=remaining, replaced=[*state.replaced, victim]), pod
 
     text = f"delete pod {name} on {node}{hint}"
-    return Change("delete", f"pod/{name}", "", victim["metadata"]["name"], None, text, edit)
+    return ProposedChange("delete", f"pod/{name}", "", victim["metadata"]["name"], None, text, edit)
 
 
 def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
@@ -156,7 +160,9 @@ def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
     return replace(state, nodes=[*map(annotate, state.nodes)], board_types=[*defined.values()])
 
 
-def propose_node_additions(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def propose_node_additions(
+    state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
+) -> Iterator[ProposedChange]:
     """Yield changes that each add one node on which the pod fits, starting with the smallest node type.
 
     The kube32 profile considers only boards.
@@ -207,10 +213,10 @@ def _with_zone(node: JsonObject, zone: str) -> JsonObject:
     return {**node, "metadata": {**node["metadata"], "labels": labels}}
 
 
-def _build_node_addition(node: JsonObject, kind: str, zone: str) -> Change:
+def _build_node_addition(node: JsonObject, kind: str, zone: str) -> ProposedChange:
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
         return replace(state, nodes=[*state.nodes, node]), pod
 
     noun = "board" if "kube32.io/board" in node["metadata"]["labels"] else "node"
     text = f"add one {kind} {noun}" + (f" in zone {zone}" if zone else "")
-    return Change("board", f"node/{node['metadata']['name']}", "", None, kind, text, edit)
+    return ProposedChange("board", f"node/{node['metadata']['name']}", "", None, kind, text, edit)

@@ -39,7 +39,7 @@ MAX_NODE_RESULTS = 250_000  # per response; one result takes a few hundred bytes
 KINDS_WITHOUT_CONTROLLER = frozenset(("StatefulSet", "ReplicaSet", "ReplicationController"))
 
 
-class Placer:
+class PodPlacer:
     """Scheduler for previewed pods. Each placed pod uses up resources in the simulation for later pods."""
 
     def __init__(self, simulation: SchedulingSimulation) -> None:
@@ -305,13 +305,13 @@ def get_skip_reason(pod: JsonObject, schedules_all_pods: bool) -> str:
 
 def create_placer(
     profile: str, state: ClusterState, candidates: Sequence[CandidatePod] = (), translator: Translator | None = None
-) -> Placer:
+) -> PodPlacer:
     """Create a placer on a new simulation. See `create_simulation` for the arguments and errors."""
-    return Placer(create_simulation(state, profile, candidates, translator))
+    return PodPlacer(create_simulation(state, profile, candidates, translator))
 
 
 def place_all(
-    placer: Placer,
+    placer: PodPlacer,
     candidates: Sequence[CandidatePod],
     *,
     details: bool,

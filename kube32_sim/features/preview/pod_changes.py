@@ -38,7 +38,7 @@ _SEARCH_LIMIT = 2**50
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class ProposedChange:
     """A proposed change to a pod or the cluster that is intended to make the pod fit.
 
     Attributes:
@@ -73,7 +73,7 @@ def wrap_pod_edit(edit: Callable[[JsonObject], JsonObject]) -> Edit:
     return lambda state, pod: (state, edit(pod))
 
 
-def propose_pod_changes(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def propose_pod_changes(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield the single changes to a pod that let it run in the simulation."""
     yield from propose_reductions(simulation, pod)
     for change in propose_relaxations(simulation, pod):
@@ -161,12 +161,12 @@ def list_container_requests(pod: JsonObject, *, defaults: bool) -> list[Containe
     return requests
 
 
-def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: str = "") -> Iterator[Change]:
+def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: str = "") -> Iterator[ProposedChange]:
     """Yield, per resource, the smallest reduction in one container that lets the pod run.
 
     `only` restricts the search to one resource.
     """
-    best: dict[str, Change] = {}
+    best: dict[str, ProposedChange] = {}
     for request in list_container_requests(pod, defaults=bool(simulation.policy.defaults)):
         if only and request.resource != only:
             continue
@@ -195,13 +195,13 @@ def _find_largest_fitting_amount(
     return low
 
 
-def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) -> Change:
+def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) -> ProposedChange:
     delta = request.format_amount(request.amount - amount)
     removed = not amount and "/" in request.resource
     multi_container = len(pod["spec"].get("containers") or ()) + len(pod["spec"].get("initContainers") or ()) > 1
     suffix = f" in container {request.container}" if multi_container else ""
     text = f"remove {request.resource}{suffix}" if removed else f"request {delta} less {request.resource}{suffix}"
-    return Change(
+    return ProposedChange(
         "request",
         f"pod/{format_namespaced_name(pod)}",
         request.field,
@@ -232,12 +232,12 @@ def compute_request_headroom(simulation: SchedulingSimulation, pod: JsonObject) 
     return sorted(headroom, key=lambda item: (item[1] - item[0].amount) / item[0].amount)
 
 
-def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield every change that drops a constraint or adds a toleration, whether or not it helps."""
     target, spec = f"pod/{format_namespaced_name(pod)}", pod["spec"]
     for key, value in sorted((spec.get("nodeSelector") or {}).items()):
         edit = wrap_pod_edit(partial(_copy_without_selector, key=key))
-        yield Change(
+        yield ProposedChange(
             "selector", target, f"spec.nodeSelector[{key}]", value, None, f"remove selector {key}={value}", edit
         )
     if simulation.policy.taints or simulation.policy.affinity:
@@ -249,7 +249,7 @@ def propose_relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> It
         yield from _propose_unblocking_changes(target, pod)
 
 
-def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[Change]:
+def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
     constraints, containers = pod["spec"].get("topologySpreadConstraints") or [], pod["spec"]["containers"]
     for index, constraint in enumerate(constraints):
         if constraint.get("whenUnsatisfiable") == "DoNotSchedule":
@@ -257,7 +257,9 @@ def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[C
                 partial(_with_spec, topologySpreadConstraints=constraints[:index] + constraints[index + 1 :])
             )
             text = f"remove the spread constraint on {constraint.get('topologyKey')}"
-            yield Change("affinity", target, f"spec.topologySpreadConstraints[{index}]", constraint, None, text, edit)
+            yield ProposedChange(
+                "affinity", target, f"spec.topologySpreadConstraints[{index}]", constraint, None, text, edit
+            )
     for index, container in enumerate(containers):
         if ports := [port["hostPort"] for port in container.get("ports") or () if port.get("hostPort")]:
             changed = [{**other, "ports": []} if other is container else other for other in containers]
@@ -265,7 +267,7 @@ def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[C
                 wrap_pod_edit(partial(_with_spec, containers=changed)),
                 f"remove host port {', '.join(map(str, ports))}",
             )
-            yield Change("port", target, f"spec.containers[{index}].ports", ports, None, text, edit)
+            yield ProposedChange("port", target, f"spec.containers[{index}].ports", ports, None, text, edit)
 
 
 def _with_spec(pod: JsonObject, **fields: Any) -> JsonObject:
@@ -279,20 +281,22 @@ def _copy_without_selector(pod: JsonObject, key: str) -> JsonObject:
     return _with_spec(pod, nodeSelector=selector or None)
 
 
-def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[Change]:
+def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
     affinity = pod["spec"].get("affinity") or {}
     for kind, label in (("podAffinity", "affinity"), ("podAntiAffinity", "anti-affinity")):
         for index, term in enumerate((affinity.get(kind) or {}).get(REQUIRED) or ()):
             edit = wrap_pod_edit(partial(_copy_without_term, kind=kind, index=index))
             text = f"remove the {label} term for {_format_selector(term)} on {term.get('topologyKey', '')}"
-            yield Change("affinity", target, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit)
+            yield ProposedChange(
+                "affinity", target, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit
+            )
     if (affinity.get("nodeAffinity") or {}).get(REQUIRED):
         node = find_pinned_node(pod["spec"])
         text = f"remove the affinity to node {node}" if node else "remove the node affinity"
         rest = {kind: value for kind, value in affinity.items() if kind != "nodeAffinity"}
         edit = wrap_pod_edit(partial(_with_spec, affinity=rest or None))
         field = "spec.affinity.nodeAffinity"
-        yield Change("affinity", target, field, affinity["nodeAffinity"], None, text, edit)
+        yield ProposedChange("affinity", target, field, affinity["nodeAffinity"], None, text, edit)
 
 
 def _format_selector(term: JsonObject) -> str:
@@ -307,7 +311,7 @@ def _copy_without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
     return _with_spec(pod, affinity={**affinity, kind: {**affinity[kind], REQUIRED: terms}})
 
 
-def _propose_tolerations(simulation: SchedulingSimulation, target: str, pod: JsonObject) -> Iterator[Change]:
+def _propose_tolerations(simulation: SchedulingSimulation, target: str, pod: JsonObject) -> Iterator[ProposedChange]:
     tolerated = simulation.get_request(pod).tolerations
     taints = {taint for node in simulation.table.nodes.values() for taint in node.taints}
     existing = pod["spec"].get("tolerations") or []
@@ -320,22 +324,26 @@ def _propose_tolerations(simulation: SchedulingSimulation, target: str, pod: Jso
         label = f"{taint.key}={taint.value}" if taint.value else taint.key
         edit = wrap_pod_edit(partial(_with_spec, tolerations=[*existing, toleration]))
         text = f"tolerate {label}:{taint.effect}"
-        yield Change("toleration", target, f"spec.tolerations[{len(existing)}]", None, toleration, text, edit)
+        yield ProposedChange("toleration", target, f"spec.tolerations[{len(existing)}]", None, toleration, text, edit)
 
 
-def _propose_unblocking_changes(target: str, pod: JsonObject) -> Iterator[Change]:
+def _propose_unblocking_changes(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield changes that remove `schedulingGates` or `nodeName`, which make the scheduler skip a pod."""
     spec = pod["spec"]
     if spec.get("schedulingGates"):
         gates = spec["schedulingGates"]
         edit = wrap_pod_edit(partial(_with_spec, schedulingGates=None))
-        yield Change("scheduling", target, "spec.schedulingGates", gates, None, "remove the scheduling gates", edit)
+        yield ProposedChange(
+            "scheduling", target, "spec.schedulingGates", gates, None, "remove the scheduling gates", edit
+        )
     if spec.get("nodeName"):
         edit = wrap_pod_edit(partial(_with_spec, nodeName=None))
-        yield Change("scheduling", target, "spec.nodeName", spec["nodeName"], None, "remove spec.nodeName", edit)
+        yield ProposedChange(
+            "scheduling", target, "spec.nodeName", spec["nodeName"], None, "remove spec.nodeName", edit
+        )
 
 
-def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield a change that raises the pod's priority just enough to run by preemption, if that is possible."""
     spec = simulation.get_spec(pod)
     if not spec.preempts:
@@ -355,4 +363,4 @@ def _propose_priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iter
     value = priorities[high]
     edit = wrap_pod_edit(partial(_with_spec, priority=value))
     target, before = f"pod/{format_namespaced_name(pod)}", spec.priority
-    yield Change("priority", target, "spec.priority", before, value, f"raise the priority to {value}", edit)
+    yield ProposedChange("priority", target, "spec.priority", before, value, f"raise the priority to {value}", edit)

@@ -27,7 +27,7 @@ from kube32_sim.scheduler.cache import (
 )
 from kube32_sim.scheduler.framework import Framework, PluginSet
 from kube32_sim.scheduler.kestrel import (
-    Translation,
+    PodTranslation,
     Translator,
     get_binding_sort_key,
     list_soft_taints,
@@ -36,7 +36,7 @@ from kube32_sim.scheduler.kestrel import (
 from kube32_sim.scheduler.kubernetes.model import check_resource_claims
 from kube32_sim.scheduler.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.translation.resources import RESOURCES, get_pod_limit
-from kube32_sim.scheduler.translation.unsupported import Problem
+from kube32_sim.scheduler.translation.unsupported import FieldProblem
 
 _VOLUME_PATTERN = re.compile(r"spec\.volumes\[(\d+)\]")
 
@@ -47,7 +47,7 @@ class TranslatedPod:
 
     source: str
     obj: JsonObject
-    translation: Translation
+    translation: PodTranslation
     template_path: str = ""
     volume_paths: Sequence[str] = ()
 
@@ -210,7 +210,7 @@ def _describe_bound_pod(pod: JsonObject) -> str:
     return f"pod {format_namespaced_name(pod)} on node {pod['spec']['nodeName']}"
 
 
-def _format_problem(pod: TranslatedPod, problem: Problem, advice: str = "") -> str:
+def _format_problem(pod: TranslatedPod, problem: FieldProblem, advice: str = "") -> str:
     field = _map_to_manifest_path(pod, problem.field)
     return f"{pod.source}: {field}: {problem.reason}{advice if problem.unsupported else ''}"
 
@@ -228,7 +228,7 @@ def _find_nodes_without_label(nodes: Iterable[JsonObject], label: str) -> list[s
     return [node["metadata"]["name"] for node in nodes if label not in (node["metadata"].get("labels") or {})]
 
 
-def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iterator[Problem]:
+def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iterator[FieldProblem]:
     """Yield the problems in a bound pod's unsupported anti-affinity terms that may match a new pod."""
     for term in pod.translation.unsupported_terms:
         if any(term.may_select(obj) for obj in new):
@@ -278,7 +278,7 @@ def _assume_bound_pods(
         ignored_constraints = [*pod.translation.placement_problems, *pod.translation.notes]
         if zoneless and any(term.topology == ZONE for term in pod.translation.terms):
             ignored_constraints.append(
-                Problem("spec.affinity", f"has zone terms, but node {format_names(zoneless)} has no zone")
+                FieldProblem("spec.affinity", f"has zone terms, but node {format_names(zoneless)} has no zone")
             )
         entry = cache.new_pod(get_effective_spec(pod.translation.spec, node))
         cache.assume(entry, node.name)

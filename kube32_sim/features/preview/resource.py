@@ -34,7 +34,7 @@ from kube32_sim.features.preview.live import (
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import (
     MAX_NODE_RESULTS,
-    Placer,
+    PodPlacer,
     create_placer,
     iter_missing_controller_warnings,
     place_all,
@@ -114,7 +114,7 @@ class PreviewResource:
         if needs_rollout_plan(pods, state, request.profile):
             return None
         with simulate_live(scheduler.framework, store, state) as simulation:
-            return _build_status(Placer(simulation), pods, state, request)
+            return _build_status(PodPlacer(simulation), pods, state, request)
 
     async def _preview_offloaded(self, request: _PreviewRequest) -> JsonObject:
         """Compute the preview's status in a worker thread.
@@ -161,7 +161,7 @@ class PreviewResource:
 
 
 def _build_status(
-    placer: Placer, candidates: Sequence[CandidatePod], state: ClusterState, request: _PreviewRequest
+    placer: PodPlacer, candidates: Sequence[CandidatePod], state: ClusterState, request: _PreviewRequest
 ) -> JsonObject:
     placements = place_all(placer, candidates, details=True, limit=request.limit, progress=report_work)
     status: JsonObject = build_document(placements, placer.profile, state.outcomes)["status"]

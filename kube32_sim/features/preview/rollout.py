@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.admission import QuotaLedger, find_restricted_namespaces
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, WorkloadOutcome, get_object_key
-from kube32_sim.features.preview.placer import Placer, create_placer
+from kube32_sim.features.preview.placer import PodPlacer, create_placer
 from kube32_sim.features.preview.profiles import PROFILES
 from kube32_sim.scheduler import kubernetes
 
@@ -101,7 +101,7 @@ class _RolloutPlanner:
     It advances the rollouts in turn until none makes progress, so that each can use resources freed by the others.
     """
 
-    def __init__(self, placer: Placer, quotas: QuotaLedger) -> None:
+    def __init__(self, placer: PodPlacer, quotas: QuotaLedger) -> None:
         self._placer, self._quotas = placer, quotas
         self._sequence: list[CandidatePod] = []
         self._deleted: list[JsonObject] = []  # since the last pod in the sequence

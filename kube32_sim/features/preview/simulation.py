@@ -20,7 +20,7 @@ from kube32_sim.kestrel.models import Amounts, PodSpec, Request
 from kube32_sim.scheduler.framework import SELECTED_NODE, Decision, Framework
 from kube32_sim.scheduler.kubernetes import KubernetesFramework
 from kube32_sim.scheduler.translation.affinity import ParsedTerm
-from kube32_sim.scheduler.translation.unsupported import Problem
+from kube32_sim.scheduler.translation.unsupported import FieldProblem
 
 
 class BoundPod(NamedTuple):
@@ -35,7 +35,7 @@ class BoundPod(NamedTuple):
     obj: JsonObject
     node: str
     entry: Pod
-    ignored: Sequence[Problem] = ()
+    ignored: Sequence[FieldProblem] = ()
     unsupported_terms: Sequence[ParsedTerm] = ()
 
 

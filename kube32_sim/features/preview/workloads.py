@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.admission import (
-    StateLookup,
+    StateObjectReader,
     admit,
     with_limit_range,
     with_node,
@@ -163,7 +163,7 @@ class _ManifestCollector:
     claims: list[JsonObject] = field(default_factory=list)
     seen: dict[_ObjectKey, str] = field(default_factory=dict)
 
-    def add_manifest(self, manifest: Manifest, cluster: StateLookup) -> None:
+    def add_manifest(self, manifest: Manifest, cluster: StateObjectReader) -> None:
         resource_type = find_resource_type(manifest)
         if resource_type is None:
             return
@@ -219,7 +219,7 @@ def _collect_manifests(
     collector, problems = _ManifestCollector(state, upstream, lenient), list[str]()
     if upstream and lenient:  # Kestrel rejects node amounts that it cannot count.
         problems += [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]
-    cluster = StateLookup(state)
+    cluster = StateObjectReader(state)
     for manifest in manifests:
         try:
             collector.add_manifest(manifest, cluster)
@@ -306,7 +306,7 @@ def _build_pods(
     workloads: Sequence[_Workload], factories: Sequence[PodFactory], state: ClusterState, lenient: bool
 ) -> list[CandidatePod]:
     """Build the pods of all workloads, reserving fixed names before generating any."""
-    names, cluster = _NameAllocator(state.pods), StateLookup(state)
+    names, cluster = _NameAllocator(state.pods), StateObjectReader(state)
     pods, problems = list[CandidatePod](), list[str]()
     for workload, factory in zip(workloads, factories, strict=True):
         fixed = [factory.name(index) for index in range(factory.count)] if factory.name is not None else []
@@ -331,7 +331,7 @@ def _build_pods(
 
 
 def _build_workload_pods(
-    workload: _Workload, factory: PodFactory, names: _NameAllocator, cluster: StateLookup, lenient: bool
+    workload: _Workload, factory: PodFactory, names: _NameAllocator, cluster: StateObjectReader, lenient: bool
 ) -> Iterator[JsonObject]:
     """Yield a workload's named and admitted pods. Identical replicas go through admission only once."""
     first: JsonObject | None = None

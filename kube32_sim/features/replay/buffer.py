@@ -33,7 +33,7 @@ MAX_RECORDINGS = 8
 PODS = ("", "pods")
 
 
-class _Line(NamedTuple):
+class _BufferedLine(NamedTuple):
     number: int
     raw: bytes
 
@@ -60,7 +60,7 @@ class RecordingBuffer:
         self._store, self._clock, self._authorizer, self._options = store, clock, authorizer, options
         self._real_clock = RealClock()
         self._readers: dict[str, _Cursor] = {}
-        self._lines: deque[_Line] = deque()
+        self._lines: deque[_BufferedLine] = deque()
         self._bytes = self._last_number = self._start_revision = 0
         self._placements: PlacementTracker | None = None
         self._unsubscribe: Callable[[], None] = lambda: None
@@ -81,7 +81,7 @@ class RecordingBuffer:
     def _append(self, line: JsonObject) -> None:
         raw = orjson.dumps(line)
         self._last_number += 1
-        self._lines.append(_Line(self._last_number, raw))
+        self._lines.append(_BufferedLine(self._last_number, raw))
         self._bytes += len(raw)
         while self._bytes > MAX_BYTES:
             self._bytes -= len(self._lines.popleft().raw)
@@ -140,9 +140,9 @@ class RecordingBuffer:
             status |= {"resourceVersion": str(self._store.revision), "options": dict(self._options())}
         return status
 
-    def _read_page(self, after: int) -> list[_Line]:
+    def _read_page(self, after: int) -> list[_BufferedLine]:
         """Return the next page of lines. A single line may exceed `PAGE_BYTES`."""
-        lines: list[_Line] = []
+        lines: list[_BufferedLine] = []
         size = 0
         for line in self._lines:
             if line.number <= after:

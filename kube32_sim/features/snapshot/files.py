@@ -23,7 +23,7 @@ _YAML_SUFFIXES = (".yaml", ".yml")
 _COMPRESS_LEVEL = 1  # higher levels are slower and save little space
 
 
-class Sink(Protocol):
+class ByteSink(Protocol):
     """A destination for bytes."""
 
     def write(self, data: bytes, /) -> object: ...
@@ -32,7 +32,7 @@ class Sink(Protocol):
 class ObjectWriter:
     """Writer that encodes each object as a JSON line or a YAML document."""
 
-    def __init__(self, sink: Sink, *, as_yaml: bool) -> None:
+    def __init__(self, sink: ByteSink, *, as_yaml: bool) -> None:
         self._sink = sink
         self._yaml = as_yaml
 

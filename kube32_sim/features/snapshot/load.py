@@ -82,14 +82,14 @@ async def load(
     return LoadResult(status.get("loaded", 0), status.get("replaced", 0), list(status.get("notes") or ()))
 
 
-class _Part(NamedTuple):
+class _UploadPart(NamedTuple):
     """The spec of one request and the number of objects in it."""
 
     spec: JsonObject
     lines: int
 
 
-def _split_parts(objects: SnapshotContents, options: LoadOptions) -> Iterator[_Part]:
+def _split_parts(objects: SnapshotContents, options: LoadOptions) -> Iterator[_UploadPart]:
     """Yield the parts in which a snapshot is uploaded. An empty snapshot has one empty part."""
     ends = _iter_part_boundaries(objects.lines)
     start, end = 0, next(ends)
@@ -98,9 +98,9 @@ def _split_parts(objects: SnapshotContents, options: LoadOptions) -> Iterator[_P
         lines = b"\n".join(objects.lines[start:end]).decode()
         spec: JsonObject = {"part": number, "more": next_end is not None, "lines": lines}
         if next_end is None:
-            yield _Part(spec | _build_final_part_spec(objects, options), end - start)
+            yield _UploadPart(spec | _build_final_part_spec(objects, options), end - start)
             return
-        yield _Part(spec, end - start)
+        yield _UploadPart(spec, end - start)
         start, end = end, next_end
 
 

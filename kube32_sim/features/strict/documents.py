@@ -14,11 +14,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.apiserver.endpoints.discovery import build_version_info
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, NonResourceResponse
-from kube32_sim.features.strict.surface import SERVED
+from kube32_sim.features.strict.surface import SERVED_RESOURCES
 from kube32_sim.version import KUBE32_VERSION
 
 
-class Kube32Documents(NonResourceHandler):
+class Kube32DocumentHandler(NonResourceHandler):
     """Handler for version, discovery and OpenAPI requests. It advertises only kube32's API and `sim.kube32.io`."""
 
     def __init__(self, table: ResourceTable) -> None:
@@ -58,7 +58,7 @@ def _iter_served_types(table: ResourceTable) -> Iterator[ResourceType]:
     for entry in table:
         if entry.group == sim.GROUP:
             yield entry
-        elif served := SERVED.get((entry.group, entry.plural)):
+        elif served := SERVED_RESOURCES.get((entry.group, entry.plural)):
             verbs = tuple(verb for verb in entry.verbs if verb in served.verbs)
             subresources = tuple(sub for sub in entry.subresources if sub.name in served.subresources)
             yield replace(entry, verbs=verbs, subresources=subresources)

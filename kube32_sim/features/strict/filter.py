@@ -12,7 +12,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_
 from kube32_sim.apiserver.filters.inflight import HandlerFunc
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.strict import surface
-from kube32_sim.features.strict.documents import Kube32Documents
+from kube32_sim.features.strict.documents import Kube32DocumentHandler
 from kube32_sim.features.strict.watches import StreamLimiter
 
 
@@ -24,7 +24,7 @@ class StrictFilter:
 
     def __init__(self, registry: Registry, documents: NonResourceHandler) -> None:
         self._full_documents = documents
-        self._documents = Kube32Documents(registry.table)
+        self._documents = Kube32DocumentHandler(registry.table)
         self._streams = StreamLimiter(registry.store)
 
     def check(self, request: web.BaseRequest, info: RequestInfo, user: User) -> None:

@@ -28,7 +28,7 @@ def limit_storage(registry: Registry, hooks: WriteHooks) -> None:
 
     hooks.add_post_write_hook(_EVENTS, drop_old_events)
     registry.pipeline.check_capacity = FlashUsage(store).check
-    registry.without_finalizers = surface.SERVED
+    registry.without_finalizers = surface.SERVED_RESOURCES
     registry.logs.max_run_bytes = surface.MAX_LOG_BYTES
 
 
@@ -39,10 +39,10 @@ class FlashUsage:
         self._sizes: dict[tuple[GroupResource, str], int] = {}
         self._modules: dict[tuple[GroupResource, str], tuple[str, int]] = {}
         self._used = 0  # without modules
-        for group_resource in surface.PERSISTED:
+        for group_resource in surface.PERSISTED_RESOURCES:
             for stored in store.list_unordered(group_resource):
                 self._add(stored)
-        store.subscribe(self._handle_event, surface.PERSISTED)
+        store.subscribe(self._handle_event, surface.PERSISTED_RESOURCES)
 
     def _handle_event(self, event: Event) -> None:
         key = event.stored.group_resource, event.stored.key
@@ -67,7 +67,7 @@ class FlashUsage:
         group_resource = request.resource_type.group_resource
         old_size = self._sizes.get((group_resource, request.key), 0)
         from_controller = not old_size and request.user.name.startswith(_CONTROLLER_USER_PREFIX)
-        if group_resource not in surface.PERSISTED or not (request.strict or from_controller):
+        if group_resource not in surface.PERSISTED_RESOURCES or not (request.strict or from_controller):
             return
         size = surface.estimate_stored_size(obj)
         modules, module = dict(self._modules.values()), _find_module(obj)

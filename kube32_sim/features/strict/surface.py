@@ -47,7 +47,7 @@ class ServedResource(NamedTuple):
     persisted: bool = True
 
 
-SERVED: Mapping[GroupResource, ServedResource] = {
+SERVED_RESOURCES: Mapping[GroupResource, ServedResource] = {
     ("", "configmaps"): ServedResource(protobuf=True),
     ("", "endpoints"): ServedResource(verbs=_READ_ONLY, persisted=False),
     ("", "events"): ServedResource(persisted=False),
@@ -74,7 +74,9 @@ SERVED: Mapping[GroupResource, ServedResource] = {
     ("networking.k8s.io", "ingresses"): ServedResource(),
     ("networking.k8s.io", "networkpolicies"): ServedResource(),
 }
-PERSISTED = frozenset(group_resource for group_resource, served in SERVED.items() if served.persisted)
+PERSISTED_RESOURCES = frozenset(
+    group_resource for group_resource, served in SERVED_RESOURCES.items() if served.persisted
+)
 
 
 def is_exempt(request: web.BaseRequest, info: RequestInfo) -> bool:
@@ -113,7 +115,7 @@ def check_size_and_framing(request: web.BaseRequest, info: RequestInfo) -> ApiEr
 
 def check_resource(info: RequestInfo) -> ApiError | None:
     """Return kube32's error for the path or verb of a resource request, if any."""
-    served = SERVED.get((info.group, info.plural))
+    served = SERVED_RESOURCES.get((info.group, info.plural))
     if served is None:
         return ApiError(404, "NotFound", f"kube32 does not serve {errors.qualify_resource(info.group, info.plural)}")
     if info.subresource and info.subresource not in served.subresources:
@@ -130,7 +132,7 @@ def check_route(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
     if error := check_resource(info):
         return error
     if info.verb in BODY_VERBS:
-        served = SERVED[info.group, info.plural]
+        served = SERVED_RESOURCES[info.group, info.plural]
         content_type = request.headers.get(hdrs.CONTENT_TYPE, "").lower()
         if "apply-patch" in content_type:
             return errors.unsupported_media_type("kube32 does not support server-side apply")

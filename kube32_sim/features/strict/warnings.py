@@ -58,7 +58,12 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes) -> li
         error = error or surface.check_body(info, body)
         if group_resource in IGNORED_FIELDS:
             messages = describe_ignored_fields(group_resource, body)
-    if error is None and data and len(result) > surface.MAX_OBJECT_BYTES and group_resource in surface.PERSISTED:
+    if (
+        error is None
+        and data
+        and len(result) > surface.MAX_OBJECT_BYTES
+        and group_resource in surface.PERSISTED_RESOURCES
+    ):
         error = surface.check_object_size(surface.estimate_stored_size(orjson.loads(result)))
     return messages if error is None else [f"{error.message}, so real boards would reject this request", *messages]
 

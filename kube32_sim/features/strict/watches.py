@@ -28,7 +28,9 @@ class StreamLimiter:
     def __init__(self, store: Store) -> None:
         self._open = 0
         self._revisions = deque([store.revision], maxlen=surface.WATCH_HISTORY + 1)
-        watched = [group_resource for group_resource, served in surface.SERVED.items() if "watch" in served.verbs]
+        watched = [
+            group_resource for group_resource, served in surface.SERVED_RESOURCES.items() if "watch" in served.verbs
+        ]
         store.subscribe(lambda event: self._revisions.append(event.revision), watched, watched)
 
     async def run(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:

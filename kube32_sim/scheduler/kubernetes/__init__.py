@@ -14,17 +14,17 @@ from kube32_sim.scheduler.framework import Decision, Framework, Nomination, Plug
 from kube32_sim.scheduler.kubernetes.model import MODEL
 
 if TYPE_CHECKING:
-    from kube32_sim.scheduler.kubernetes.evaluator import Evaluator
+    from kube32_sim.scheduler.kubernetes.evaluator import CycleEvaluator
 
 
 class KubernetesFramework(Framework):
     """A framework that runs kube-scheduler's default plugins. Every `spec` must be a `KubernetesPod`."""
 
     @cached_property
-    def _evaluator(self) -> Evaluator:
-        from kube32_sim.scheduler.kubernetes.evaluator import Evaluator
+    def _evaluator(self) -> CycleEvaluator:
+        from kube32_sim.scheduler.kubernetes.evaluator import CycleEvaluator
 
-        return Evaluator(self.cache)
+        return CycleEvaluator(self.cache)
 
     def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
         return self._evaluator.decide(spec, nominated.name if nominated else "")

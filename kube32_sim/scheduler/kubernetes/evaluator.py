@@ -14,12 +14,12 @@ from kube32_sim.scheduler.kubernetes.model import KubernetesPod
 from kube32_sim.scheduler.kubernetes.pipeline import run_filters, run_scores
 from kube32_sim.scheduler.kubernetes.plugins.volumes import select_volumes
 from kube32_sim.scheduler.kubernetes.preemption import preempt
-from kube32_sim.scheduler.kubernetes.snapshot import Cycle, Mask, Snapshot
+from kube32_sim.scheduler.kubernetes.snapshot import Mask, SchedulingCycle, Snapshot
 
 ScoredNode = tuple[int, str]
 
 
-class Evaluator:
+class CycleEvaluator:
     """Evaluator of pods against the current state of a scheduler cache.
 
     `runner_up` is the score and name of the second-best node in the last selection, or None.
@@ -64,7 +64,7 @@ class Evaluator:
         feasible = run_filters(cycle).feasible
         return self._select_best_node(cycle, feasible) if feasible.any() else None
 
-    def _select_best_node(self, cycle: Cycle, feasible: Mask) -> ScoredNode:
+    def _select_best_node(self, cycle: SchedulingCycle, feasible: Mask) -> ScoredNode:
         """Return the total score and name of the highest-scoring feasible node, and update `runner_up`.
 
         Ties go to the node whose name sorts first, whereas kube-scheduler breaks them at random.
@@ -99,7 +99,7 @@ class Evaluator:
         plugins = run_scores(cycle, feasible) if names else {}
         return {plugin: dict(zip(names, scores[feasible].tolist(), strict=True)) for plugin, scores in plugins.items()}
 
-    def _start_cycle(self, spec: PodSpec) -> Cycle:
+    def _start_cycle(self, spec: PodSpec) -> SchedulingCycle:
         assert isinstance(spec, KubernetesPod)
         self._snapshot.update()
-        return Cycle(self._snapshot, spec)
+        return SchedulingCycle(self._snapshot, spec)

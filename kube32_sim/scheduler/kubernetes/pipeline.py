@@ -15,7 +15,7 @@ from kube32_sim.scheduler.kubernetes.plugins import (
     topology_spread,
     volumes,
 )
-from kube32_sim.scheduler.kubernetes.snapshot import Cycle, Mask, Numbers, PodChange, Rejection
+from kube32_sim.scheduler.kubernetes.snapshot import Mask, Numbers, PodChange, Rejection, SchedulingCycle
 
 PRE_FILTERS = (node_constraints.check_named_nodes, volumes.check_claims)
 NODE_FILTERS = (
@@ -90,7 +90,7 @@ def format_reasons(counts: Mapping[str, int], nodes: int) -> str:
     return f"0/{nodes} nodes are available: {', '.join(reasons)}."
 
 
-def run_filters(cycle: Cycle) -> Diagnosis:
+def run_filters(cycle: SchedulingCycle) -> Diagnosis:
     """Run the filter plugins on all nodes, and return the feasible nodes and the rejections.
 
     A node must pass twice: with and without the pods of equal or higher priority that are nominated to it.
@@ -99,7 +99,7 @@ def run_filters(cycle: Cycle) -> Diagnosis:
     if reason := cycle.pod.blocked_reason or next(filter(None, (plugin(cycle) for plugin in PRE_FILTERS)), ""):
         return Diagnosis(~snapshot.select_all_nodes(), [Rejection(snapshot.select_all_nodes(), reason)], reason)
     diagnosis = Diagnosis(snapshot.select_all_nodes())
-    with_nominated = Cycle(snapshot, cycle.pod, _build_nominated_pod_changes(cycle, snapshot.nominated))
+    with_nominated = SchedulingCycle(snapshot, cycle.pod, _build_nominated_pod_changes(cycle, snapshot.nominated))
     for plugin in NODE_FILTERS + CAPACITY_FILTERS:
         diagnosis.reject(plugin(with_nominated))
     for row in map(snapshot.rows.__getitem__, snapshot.nominated):
@@ -111,7 +111,7 @@ def run_filters(cycle: Cycle) -> Diagnosis:
     return diagnosis
 
 
-def refilter_node(cycle: Cycle, row: int) -> list[Rejection]:
+def refilter_node(cycle: SchedulingCycle, row: int) -> list[Rejection]:
     """Rerun the capacity and topology filters for one node. Return its rejections, or [] if the pod fits.
 
     The node must already have passed `NODE_FILTERS`.
@@ -119,7 +119,7 @@ def refilter_node(cycle: Cycle, row: int) -> list[Rejection]:
     return _filter_with_nominated_pods(cycle, row) or _find_first_rejections(cycle, row)
 
 
-def _build_nominated_pod_changes(cycle: Cycle, nodes: Iterable[str]) -> tuple[PodChange, ...]:
+def _build_nominated_pod_changes(cycle: SchedulingCycle, nodes: Iterable[str]) -> tuple[PodChange, ...]:
     """Return changes that add the pods nominated to `nodes` whose priority is at least the incoming pod's."""
     return tuple(
         PodChange(cycle.snapshot.rows[node], pod, 1)
@@ -129,19 +129,21 @@ def _build_nominated_pod_changes(cycle: Cycle, nodes: Iterable[str]) -> tuple[Po
     )
 
 
-def _filter_with_nominated_pods(cycle: Cycle, row: int) -> list[Rejection]:
+def _filter_with_nominated_pods(cycle: SchedulingCycle, row: int) -> list[Rejection]:
     added = _build_nominated_pod_changes(cycle, [cycle.snapshot.names[row]])
-    return _find_first_rejections(Cycle(cycle.snapshot, cycle.pod, cycle.changes + added), row) if added else []
+    return (
+        _find_first_rejections(SchedulingCycle(cycle.snapshot, cycle.pod, cycle.changes + added), row) if added else []
+    )
 
 
-def _find_first_rejections(cycle: Cycle, row: int) -> list[Rejection]:
+def _find_first_rejections(cycle: SchedulingCycle, row: int) -> list[Rejection]:
     for plugin in CAPACITY_FILTERS + TOPOLOGY_FILTERS:
         if rejections := [rejection for rejection in plugin(cycle) if rejection.nodes[row]]:
             return rejections
     return []
 
 
-def run_scores(cycle: Cycle, feasible: Mask) -> dict[str, Numbers]:
+def run_scores(cycle: SchedulingCycle, feasible: Mask) -> dict[str, Numbers]:
     """Return the weighted scores of the plugins that apply to the pod. At least one node must be feasible."""
     return {
         name: scores if weight == 1 else scores * weight

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.scheduler.framework import Decision
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
 from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, format_reasons, refilter_node
-from kube32_sim.scheduler.kubernetes.snapshot import Cycle, PodChange, Rejection
+from kube32_sim.scheduler.kubernetes.snapshot import PodChange, Rejection, SchedulingCycle
 
 MIN_CANDIDATES = 100  # The search stops at this many candidates, or at a tenth of the nodes if that is more.
 NOT_STARTED = "~"  # sorts after every timestamp
@@ -27,7 +27,7 @@ class Victim(NamedTuple):
     pod: KubernetesPod
 
 
-class Candidate(NamedTuple):
+class PreemptionCandidate(NamedTuple):
     """A node on which preemption would make the pod fit, with the victims ordered from most to least important.
 
     `violations` is the number of victims whose eviction would violate a PodDisruptionBudget.
@@ -44,7 +44,7 @@ class Candidate(NamedTuple):
         return -self.violations, first.negated_priority, -priorities, -len(self.victims), first.started
 
 
-def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
+def preempt(cycle: SchedulingCycle, diagnosis: Diagnosis, nominated: str) -> Decision:
     """Return the decision for a pod that fits on no node. `nominated` is its current nomination, or ""."""
     snapshot, pod, resolvable = cycle.snapshot, cycle.pod, diagnosis.select_resolvable_nodes()
     message = diagnosis.format_message()
@@ -61,7 +61,7 @@ def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
     reasons = Counter[str]()
     reasons["Preemption is not helpful for scheduling"] = int(np.count_nonzero(~resolvable))
     reasons["No preemption victims found for incoming pod"] = int(np.count_nonzero(resolvable & ~has_victims))
-    candidates, enough = list[Candidate](), max(MIN_CANDIDATES, int(np.count_nonzero(resolvable)) // 10)
+    candidates, enough = list[PreemptionCandidate](), max(MIN_CANDIDATES, int(np.count_nonzero(resolvable)) // 10)
     for row in np.flatnonzero(resolvable & has_victims).tolist():
         victims = _find_potential_victims(cycle, snapshot.names[row])
         if rejections := _refilter_without_victims(cycle, row, victims):
@@ -72,12 +72,12 @@ def preempt(cycle: Cycle, diagnosis: Diagnosis, nominated: str) -> Decision:
             break
     if not candidates:
         return Decision(None, f"{failure} {format_reasons(reasons, len(snapshot.names))}")
-    node, victims, _ = max(candidates, key=Candidate.compute_preference_key)
+    node, victims, _ = max(candidates, key=PreemptionCandidate.compute_preference_key)
     displaced = tuple(entry.name for entry in snapshot.nominated.get(node, ()) if entry.spec.priority < pod.priority)
     return Decision(None, message, nominated=node, victims=tuple(victim.key for victim in victims), displaced=displaced)
 
 
-def _has_terminating_victims(cycle: Cycle, node: str) -> bool:
+def _has_terminating_victims(cycle: SchedulingCycle, node: str) -> bool:
     return any(pod.preempted and pod.priority < cycle.pod.priority for pod in cycle.snapshot.bound[node].values())
 
 
@@ -85,7 +85,7 @@ def _has_lower_priority(pod: KubernetesPod, priority: int) -> bool:
     return pod.priority < priority
 
 
-def _find_potential_victims(cycle: Cycle, node: str) -> list[Victim]:
+def _find_potential_victims(cycle: SchedulingCycle, node: str) -> list[Victim]:
     victims = []
     for entry, pod in cycle.snapshot.bound[node].items():
         if pod.priority < cycle.pod.priority:
@@ -94,13 +94,13 @@ def _find_potential_victims(cycle: Cycle, node: str) -> list[Victim]:
     return sorted(victims)
 
 
-def _refilter_without_victims(cycle: Cycle, row: int, victims: Iterable[Victim]) -> list[Rejection]:
+def _refilter_without_victims(cycle: SchedulingCycle, row: int, victims: Iterable[Victim]) -> list[Rejection]:
     removed = Counter(victim.pod for victim in victims)
     changes = tuple(PodChange(row, pod, -count) for pod, count in removed.items())
-    return refilter_node(Cycle(cycle.snapshot, cycle.pod, changes), row)
+    return refilter_node(SchedulingCycle(cycle.snapshot, cycle.pod, changes), row)
 
 
-def _reprieve_victims(cycle: Cycle, row: int, victims: list[Victim]) -> Candidate:
+def _reprieve_victims(cycle: SchedulingCycle, row: int, victims: list[Victim]) -> PreemptionCandidate:
     """Return a node's preemption candidate, after sparing the victims that need not be evicted.
 
     Victims that a PodDisruptionBudget protects are considered first, then the others from highest to lowest priority.
@@ -110,10 +110,10 @@ def _reprieve_victims(cycle: Cycle, row: int, victims: list[Victim]) -> Candidat
         others = [victim for victim in victims if victim is not spared]
         if others and not _refilter_without_victims(cycle, row, others):
             victims = others
-    return Candidate(cycle.snapshot.names[row], victims, sum(victim.key in protected for victim in victims))
+    return PreemptionCandidate(cycle.snapshot.names[row], victims, sum(victim.key in protected for victim in victims))
 
 
-def _find_pdb_violations(cycle: Cycle, victims: list[Victim]) -> set[str]:
+def _find_pdb_violations(cycle: SchedulingCycle, victims: list[Victim]) -> set[str]:
     """Return the keys of the victims that exceed a PodDisruptionBudget if all are evicted in order."""
     protected: set[str] = set()
     for namespace in {victim.pod.namespace for victim in victims}:

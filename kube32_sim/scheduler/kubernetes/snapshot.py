@@ -208,7 +208,7 @@ class Snapshot:
 
 
 @dataclass(slots=True)
-class Cycle:
+class SchedulingCycle:
     """Plugin input for one pod. `changes` are hypothetical: removed victims and added nominated pods."""
 
     snapshot: Snapshot

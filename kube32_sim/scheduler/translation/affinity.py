@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Term
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
-from kube32_sim.scheduler.translation.unsupported import PREFERRED, REQUIRED, Problem, build_unsupported_problem
+from kube32_sim.scheduler.translation.unsupported import PREFERRED, REQUIRED, FieldProblem, build_unsupported_problem
 
 TOPOLOGY_KEYS = {HOSTNAME_LABEL: NODE, ZONE_LABEL: ZONE}
 NAMESPACE = ""  # key of the namespace pseudo-label; real label keys are never empty
@@ -27,7 +27,7 @@ class ParsedTerm(NamedTuple):
     """
 
     term: Term | None
-    problems: tuple[Problem, ...]
+    problems: tuple[FieldProblem, ...]
     obj: JsonObject
     namespace: str
 
@@ -60,7 +60,7 @@ def parse_required_terms(pod: JsonObject, kind: str) -> tuple[ParsedTerm, ...]:
     return tuple(_parse_term(obj, namespace, f"spec.affinity.{kind}.{REQUIRED}[{i}]") for i, obj in enumerate(affinity))
 
 
-def check_preferred_terms(pod: JsonObject) -> Iterator[Problem]:
+def check_preferred_terms(pod: JsonObject) -> Iterator[FieldProblem]:
     affinity = pod["spec"].get("affinity") or {}
     for kind in ("podAffinity", "podAntiAffinity"):
         if (affinity.get(kind) or {}).get(PREFERRED):
@@ -73,7 +73,7 @@ def _parse_term(obj: JsonObject, namespace: str, field: str) -> ParsedTerm:
     return ParsedTerm(term, problems, obj, namespace)
 
 
-def _check_term(obj: JsonObject, field: str) -> Iterator[Problem]:
+def _check_term(obj: JsonObject, field: str) -> Iterator[FieldProblem]:
     if obj.get("topologyKey") not in TOPOLOGY_KEYS:
         yield build_unsupported_problem(f"{field}.topologyKey", f"supports only {HOSTNAME_LABEL} and {ZONE_LABEL}")
     if (obj.get("labelSelector") or {}).get("matchExpressions"):

@@ -17,7 +17,7 @@ PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 EFFECTS = ("NoSchedule", "NoExecute")
 
 
-class Problem(NamedTuple):
+class FieldProblem(NamedTuple):
     """A field that Kestrel does not support or, if `unsupported` is false, that is invalid."""
 
     field: str
@@ -28,8 +28,8 @@ class Problem(NamedTuple):
         return f"{self.field}: {self.reason}"
 
 
-def build_unsupported_problem(field: str, limitation: str) -> Problem:
-    return Problem(field, f"Kestrel {limitation}")
+def build_unsupported_problem(field: str, limitation: str) -> FieldProblem:
+    return FieldProblem(field, f"Kestrel {limitation}")
 
 
 SCHEDULING_FIELDS = {
@@ -64,13 +64,13 @@ NODE_BOUND_VOLUMES = frozenset(
 """Volume types that have node affinity, exclusive attachment or a per-node limit."""
 
 
-def check_creation_fields(spec: JsonObject) -> Iterator[Problem]:
+def check_creation_fields(spec: JsonObject) -> Iterator[FieldProblem]:
     for field, limitation in CREATION_FIELDS.items():
         if spec.get(field):
             yield build_unsupported_problem(f"spec.{field}", limitation)
 
 
-def check_pod_spec(spec: JsonObject) -> Iterator[Problem]:
+def check_pod_spec(spec: JsonObject) -> Iterator[FieldProblem]:
     for field, limitation in SCHEDULING_FIELDS.items():
         if spec.get(field):
             yield build_unsupported_problem(f"spec.{field}", limitation)
@@ -100,17 +100,17 @@ def find_pinned_node(spec: JsonObject) -> str:
     return str(names[0]) if len(names) == 1 else ""
 
 
-def _check_tolerations(spec: JsonObject) -> Iterator[Problem]:
+def _check_tolerations(spec: JsonObject) -> Iterator[FieldProblem]:
     for index, toleration in enumerate(spec.get("tolerations") or ()):
         field = f"spec.tolerations[{index}]"
         operator = toleration.get("operator") or "Equal"
         if operator not in ("Equal", "Exists"):
             yield build_unsupported_problem(f"{field}.operator", "supports only the operators Equal and Exists")
         elif operator == "Equal" and not toleration.get("key"):
-            yield Problem(f"{field}.key", "must not be empty unless the operator is Exists", unsupported=False)
+            yield FieldProblem(f"{field}.key", "must not be empty unless the operator is Exists", unsupported=False)
 
 
-def _check_containers(spec: JsonObject) -> Iterator[Problem]:
+def _check_containers(spec: JsonObject) -> Iterator[FieldProblem]:
     for field, name, amount in iter_requests(spec):
         if name not in RESOURCES and str(amount) != "0":
             yield build_unsupported_problem(field, "supports only cpu and memory")

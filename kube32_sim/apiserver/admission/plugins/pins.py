@@ -8,7 +8,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.pin_annotations import is_pin_annotation, parse_pins
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 
-_PATHS = {key: (*path, "metadata", "annotations") for key, path in {("", "pods"): (), **POD_TEMPLATE_PATHS}.items()}
+_ANNOTATION_PATHS = {
+    key: (*path, "metadata", "annotations") for key, path in {("", "pods"): (), **POD_TEMPLATE_PATHS}.items()
+}
 
 
 def validate(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
@@ -17,7 +19,7 @@ def validate(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> 
     Unchanged annotations are not checked, so that objects imported with malformed values can still be updated.
     """
     resource_type = context.resource_type
-    path = _PATHS.get(resource_type.group_resource)
+    path = _ANNOTATION_PATHS.get(resource_type.group_resource)
     if path is None:
         return
     causes = []

@@ -147,7 +147,7 @@ def compile_binding(obj: JsonObject) -> Binding:
     )
 
 
-class Invocation(NamedTuple):
+class PolicyInvocation(NamedTuple):
     """A policy to evaluate, with its binding, the matched resource type and an optional parameter object."""
 
     policy: Policy
@@ -174,7 +174,7 @@ PolicyWithBindings = tuple[Policy, Sequence[Binding]]
 
 def find_invocations(
     policies: Iterable[PolicyWithBindings], request: AdmissionRequest, equivalents: EquivalentResourceMapper
-) -> Iterator[Invocation | PolicyFailure]:
+) -> Iterator[PolicyInvocation | PolicyFailure]:
     """Yield an Invocation for each combination of policy, binding and parameter object that matches the request.
 
     A PolicyFailure is yielded instead for a policy or binding whose matching or parameter lookup fails.
@@ -191,7 +191,7 @@ def find_invocations(
         for binding in bindings:
             try:
                 for params in _collect_params(binding, param_type, request, equivalents):
-                    yield Invocation(policy, binding, resource_type, params)
+                    yield PolicyInvocation(policy, binding, resource_type, params)
             except (ApiError, PolicyConfigurationError) as error:
                 yield PolicyFailure(policy, binding, f"failed to configure binding: {_format_error(error)}")
 

@@ -35,9 +35,9 @@ from kube32_sim.apis.cel.functions.times import format_time
 from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
 from kube32_sim.apiserver.admission.policy.compiled import (
-    Invocation,
     Policy,
     PolicyFailure,
+    PolicyInvocation,
     PolicyWithBindings,
     build_forbidden_error,
     compile_common_fields,
@@ -221,7 +221,7 @@ def _build_denied_error(request: AdmissionRequest, failures: Sequence[tuple[str,
     return ApiError(403, reason or "Forbidden", message, details)
 
 
-def _apply_mutations(invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> list[str]:
+def _apply_mutations(invocation: PolicyInvocation, request: AdmissionRequest, authorizer: Authorizer) -> list[str]:
     """Apply a policy's mutations in order and return the messages of those that failed."""
     policy = invocation.policy
     assert isinstance(policy, MutatingPolicy)
@@ -237,7 +237,7 @@ def _apply_mutations(invocation: Invocation, request: AdmissionRequest, authoriz
 
 
 def _apply_mutation(
-    mutation: Mutation, invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer
+    mutation: Mutation, invocation: PolicyInvocation, request: AdmissionRequest, authorizer: Authorizer
 ) -> None:
     """Apply one mutation. Raise ExpressionError if it fails, or ApiError if the result cannot be decoded."""
     resource_type = request.get_object_type(invocation.resource_type)
@@ -271,7 +271,9 @@ def _is_too_large(patch: Any) -> bool:
     return False
 
 
-def _create_evaluation(invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> EvaluationContext:
+def _create_evaluation(
+    invocation: PolicyInvocation, request: AdmissionRequest, authorizer: Authorizer
+) -> EvaluationContext:
     variables = invocation.policy.variables
     return EvaluationContext(
         request, invocation.resource_type, authorizer, params=invocation.params, variables=variables

@@ -24,7 +24,7 @@ from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVe
 LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"
 
 _PRESERVE_UNKNOWN_FIELDS = "x-kubernetes-preserve-unknown-fields"
-_EMBEDDED = "x-kubernetes-embedded-resource"
+_EMBEDDED_RESOURCE = "x-kubernetes-embedded-resource"
 _INT_OR_STRING = "x-kubernetes-int-or-string"
 _FALSY_ALLOWED_KEYWORDS = ("additionalProperties", "default", "enum")  # published even if false
 _PUBLISHED_KEYWORDS = frozenset(
@@ -32,10 +32,10 @@ _PUBLISHED_KEYWORDS = frozenset(
     " exclusiveMaximum minLength maxLength minItems maxItems uniqueItems multipleOf minProperties maxProperties"
     f" x-kubernetes-list-type x-kubernetes-list-map-keys x-kubernetes-map-type x-kubernetes-validations"
     f" {_PRESERVE_UNKNOWN_FIELDS}"
-    f" {_EMBEDDED} {_INT_OR_STRING}".split()
+    f" {_EMBEDDED_RESOURCE} {_INT_OR_STRING}".split()
 )
 _COMBINATORS = ("allOf", "anyOf", "oneOf")
-_NOT_IN_V2 = frozenset((*_COMBINATORS, "not", "nullable", "default"))
+_V3_ONLY_KEYWORDS = frozenset((*_COMBINATORS, "not", "nullable", "default"))
 _INT_OR_STRING_SCHEMAS = [{"type": "integer"}, {"type": "string"}]
 
 
@@ -223,7 +223,7 @@ def _unfold_int_or_string(schema: JsonObject) -> None:
 
 def _to_v2(schema: JsonObject) -> JsonObject:
     """Convert a structural schema to OpenAPI v2."""
-    dropped = set(_NOT_IN_V2)
+    dropped = set(_V3_ONLY_KEYWORDS)
     if schema.get("nullable"):
         dropped |= {"type", "items", "properties"}
     if schema.get(_PRESERVE_UNKNOWN_FIELDS):
@@ -267,7 +267,7 @@ def _add_embedded_resource_fields(schema: JsonObject, openapi_version: OpenAPIVe
     for name in ("items", "additionalProperties"):
         if isinstance(schema.get(name), dict):
             _add_embedded_resource_fields(schema[name], openapi_version)
-    if not schema.get(_EMBEDDED) or (openapi_version == 2 and schema.get(_PRESERVE_UNKNOWN_FIELDS)):
+    if not schema.get(_EMBEDDED_RESOURCE) or (openapi_version == 2 and schema.get(_PRESERVE_UNKNOWN_FIELDS)):
         return
     _add_object_fields(schema, openapi_version)
     schema["required"] = list(dict.fromkeys((*schema.get("required", ()), "kind", "apiVersion")))

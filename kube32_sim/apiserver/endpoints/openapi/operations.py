@@ -132,15 +132,15 @@ _DELETE_PARAMETERS = (
         ("propagationPolicy", "string", "The deletion policy for dependents: Orphan, Background or Foreground."),
     ),
 )
-_FORCE = Parameter("force", "boolean", "Take ownership of conflicting fields (server-side apply only).")
-_BY_VERB: dict[str, tuple[Parameter, ...]] = {
+_FORCE_PARAMETER = Parameter("force", "boolean", "Take ownership of conflicting fields (server-side apply only).")
+_PARAMETERS_BY_VERB: dict[str, tuple[Parameter, ...]] = {
     "get": (),
     "list": _LIST_PARAMETERS,
     "watch": _LIST_PARAMETERS,
     "watchlist": _LIST_PARAMETERS,
     "create": _WRITE_PARAMETERS,
     "update": _WRITE_PARAMETERS,
-    "patch": (*_WRITE_PARAMETERS, _FORCE),
+    "patch": (*_WRITE_PARAMETERS, _FORCE_PARAMETER),
     "delete": _DELETE_PARAMETERS,
     "deletecollection": (*_DELETE_PARAMETERS, *_COLLECTION_PARAMETERS),
 }
@@ -152,7 +152,7 @@ _STREAM_PARAMETERS = (
     ("stdout", "boolean", "Stream the standard output of the process."),
     ("tty", "boolean", "Allocate a terminal for the process."),
 )
-_BY_SUBRESOURCE: dict[str, tuple[Parameter, ...]] = {
+_PARAMETERS_BY_SUBRESOURCE: dict[str, tuple[Parameter, ...]] = {
     "log": _build_query_parameters(
         _CONTAINER,
         ("follow", "boolean", "Keep streaming new log output."),
@@ -181,8 +181,8 @@ _PATH_DESCRIPTIONS = {
 
 def get_query_parameters(verb: str, sub: Subresource | None, *, connect: bool) -> tuple[Parameter, ...]:
     """Return the query parameters of an operation."""
-    specific = _BY_SUBRESOURCE.get(sub.name, ()) if sub is not None else ()
-    return specific if connect else (*specific, *_BY_VERB[verb], PRETTY)
+    specific = _PARAMETERS_BY_SUBRESOURCE.get(sub.name, ()) if sub is not None else ()
+    return specific if connect else (*specific, *_PARAMETERS_BY_VERB[verb], PRETTY)
 
 
 def get_path_parameters(kind: str, names: Iterable[str]) -> tuple[Parameter, ...]:
@@ -206,14 +206,19 @@ RESOURCE_LIST = "io.k8s.apimachinery.pkg.apis.meta.v1.APIResourceList"
 RESPONSE_MEDIA_TYPES = (JSON, YAML, PROTOBUF)
 _CUSTOM_MEDIA_TYPES = (JSON, YAML)
 _PATCHES = ("application/json-patch+json", "application/merge-patch+json")
-_STRATEGIC = "application/strategic-merge-patch+json"
-_APPLY = "application/apply-patch+yaml"
+_STRATEGIC_PATCH = "application/strategic-merge-patch+json"
+_APPLY_PATCH = "application/apply-patch+yaml"
 _CONNECT_SUBRESOURCES = frozenset(("exec", "attach", "portforward", "proxy"))
 _PROXY_METHODS = ("delete", "get", "head", "options", "patch", "post", "put")
-_CODES = {"create": ("200", "201", "202"), "update": ("200", "201"), "patch": ("200", "201"), "delete": ("200", "202")}
+_STATUS_CODES_BY_VERB = {
+    "create": ("200", "201", "202"),
+    "update": ("200", "201"),
+    "patch": ("200", "201"),
+    "delete": ("200", "202"),
+}
 _STATUS_DESCRIPTIONS = {"200": "OK", "201": "Created", "202": "Accepted", "401": "Unauthorized"}
 _FINALIZED_KINDS = ("CustomResourceDefinition", "Namespace")
-_ACTIONS = {"create": "post", "update": "put"}
+_ACTION_BY_VERB = {"create": "post", "update": "put"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -291,10 +296,10 @@ class OperationBuilder:
             "operationId": _build_operation_id(route),
             "parameters": [self._build_parameter(param) for param in query],
             "responses": self._build_responses(
-                _CODES.get(route.verb, ("200",)), response_schema, _get_response_media_types(route)
+                _STATUS_CODES_BY_VERB.get(route.verb, ("200",)), response_schema, _get_response_media_types(route)
             ),
             "tags": [format_tag(route.resource_type.group, route.resource_type.version)],
-            "x-kubernetes-action": "connect" if route.connect else _ACTIONS.get(route.verb, route.verb),
+            "x-kubernetes-action": "connect" if route.connect else _ACTION_BY_VERB.get(route.verb, route.verb),
             "x-kubernetes-group-version-kind": _to_gvk(route.resource_type, route.sub),
         }
         self._add_body(operation, route)
@@ -431,7 +436,7 @@ def _get_response_media_types(route: _Route) -> tuple[str, ...]:
 
 
 def _get_supported_patch_types(resource_type: ResourceType) -> tuple[str, ...]:
-    return (*_PATCHES, _APPLY) if _is_custom(resource_type) else (*_PATCHES, _STRATEGIC, _APPLY)
+    return (*_PATCHES, _APPLY_PATCH) if _is_custom(resource_type) else (*_PATCHES, _STRATEGIC_PATCH, _APPLY_PATCH)
 
 
 def _to_gvk(resource_type: ResourceType, sub: Subresource | None) -> JsonObject:

@@ -201,7 +201,7 @@ _OVERRIDES: dict[tuple[str, OpenAPIVersion], JsonObject] = {
     (INT_OR_STRING, 3): {**_INT_OR_STRING, "oneOf": [{"type": "integer"}, {"type": "string"}]},
 }
 """Overrides for types with custom marshaling, which the schema package describes incompletely."""
-_NESTED = ("items", "additionalProperties")
+_NESTED_SCHEMA_KEYWORDS = ("items", "additionalProperties")
 
 
 class _SchemaConverter:
@@ -238,7 +238,7 @@ class _SchemaConverter:
         """Convert a schema whose Go type is `kind`, without adding its default."""
         converted: JsonObject = {}
         for key, value in schema.items():
-            if key in _NESTED and isinstance(value, dict):
+            if key in _NESTED_SCHEMA_KEYWORDS and isinstance(value, dict):
                 inner = kind.elem if kind is not None else None
                 default = get_element_default(inner) if inner is not None else None
                 converted[key] = self._add_default_and_wrap_ref(self._convert_schema(value, inner), default)

@@ -9,10 +9,10 @@ import numpy as np
 from kube32_sim.apimachinery.selectors import NOTHING
 from kube32_sim.scheduler.kubernetes.constraints import PodTerm
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
-from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection
+from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Mask, Numbers, Rejection, SchedulingCycle
 
 
-def filter_affinity(cycle: Cycle) -> Iterator[Rejection]:
+def filter_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes that do not satisfy the incoming pod's required pod affinity.
 
     For each term, the node's topology domain must contain a pod that matches all terms. If no domain has such a pod and
@@ -31,7 +31,7 @@ def filter_affinity(cycle: Cycle) -> Iterator[Rejection]:
     yield Rejection(~np.all(satisfied, axis=0), "node(s) didn't match pod affinity rules")
 
 
-def filter_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
+def filter_anti_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes whose topology domain has a pod that matches the incoming pod's required anti-affinity."""
     if cycle.pod.anti_affinity:
         conflicts = (
@@ -41,12 +41,14 @@ def filter_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
         yield Rejection(conflicts, "node(s) didn't match pod anti-affinity rules", resolvable=True)
 
 
-def filter_existing_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
+def filter_existing_anti_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes whose topology domain has a pod whose required anti-affinity matches the incoming pod."""
     snapshot, pod = cycle.snapshot, cycle.pod
     terms = _find_terms_selecting_pod(cycle, snapshot.anti_affinity)
     # kube-scheduler skips the plugin, and so ignores nominated pods, unless it has another term to check.
-    if cycle.changes and (pod.affinity or pod.anti_affinity or _find_conflicts(Cycle(snapshot, pod), terms).any()):
+    if cycle.changes and (
+        pod.affinity or pod.anti_affinity or _find_conflicts(SchedulingCycle(snapshot, pod), terms).any()
+    ):
         terms |= _find_terms_selecting_pod(
             cycle, {term for change in cycle.changes for term in change.pod.anti_affinity}
         )
@@ -55,11 +57,11 @@ def filter_existing_anti_affinity(cycle: Cycle) -> Iterator[Rejection]:
         yield Rejection(_find_conflicts(cycle, terms), reason, resolvable=True)
 
 
-def _find_conflicts(cycle: Cycle, terms: Iterable[PodTerm]) -> Mask:
+def _find_conflicts(cycle: SchedulingCycle, terms: Iterable[PodTerm]) -> Mask:
     return sum((_count_declarations(cycle, term) for term in terms), cycle.snapshot.create_zero_array()) > 0
 
 
-def score_inter_pod_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
+def score_inter_pod_affinity(cycle: SchedulingCycle, feasible: Mask) -> Numbers | None:
     """Score nodes from 0 to 100 by inter-pod affinity, or return None if no term affects any node.
 
     The score is the normalized sum of the weights of the incoming pod's preferred terms and of the existing pods' terms
@@ -75,14 +77,14 @@ def score_inter_pod_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
     return (MAX_SCORE * ((scores - lowest) / max(highest - lowest, 1))).astype(np.int64)
 
 
-def _count_matches(cycle: Cycle, term: PodTerm) -> Numbers:
+def _count_matches(cycle: SchedulingCycle, term: PodTerm) -> Numbers:
     """Count the pods that a term selects in each node's domain."""
     return cycle.snapshot.get_topology(term.topology_key).sum_by_domain(
         cycle.sum_pods(_matches_all_terms, _resolve_namespaces(cycle, term))
     )
 
 
-def _count_declarations(cycle: Cycle, term: PodTerm) -> Numbers:
+def _count_declarations(cycle: SchedulingCycle, term: PodTerm) -> Numbers:
     """Return, for each node, how many times the pods in its topology domain declare `term`."""
     return cycle.snapshot.get_topology(term.topology_key).sum_by_domain(cycle.sum_pods(_count_occurrences, term))
 
@@ -101,7 +103,7 @@ def _matches_all_terms(pod: KubernetesPod, *terms: PodTerm) -> bool:
     return True
 
 
-def _resolve_namespaces(cycle: Cycle, term: PodTerm) -> PodTerm:
+def _resolve_namespaces(cycle: SchedulingCycle, term: PodTerm) -> PodTerm:
     """Return the term with `namespaces` extended by the namespaces that its namespace selector matches.
 
     A term whose namespace selector is absent or matches everything is returned unchanged.
@@ -114,7 +116,7 @@ def _resolve_namespaces(cycle: Cycle, term: PodTerm) -> PodTerm:
     return term._replace(namespaces=term.namespaces | selected)
 
 
-def _find_terms_selecting_pod(cycle: Cycle, terms: Iterable[PodTerm]) -> set[PodTerm]:
+def _find_terms_selecting_pod(cycle: SchedulingCycle, terms: Iterable[PodTerm]) -> set[PodTerm]:
     pod, labels = cycle.pod, _get_namespace_labels(cycle, cycle.pod.namespace)
     return {
         term
@@ -124,7 +126,7 @@ def _find_terms_selecting_pod(cycle: Cycle, terms: Iterable[PodTerm]) -> set[Pod
     }
 
 
-def _get_namespace_labels(cycle: Cycle, name: str) -> dict[str, str]:
+def _get_namespace_labels(cycle: SchedulingCycle, name: str) -> dict[str, str]:
     namespace = cycle.snapshot.cache.get_objects("Namespace").get(name)
     labels = namespace["metadata"].get("labels") if namespace else None
     return {**(labels or {}), "kubernetes.io/metadata.name": name}

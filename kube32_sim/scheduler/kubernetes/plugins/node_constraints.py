@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from kube32_sim.kestrel.models import Labels, Taint, Toleration
 from kube32_sim.scheduler.kubernetes.constraints import NodeTerm
 from kube32_sim.scheduler.kubernetes.model import KubernetesNode
-from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection, Snapshot
+from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Mask, Numbers, Rejection, SchedulingCycle, Snapshot
 
 CORDON = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
 
 
-def filter_restricted(cycle: Cycle) -> Iterator[Rejection]:
+def filter_restricted(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject the nodes that a simulation has excluded with `SchedulerCache.restrict_node`."""
     for reason, count in cycle.snapshot.cache.table.unschedulable_counts.items():
         if count:
@@ -23,7 +23,7 @@ def _is_restricted(node: KubernetesNode, reason: str) -> bool:
     return node.unschedulable_reason == reason
 
 
-def filter_unschedulable(cycle: Cycle) -> Iterator[Rejection]:
+def filter_unschedulable(cycle: SchedulingCycle) -> Iterator[Rejection]:
     cordoned = cycle.snapshot.select_nodes(_is_cordoned, cycle.pod.request.tolerations)
     yield Rejection(cordoned, "node(s) were unschedulable")
 
@@ -32,7 +32,7 @@ def _is_cordoned(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> b
     return node.unschedulable and not _is_tolerated(CORDON, tolerations)
 
 
-def filter_node_name(cycle: Cycle) -> Iterator[Rejection]:
+def filter_node_name(cycle: SchedulingCycle) -> Iterator[Rejection]:
     if name := cycle.pod.request.node_name:
         yield Rejection(
             _select_all_nodes_except(cycle.snapshot, {name}), "node(s) didn't match the requested node name"
@@ -45,15 +45,15 @@ def _select_all_nodes_except(snapshot: Snapshot, names: set[str]) -> Mask:
     return nodes
 
 
-def filter_taints(cycle: Cycle) -> Iterator[Rejection]:
+def filter_taints(cycle: SchedulingCycle) -> Iterator[Rejection]:
     yield Rejection(select_untolerated_nodes(cycle), "node(s) had untolerated taint(s)")
 
 
-def select_untolerated_nodes(cycle: Cycle) -> Mask:
+def select_untolerated_nodes(cycle: SchedulingCycle) -> Mask:
     return cycle.snapshot.select_nodes(_has_untolerated_taint, cycle.pod.request.tolerations)
 
 
-def score_taints(cycle: Cycle, feasible: Mask) -> Numbers:
+def score_taints(cycle: SchedulingCycle, feasible: Mask) -> Numbers:
     """Prefer nodes with fewer untolerated PreferNoSchedule taints."""
     return MAX_SCORE - _normalize_scores(
         cycle.snapshot.map_nodes(_count_soft_taints, cycle.pod.request.tolerations), feasible
@@ -77,11 +77,11 @@ def _is_tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
     )
 
 
-def check_named_nodes(cycle: Cycle) -> str:
+def check_named_nodes(cycle: SchedulingCycle) -> str:
     return "pod affinity terms conflict" if find_allowed_node_names(cycle.pod.required_nodes) == set() else ""
 
 
-def filter_named_nodes(cycle: Cycle) -> Iterator[Rejection]:
+def filter_named_nodes(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes that the required node affinity excludes by name, as it does for DaemonSet pods."""
     if names := find_allowed_node_names(cycle.pod.required_nodes):
         yield Rejection(
@@ -102,11 +102,11 @@ def find_allowed_node_names(terms: tuple[NodeTerm, ...] | None) -> set[str] | No
     return names
 
 
-def filter_node_affinity(cycle: Cycle) -> Iterator[Rejection]:
+def filter_node_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
     yield Rejection(~compute_node_affinity_mask(cycle), "node(s) didn't match Pod's node affinity/selector")
 
 
-def compute_node_affinity_mask(cycle: Cycle) -> Mask:
+def compute_node_affinity_mask(cycle: SchedulingCycle) -> Mask:
     """Return the nodes that match the pod's node selector and required node affinity."""
     return cycle.snapshot.get_or_compute(_match_nodes, cycle.pod.request.selector, cycle.pod.required_nodes)
 
@@ -119,7 +119,7 @@ def _match_nodes(snapshot: Snapshot, selector: Labels, terms: tuple[NodeTerm, ..
     return matching
 
 
-def score_node_affinity(cycle: Cycle, feasible: Mask) -> Numbers | None:
+def score_node_affinity(cycle: SchedulingCycle, feasible: Mask) -> Numbers | None:
     """Score nodes by the weights of the preferred node affinity terms that they match.
 
     Return None if the pod has no such terms.

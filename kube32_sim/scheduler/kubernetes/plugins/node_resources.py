@@ -7,12 +7,20 @@ from collections.abc import Iterator
 import numpy as np
 
 from kube32_sim.scheduler.kubernetes.model import ANY_ADDRESS, RESOURCES, HostPort, KubernetesNode, KubernetesPod
-from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection, Rows, Snapshot
+from kube32_sim.scheduler.kubernetes.snapshot import (
+    MAX_SCORE,
+    Mask,
+    Numbers,
+    Rejection,
+    Rows,
+    SchedulingCycle,
+    Snapshot,
+)
 
 MIN_IMAGE_BYTES, MAX_IMAGE_BYTES = 23 * 2**20, 1000 * 2**20
 
 
-def filter_host_ports(cycle: Cycle) -> Iterator[Rejection]:
+def filter_host_ports(cycle: SchedulingCycle) -> Iterator[Rejection]:
     if ports := cycle.pod.host_ports:
         in_use = cycle.sum_pods(_uses_any_port, ports) > 0
         yield Rejection(in_use, "node(s) didn't have free ports for the requested pod ports", resolvable=True)
@@ -27,7 +35,7 @@ def _uses_any_port(pod: KubernetesPod, ports: tuple[HostPort, ...]) -> bool:
     )
 
 
-def filter_resources(cycle: Cycle) -> Iterator[Rejection]:
+def filter_resources(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes that cannot fit the pod's requests, with a separate reason for each insufficient resource."""
     for resource, amount in cycle.pod.requests.items():
         allocatable = cycle.snapshot.map_nodes(_get_allocatable_amount, resource)
@@ -40,7 +48,7 @@ def filter_resources(cycle: Cycle) -> Iterator[Rejection]:
             yield Rejection(insufficient & ~too_small, f"Insufficient {resource}", resolvable=True)
 
 
-def score_least_allocated(cycle: Cycle, feasible: Mask) -> Numbers:
+def score_least_allocated(cycle: SchedulingCycle, feasible: Mask) -> Numbers:
     """Score nodes by the mean percentage of CPU and memory that would remain free after placing the pod.
 
     A resource that a node does not have is excluded from the mean.
@@ -58,7 +66,7 @@ def _score_free_share(snapshot: Snapshot, rows: Rows, *requests: int) -> Numbers
     return np.where(snapshot.select_nodes(_has_cpu_and_memory)[rows], total // 2, total)
 
 
-def score_balanced_allocation(cycle: Cycle, feasible: Mask) -> Numbers | None:
+def score_balanced_allocation(cycle: SchedulingCycle, feasible: Mask) -> Numbers | None:
     """Score nodes higher if their CPU and memory utilization would be more similar after placing the pod.
 
     Return None if the pod requests neither resource.
@@ -95,7 +103,7 @@ def _get_scored_usage(pod: KubernetesPod, resource: str) -> int:
     return pod.scored_usage.get(resource, 0)
 
 
-def score_image_locality(cycle: Cycle, feasible: Mask) -> Numbers:
+def score_image_locality(cycle: SchedulingCycle, feasible: Mask) -> Numbers:
     """Score nodes higher if they already have the pod's images.
 
     Each image is weighted by its size and by the fraction of nodes that have it.

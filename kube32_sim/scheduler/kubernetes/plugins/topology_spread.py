@@ -15,14 +15,14 @@ from kube32_sim.scheduler.kubernetes.plugins.node_constraints import (
     compute_node_affinity_mask,
     select_untolerated_nodes,
 )
-from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Cycle, Mask, Numbers, Rejection
+from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Mask, Numbers, Rejection, SchedulingCycle
 
 REASON = "node(s) didn't match pod topology spread constraints"
 DEFAULT_MAX_SKEW = {HOSTNAME_LABEL: 3, ZONE_LABEL: 5}
 SPREAD_OWNERS = (("v1", "ReplicationController"), ("apps/v1", "ReplicaSet"), ("apps/v1", "StatefulSet"))
 
 
-def filter_topology_spread(cycle: Cycle) -> Iterator[Rejection]:
+def filter_topology_spread(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject each node for the first DoNotSchedule constraint that it violates."""
     constraints = [constraint for constraint in cycle.pod.spread if constraint.required]
     if not constraints:
@@ -42,7 +42,7 @@ def filter_topology_spread(cycle: Cycle) -> Iterator[Rejection]:
         remaining &= ~skewed
 
 
-def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
+def score_topology_spread(cycle: SchedulingCycle, feasible: Mask) -> Numbers | None:
     """Score nodes higher if their topology domains have fewer matching pods.
 
     A node that lacks the topology key of an explicit constraint scores 0. Return None if no ScheduleAnyway or default
@@ -73,7 +73,7 @@ def score_topology_spread(cycle: Cycle, feasible: Mask) -> Numbers | None:
     return np.where(scored, MAX_SCORE * (highest + lowest - rounded) // highest if highest else MAX_SCORE, 0)
 
 
-def _build_default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
+def _build_default_constraints(cycle: SchedulingCycle) -> list[SpreadConstraint]:
     """Return the default hostname and zone spread constraints for a pod that declares none.
 
     They select pods with the same Services and controller. The list is empty if neither provides a selector.
@@ -98,21 +98,21 @@ def _build_default_constraints(cycle: Cycle) -> list[SpreadConstraint]:
     return [SpreadConstraint(combined, key, max_skew) for key, max_skew in DEFAULT_MAX_SKEW.items()]
 
 
-def _select_labeled_nodes(cycle: Cycle, constraints: list[SpreadConstraint]) -> Mask:
+def _select_labeled_nodes(cycle: SchedulingCycle, constraints: list[SpreadConstraint]) -> Mask:
     nodes = cycle.snapshot.select_all_nodes()
     for constraint in constraints:
         nodes &= cycle.snapshot.get_topology(constraint.topology_key).labeled
     return nodes
 
 
-def _select_eligible_nodes(cycle: Cycle, constraint: SpreadConstraint, nodes: Mask) -> Mask:
+def _select_eligible_nodes(cycle: SchedulingCycle, constraint: SpreadConstraint, nodes: Mask) -> Mask:
     """Return the subset of `nodes` that a constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy` include."""
     if constraint.honors_affinity:
         nodes = nodes & compute_node_affinity_mask(cycle)
     return nodes & ~select_untolerated_nodes(cycle) if constraint.honors_taints else nodes
 
 
-def _count_pods(cycle: Cycle, constraint: SpreadConstraint) -> Numbers:
+def _count_pods(cycle: SchedulingCycle, constraint: SpreadConstraint) -> Numbers:
     # kube-scheduler subtracts every matching victim, even a terminating one that it did not count.
     args = cycle.pod.namespace, constraint.selector
     return cycle.apply_changes(cycle.snapshot.sum_pods(_counts_toward_spread, *args), _matches_selector, *args)

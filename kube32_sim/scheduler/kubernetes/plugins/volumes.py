@@ -10,7 +10,7 @@ from kube32_sim.apis.default_classes import get_storage_class
 from kube32_sim.scheduler.framework import SELECTED_NODE
 from kube32_sim.scheduler.kubernetes.constraints import NodeTerm, parse_node_selector, parse_node_term
 from kube32_sim.scheduler.kubernetes.model import KubernetesNode, KubernetesPod
-from kube32_sim.scheduler.kubernetes.snapshot import Cycle, Mask, Rejection
+from kube32_sim.scheduler.kubernetes.snapshot import Mask, Rejection, SchedulingCycle
 from kube32_sim.scheduler.kubernetes.volume_matching import find_matching_volumes, get_requested_bytes
 
 ZONE_LABELS = {
@@ -24,12 +24,12 @@ CLAIM_IN_USE = (
 )
 
 
-def check_claims(cycle: Cycle) -> str:
+def check_claims(cycle: SchedulingCycle) -> str:
     """Return the reason why one of the pod's PersistentVolumeClaims is unusable on every node, or ""."""
     return next(_iter_claim_errors(cycle), "") if cycle.pod.claims else ""
 
 
-def _iter_claim_errors(cycle: Cycle) -> Iterator[str]:
+def _iter_claim_errors(cycle: SchedulingCycle) -> Iterator[str]:
     existing = cycle.snapshot.cache.get_objects("PersistentVolumeClaim", cycle.pod.namespace)
     for name, ephemeral in cycle.pod.claims.items():
         if name not in existing and not ephemeral:
@@ -48,7 +48,7 @@ def _iter_claim_errors(cycle: Cycle) -> Iterator[str]:
             yield f'persistentvolume "{name}" not found'
 
 
-def filter_exclusive_claims(cycle: Cycle) -> Iterator[Rejection]:
+def filter_exclusive_claims(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject all nodes while another pod uses one of the pod's ReadWriteOncePod claims."""
     for claim in _get_claims(cycle):
         exclusive = "ReadWriteOncePod" in (_get_nested_field(claim, "spec", "accessModes") or ())
@@ -61,7 +61,7 @@ def _uses_claim(pod: KubernetesPod, namespace: str, name: str) -> bool:
     return pod.namespace == namespace and name in pod.claims
 
 
-def filter_volume_binding(cycle: Cycle) -> Iterator[Rejection]:
+def filter_volume_binding(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes that cannot reach a bound volume, or that offer no volume for an unbound claim."""
     if not cycle.pod.claims:
         return
@@ -74,7 +74,7 @@ def filter_volume_binding(cycle: Cycle) -> Iterator[Rejection]:
     yield Rejection(~bindable, "node(s) didn't find available persistent volumes to bind")
 
 
-def select_volumes(cycle: Cycle, row: int) -> tuple[tuple[str, str], ...]:
+def select_volumes(cycle: SchedulingCycle, row: int) -> tuple[tuple[str, str], ...]:
     """Return a (claim name, volume name) pair for each unbound claim if the pod runs on the node in `row`.
 
     An empty volume name means that a new volume must be provisioned.
@@ -87,7 +87,7 @@ def select_volumes(cycle: Cycle, row: int) -> tuple[tuple[str, str], ...]:
     )
 
 
-def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]:
+def _iter_binding_options(cycle: SchedulingCycle) -> Iterator[tuple[str, dict[str, Mask]]]:
     """Yield the name and binding options of each of the pod's unbound claims, smallest claim first.
 
     The options map a volume name to the mask of nodes on which the claim would bind to that volume. The name "" stands
@@ -110,7 +110,7 @@ def _iter_binding_options(cycle: Cycle) -> Iterator[tuple[str, dict[str, Mask]]]
         yield claim["metadata"]["name"], options
 
 
-def _find_provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
+def _find_provisionable_nodes(cycle: SchedulingCycle, storage_class: JsonObject) -> Mask:
     if storage_class.get("provisioner") == "kubernetes.io/no-provisioner":
         return ~cycle.snapshot.select_all_nodes()
     terms = []
@@ -120,7 +120,7 @@ def _find_provisionable_nodes(cycle: Cycle, storage_class: JsonObject) -> Mask:
     return cycle.snapshot.select_nodes(_matches_labels, tuple(terms) or None)
 
 
-def _select_reachable_nodes(cycle: Cycle, volume: JsonObject) -> Mask:
+def _select_reachable_nodes(cycle: SchedulingCycle, volume: JsonObject) -> Mask:
     terms = parse_node_selector(_get_nested_field(volume, "spec", "nodeAffinity", "required"))
     return cycle.snapshot.select_nodes(_matches_labels, terms)
 
@@ -133,7 +133,7 @@ def _has_name(node: KubernetesNode, name: str) -> bool:
     return node.name == name
 
 
-def filter_volume_zone(cycle: Cycle) -> Iterator[Rejection]:
+def filter_volume_zone(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes whose zone or region labels do not match those of the pod's bound volumes."""
     labels = [
         item
@@ -150,14 +150,14 @@ def _is_in_zones(node: KubernetesNode, zones: tuple[tuple[str, str], ...]) -> bo
     )
 
 
-def _get_claims(cycle: Cycle) -> list[JsonObject]:
+def _get_claims(cycle: SchedulingCycle) -> list[JsonObject]:
     return [
         cycle.snapshot.cache.get_objects("PersistentVolumeClaim", cycle.pod.namespace)[name]
         for name in cycle.pod.claims
     ]
 
 
-def _list_bound_volumes(cycle: Cycle) -> list[JsonObject]:
+def _list_bound_volumes(cycle: SchedulingCycle) -> list[JsonObject]:
     volumes = cycle.snapshot.cache.get_objects("PersistentVolume")
     return [volumes[_get_volume_name(claim)] for claim in _get_claims(cycle) if _is_bound(claim)]
 
@@ -167,14 +167,14 @@ def _is_bound(claim: JsonObject) -> bool:
     return bool(_get_volume_name(claim)) and completed is not None
 
 
-def _waits_for_first_consumer(cycle: Cycle, claim: JsonObject) -> bool:
+def _waits_for_first_consumer(cycle: SchedulingCycle, claim: JsonObject) -> bool:
     return (
         not _get_volume_name(claim)
         and _find_storage_class(cycle, claim).get("volumeBindingMode") == "WaitForFirstConsumer"
     )
 
 
-def _find_storage_class(cycle: Cycle, claim: JsonObject) -> JsonObject:
+def _find_storage_class(cycle: SchedulingCycle, claim: JsonObject) -> JsonObject:
     return cycle.snapshot.cache.get_objects("StorageClass").get(get_storage_class(claim), {})
 
 

@@ -26,7 +26,7 @@ def get_resource_type(cluster: Cluster, plural: str, group: str = "") -> Resourc
 
 
 async def test_admission_is_active_only_with_policy_and_binding(cluster: Cluster) -> None:
-    admission = policies.AdmissionPolicies(cluster.store, cluster.registry.table, cluster.registry.authorizer)
+    admission = policies.StorePolicyDispatcher(cluster.store, cluster.registry.table, cluster.registry.authorizer)
     maps = get_resource_type(cluster, "configmaps")
     assert not admission.is_active
     await cluster.client.create(BINDINGS, "", binding())
