@@ -249,7 +249,7 @@ class ScriptedIdGenerator:
 
     def __init__(self, real: Any, *suffixes: str) -> None:
         self._suffixes = list(suffixes)
-        self.generate_uid = real.uid
+        self.generate_uid = real.generate_uid
 
     def name_override(self, group_resource: object, obj: object) -> str:
         return ""
