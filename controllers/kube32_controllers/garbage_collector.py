@@ -242,7 +242,7 @@ class GarbageCollector(SweepingController):
         """
         group, _, version = owner["apiVersion"].rpartition("/")
         kind = self._table.get_by_kind(group, version, owner["kind"])
-        if kind is None or not kind.stored:
+        if kind is None or not kind.is_stored:
             was_deleted = self._absent_owners.get(owner["uid"]) == (group, owner["name"])
             (classified.dangling if was_deleted else classified.solid).append(owner)
             return

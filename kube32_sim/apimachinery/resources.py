@@ -111,7 +111,7 @@ class ResourceType:
         group_resource: The (group, plural) under which objects are stored, or empty for virtual resources. Types that
             share it serve the same objects, as core and events.k8s.io Events do.
         fields: Selectable fields other than metadata.name and metadata.namespace.
-        indexed: The selectable fields that the store indexes.
+        indexed_fields: The selectable fields that the store indexes.
         unlisted: An endpoint that is routed, but is left out of iteration and therefore of discovery and OpenAPI.
         custom: The CRD version's schema, for custom resources.
         converter: The conversion webhook, for custom resources whose CRD has one.
@@ -133,8 +133,8 @@ class ResourceType:
     subresources: tuple[Subresource, ...] = ()
     group_resource: tuple[str, str] = ("", "")
     fields: tuple[str, ...] = ()
-    indexed: tuple[str, ...] = ()
-    generation: bool = False
+    indexed_fields: tuple[str, ...] = ()
+    tracks_generation: bool = False
     strategy: Strategy = field(default=None)  # type: ignore[assignment]  # filled by builtin.py
     columns: Columns | None = None
     unstructured: bool = False  # custom resources carry apiVersion and kind in list items
@@ -145,12 +145,12 @@ class ResourceType:
     lenient: bool = False
     upload_subresource: str | None = None
     api_version: str = field(init=False)
-    stored: bool = field(init=False)
+    is_stored: bool = field(init=False)
     _subresources_by_name: dict[str, Subresource] = field(init=False, repr=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "api_version", f"{self.group}/{self.version}" if self.group else self.version)
-        object.__setattr__(self, "stored", bool(self.group_resource[1]))
+        object.__setattr__(self, "is_stored", bool(self.group_resource[1]))
         object.__setattr__(self, "_subresources_by_name", {sub.name: sub for sub in self.subresources})
         if not self.list_kind:
             object.__setattr__(self, "list_kind", f"{self.kind}List")
@@ -188,14 +188,14 @@ class ResourceTable:
         if resource_type.verbs:
             self._by_path[resource_type.group, resource_type.version, resource_type.plural] = resource_type
             self._by_kind[resource_type.group, resource_type.version, resource_type.kind] = resource_type
-        if resource_type.stored:
+        if resource_type.is_stored:
             self._by_group_resource.setdefault(resource_type.group_resource, resource_type)
         self.generation += 1
 
     def replace(self, resource_type: ResourceType) -> None:
         """Replace the storage version of a resource, preserving its position in discovery."""
         self.add(resource_type)
-        if resource_type.stored:
+        if resource_type.is_stored:
             self._by_group_resource[resource_type.group_resource] = resource_type
 
     def remove(self, resource_type: ResourceType) -> None:

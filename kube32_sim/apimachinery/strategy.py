@@ -46,7 +46,7 @@ class ResourceInfo(Protocol):
     @property
     def namespaced(self) -> bool: ...
     @property
-    def generation(self) -> bool: ...
+    def tracks_generation(self) -> bool: ...
     @property
     def custom(self) -> object | None: ...
     def get_subresource(self, name: str) -> object | None: ...
@@ -121,7 +121,7 @@ class Strategy:
         """
         if context.resource_type.get_subresource("status") is not None:
             self.reset_status(obj)
-        if context.resource_type.generation:
+        if context.resource_type.tracks_generation:
             obj["metadata"]["generation"] = 1
 
     def reset_status(self, obj: JsonObject) -> None:
@@ -142,7 +142,9 @@ class Strategy:
         metadata = obj["metadata"]
         if "generation" in old["metadata"]:
             metadata["generation"] = old["metadata"]["generation"]
-            if context.resource_type.generation and self.get_generation_fields(obj) != self.get_generation_fields(old):
+            if context.resource_type.tracks_generation and self.get_generation_fields(
+                obj
+            ) != self.get_generation_fields(old):
                 metadata["generation"] += 1
 
     def get_generation_fields(self, obj: JsonObject) -> JsonObject:

@@ -46,10 +46,10 @@ class _KindDefinition:
     namespaced: bool = True
     subresources: tuple[_SubresourceDefinition, ...] = ()
     fields: str = ""
-    indexed: tuple[str, ...] = ()
-    generation: bool = False
+    indexed_fields: tuple[str, ...] = ()
+    tracks_generation: bool = False
     verbs: tuple[str, ...] = ALL_VERBS
-    stored: bool = True
+    is_stored: bool = True
     storage_group: str | None = None
 
 
@@ -89,11 +89,11 @@ _POD_SUBRESOURCES = (
 )
 
 _CORE = (
-    _KindDefinition("Binding", verbs=CREATE, stored=False),
+    _KindDefinition("Binding", verbs=CREATE, is_stored=False),
     _KindDefinition("ComponentStatus", "cs", namespaced=False, verbs=("get", "list")),
     _KindDefinition("ConfigMap", "cm"),
     _KindDefinition("Endpoints", "ep"),
-    _KindDefinition("Event", "ev", fields=_EVENT_FIELDS, indexed=("involvedObject.name",)),
+    _KindDefinition("Event", "ev", fields=_EVENT_FIELDS, indexed_fields=("involvedObject.name",)),
     _KindDefinition("LimitRange", "limits"),
     _KindDefinition(
         "Namespace",
@@ -118,12 +118,12 @@ _CORE = (
         "all",
         subresources=_POD_SUBRESOURCES,
         fields=_POD_FIELDS,
-        indexed=("spec.nodeName",),
-        generation=True,
+        indexed_fields=("spec.nodeName",),
+        tracks_generation=True,
     ),
-    _KindDefinition("PodTemplate", generation=True),
+    _KindDefinition("PodTemplate", tracks_generation=True),
     _KindDefinition(
-        "ReplicationController", "rc", "all", subresources=_SCALE, fields="status.replicas", generation=True
+        "ReplicationController", "rc", "all", subresources=_SCALE, fields="status.replicas", tracks_generation=True
     ),
     _KindDefinition("ResourceQuota", "quota", subresources=_STATUS),
     _KindDefinition("Secret", fields="type"),
@@ -143,41 +143,41 @@ _CORE = (
 
 _APPS = (
     _KindDefinition("ControllerRevision"),
-    _KindDefinition("DaemonSet", "ds", "all", subresources=_STATUS, generation=True),
-    _KindDefinition("Deployment", "deploy", "all", subresources=_SCALE, generation=True),
-    _KindDefinition("ReplicaSet", "rs", "all", subresources=_SCALE, generation=True),
-    _KindDefinition("StatefulSet", "sts", "all", subresources=_SCALE, generation=True),
+    _KindDefinition("DaemonSet", "ds", "all", subresources=_STATUS, tracks_generation=True),
+    _KindDefinition("Deployment", "deploy", "all", subresources=_SCALE, tracks_generation=True),
+    _KindDefinition("ReplicaSet", "rs", "all", subresources=_SCALE, tracks_generation=True),
+    _KindDefinition("StatefulSet", "sts", "all", subresources=_SCALE, tracks_generation=True),
 )
 
 _AUTHORIZATION = (
-    _KindDefinition("LocalSubjectAccessReview", verbs=CREATE, stored=False),
-    _KindDefinition("SelfSubjectAccessReview", namespaced=False, verbs=CREATE, stored=False),
-    _KindDefinition("SelfSubjectRulesReview", namespaced=False, verbs=CREATE, stored=False),
-    _KindDefinition("SubjectAccessReview", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("LocalSubjectAccessReview", verbs=CREATE, is_stored=False),
+    _KindDefinition("SelfSubjectAccessReview", namespaced=False, verbs=CREATE, is_stored=False),
+    _KindDefinition("SelfSubjectRulesReview", namespaced=False, verbs=CREATE, is_stored=False),
+    _KindDefinition("SubjectAccessReview", namespaced=False, verbs=CREATE, is_stored=False),
 )
 
 _NETWORKING = (
-    _KindDefinition("Ingress", "ing", subresources=_STATUS, generation=True),
-    _KindDefinition("IngressClass", namespaced=False, generation=True),
+    _KindDefinition("Ingress", "ing", subresources=_STATUS, tracks_generation=True),
+    _KindDefinition("IngressClass", namespaced=False, tracks_generation=True),
     _KindDefinition("IPAddress", "ip", namespaced=False),
-    _KindDefinition("NetworkPolicy", "netpol", generation=True),
+    _KindDefinition("NetworkPolicy", "netpol", tracks_generation=True),
     _KindDefinition("ServiceCIDR", namespaced=False, subresources=_STATUS),
 )
 
 _EXTENSION = "api-extensions"
 _ADMISSION = (
-    _KindDefinition("MutatingAdmissionPolicy", "", _EXTENSION, namespaced=False, generation=True),
-    _KindDefinition("MutatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, generation=True),
-    _KindDefinition("MutatingWebhookConfiguration", "", _EXTENSION, namespaced=False, generation=True),
+    _KindDefinition("MutatingAdmissionPolicy", "", _EXTENSION, namespaced=False, tracks_generation=True),
+    _KindDefinition("MutatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, tracks_generation=True),
+    _KindDefinition("MutatingWebhookConfiguration", "", _EXTENSION, namespaced=False, tracks_generation=True),
     _KindDefinition(
-        "ValidatingAdmissionPolicy", "", _EXTENSION, namespaced=False, subresources=_STATUS, generation=True
+        "ValidatingAdmissionPolicy", "", _EXTENSION, namespaced=False, subresources=_STATUS, tracks_generation=True
     ),
-    _KindDefinition("ValidatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, generation=True),
-    _KindDefinition("ValidatingWebhookConfiguration", "", _EXTENSION, namespaced=False, generation=True),
+    _KindDefinition("ValidatingAdmissionPolicyBinding", "", _EXTENSION, namespaced=False, tracks_generation=True),
+    _KindDefinition("ValidatingWebhookConfiguration", "", _EXTENSION, namespaced=False, tracks_generation=True),
 )
 
 _STORAGE = (
-    _KindDefinition("CSIDriver", namespaced=False, generation=True),
+    _KindDefinition("CSIDriver", namespaced=False, tracks_generation=True),
     _KindDefinition("CSINode", namespaced=False),
     _KindDefinition("CSIStorageCapacity"),
     _KindDefinition("StorageClass", "sc", namespaced=False),
@@ -186,10 +186,10 @@ _STORAGE = (
 )
 
 _RESOURCE = (
-    _KindDefinition("DeviceClass", namespaced=False, generation=True),
+    _KindDefinition("DeviceClass", namespaced=False, tracks_generation=True),
     _KindDefinition("ResourceClaim", subresources=_STATUS),
     _KindDefinition("ResourceClaimTemplate"),
-    _KindDefinition("ResourceSlice", namespaced=False, fields="spec.nodeName spec.driver", generation=True),
+    _KindDefinition("ResourceSlice", namespaced=False, fields="spec.nodeName spec.driver", tracks_generation=True),
 )
 
 _RBAC = (
@@ -203,20 +203,20 @@ _HPA = _KindDefinition("HorizontalPodAutoscaler", "hpa", "all", subresources=_ST
 _EVENTS_V1_EVENT = _KindDefinition("Event", "ev", fields=_EVENTS_V1_FIELDS, storage_group="")
 _CSR_SUBRESOURCES = (_SubresourceDefinition("approval"), _SubresourceDefinition("status"))
 _FLOW_CONTROL = (
-    _KindDefinition("FlowSchema", namespaced=False, subresources=_STATUS, generation=True),
-    _KindDefinition("PriorityLevelConfiguration", namespaced=False, subresources=_STATUS, generation=True),
+    _KindDefinition("FlowSchema", namespaced=False, subresources=_STATUS, tracks_generation=True),
+    _KindDefinition("PriorityLevelConfiguration", namespaced=False, subresources=_STATUS, tracks_generation=True),
 )
 _KUBE32 = (
     _KindDefinition(
         "Checkpoint",
         "ckpt",
         subresources=(_SubresourceDefinition("data", ("get", "update")), *_STATUS),
-        generation=True,
+        tracks_generation=True,
     ),
     _KindDefinition(
-        "Device", "dev", subresources=(_SubresourceDefinition("activate", CREATE), *_STATUS), generation=True
+        "Device", "dev", subresources=(_SubresourceDefinition("activate", CREATE), *_STATUS), tracks_generation=True
     ),
-    _KindDefinition("FirmwareRollout", "fwr", namespaced=False, subresources=_STATUS, generation=True),
+    _KindDefinition("FirmwareRollout", "fwr", namespaced=False, subresources=_STATUS, tracks_generation=True),
 )
 _KUBE32_ENDPOINTS = {"images": ("get",), "firmware": ("deletecollection", "get", "list", "update")}
 _SIM = (
@@ -226,29 +226,29 @@ _SIM = (
         namespaced=False,
         subresources=(_SubresourceDefinition("advance", CREATE, "ClockAdvance"),),
         verbs=("get", "list"),
-        stored=False,
+        is_stored=False,
     ),
-    _KindDefinition("Recording", namespaced=False, verbs=CREATE, stored=False),
-    _KindDefinition("Explanation", namespaced=False, verbs=CREATE, stored=False),
-    _KindDefinition("Fork", namespaced=False, verbs=("create", "delete", "get", "list"), stored=False),
-    _KindDefinition("FaultScenario", namespaced=False, verbs=_NO_WATCH_VERBS, stored=False),
-    _KindDefinition("Snapshot", namespaced=False, verbs=CREATE, stored=False),
-    _KindDefinition("SchedulingPreview", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("Recording", namespaced=False, verbs=CREATE, is_stored=False),
+    _KindDefinition("Explanation", namespaced=False, verbs=CREATE, is_stored=False),
+    _KindDefinition("Fork", namespaced=False, verbs=("create", "delete", "get", "list"), is_stored=False),
+    _KindDefinition("FaultScenario", namespaced=False, verbs=_NO_WATCH_VERBS, is_stored=False),
+    _KindDefinition("Snapshot", namespaced=False, verbs=CREATE, is_stored=False),
+    _KindDefinition("SchedulingPreview", namespaced=False, verbs=CREATE, is_stored=False),
 )
 _AUTHENTICATION = (
-    _KindDefinition("SelfSubjectReview", namespaced=False, verbs=CREATE, stored=False),
-    _KindDefinition("TokenReview", namespaced=False, verbs=CREATE, stored=False),
+    _KindDefinition("SelfSubjectReview", namespaced=False, verbs=CREATE, is_stored=False),
+    _KindDefinition("TokenReview", namespaced=False, verbs=CREATE, is_stored=False),
 )
 _BATCH = (
-    _KindDefinition("CronJob", "cj", "all", subresources=_STATUS, generation=True),
-    _KindDefinition("Job", "", "all", subresources=_STATUS, fields="status.successful", generation=True),
+    _KindDefinition("CronJob", "cj", "all", subresources=_STATUS, tracks_generation=True),
+    _KindDefinition("Job", "", "all", subresources=_STATUS, fields="status.successful", tracks_generation=True),
 )
 _CSR = _KindDefinition(
     "CertificateSigningRequest", "csr", namespaced=False, subresources=_CSR_SUBRESOURCES, fields="spec.signerName"
 )
 _API_SERVICE = _KindDefinition("APIService", "", _EXTENSION, namespaced=False, subresources=_STATUS)
 _CRD = _KindDefinition(
-    "CustomResourceDefinition", "crd crds", _EXTENSION, namespaced=False, subresources=_STATUS, generation=True
+    "CustomResourceDefinition", "crd crds", _EXTENSION, namespaced=False, subresources=_STATUS, tracks_generation=True
 )
 
 _GROUP_VERSIONS = (
@@ -264,18 +264,18 @@ _GROUP_VERSIONS = (
     _GroupVersion("certificates.k8s.io", "v1", (_CSR,)),
     _GroupVersion("networking.k8s.io", "v1", _NETWORKING),
     _GroupVersion(
-        "policy", "v1", (_KindDefinition("PodDisruptionBudget", "pdb", subresources=_STATUS, generation=True),)
+        "policy", "v1", (_KindDefinition("PodDisruptionBudget", "pdb", subresources=_STATUS, tracks_generation=True),)
     ),
     _GroupVersion("rbac.authorization.k8s.io", "v1", _RBAC),
     _GroupVersion("storage.k8s.io", "v1", _STORAGE),
     _GroupVersion("admissionregistration.k8s.io", "v1", _ADMISSION),
     _GroupVersion("apiextensions.k8s.io", "v1", (_CRD,)),
     _GroupVersion(
-        "scheduling.k8s.io", "v1", (_KindDefinition("PriorityClass", "pc", namespaced=False, generation=True),)
+        "scheduling.k8s.io", "v1", (_KindDefinition("PriorityClass", "pc", namespaced=False, tracks_generation=True),)
     ),
     _GroupVersion("coordination.k8s.io", "v1", (_KindDefinition("Lease"),)),
     _GroupVersion("node.k8s.io", "v1", (_KindDefinition("RuntimeClass", namespaced=False),)),
-    _GroupVersion("discovery.k8s.io", "v1", (_KindDefinition("EndpointSlice", generation=True),)),
+    _GroupVersion("discovery.k8s.io", "v1", (_KindDefinition("EndpointSlice", tracks_generation=True),)),
     _GroupVersion("flowcontrol.apiserver.k8s.io", "v1", _FLOW_CONTROL),
     _GroupVersion("resource.k8s.io", "v1", _RESOURCE),
     _GroupVersion(kube32.GROUP, kube32.VERSION, _KUBE32),
@@ -340,10 +340,10 @@ def _build_resource_type(version: _GroupVersion, kind: _KindDefinition) -> Resou
         subresources=tuple(
             Subresource(s.name, s.verbs, s.kind or kind.kind, s.group, s.version) for s in kind.subresources
         ),
-        group_resource=(group, plural) if kind.stored else ("", ""),
+        group_resource=(group, plural) if kind.is_stored else ("", ""),
         fields=tuple(kind.fields.split()),
-        indexed=kind.indexed,
-        generation=kind.generation,
+        indexed_fields=kind.indexed_fields,
+        tracks_generation=kind.tracks_generation,
         strategy=get_strategy(version.group, kind.kind),
         columns=get_columns(version.group, kind.kind),
     )
@@ -353,7 +353,7 @@ def _build_resource_type(version: _GroupVersion, kind: _KindDefinition) -> Resou
 def _get_builtin_resource_types() -> tuple[ResourceType, ...]:
     types = [_build_resource_type(version, kind) for version in _GROUP_VERSIONS for kind in version.kinds]
     for plural, verbs in _KUBE32_ENDPOINTS.items():
-        kind = _KindDefinition(plural.title(), namespaced=False, verbs=verbs, stored=False)
+        kind = _KindDefinition(plural.title(), namespaced=False, verbs=verbs, is_stored=False)
         endpoint = _build_resource_type(_GroupVersion(kube32.GROUP, kube32.VERSION, ()), kind)
         types.append(replace(endpoint, plural=plural, unlisted=True))
     return tuple(types)

@@ -62,7 +62,7 @@ def authorize_create_on_update(registry: Registry, context: RequestContext) -> N
     info, resource_type = context.info, context.resource_type
     applies = info.verb == "patch" and context.request.headers.get("Content-Type", "").startswith(APPLY_PATCH_PREFIX)
     creates = applies or (info.verb == "update" and resource_type.strategy.allow_create_on_update)
-    if not creates or info.subresource or not resource_type.stored:
+    if not creates or info.subresource or not resource_type.is_stored:
         return
     key = f"{info.namespace}/{info.name}" if resource_type.namespaced else info.name
     if registry.store.get(resource_type.group_resource, key) is not None:

@@ -109,7 +109,7 @@ class LocalClient(HeartbeatClient):
         resource_type = self._registry.table.get_by_path(resource.group, resource.version, resource.plural)
         if resource_type is None:
             raise errors.path_not_found()
-        if verb and not resource_type.stored and verb not in resource_type.verbs:
+        if verb and not resource_type.is_stored and verb not in resource_type.verbs:
             raise errors.method_not_allowed()
         return resource_type
 
@@ -144,7 +144,7 @@ class LocalClient(HeartbeatClient):
                 resource_type, decode_custom_resource(content, resource_type.kind, resource_type)[0]
             )
         # As over HTTP, virtual resources are decoded strictly because an ignored field would go unnoticed.
-        if not resource_type.stored and "update" in resource_type.verbs:
+        if not resource_type.is_stored and "update" in resource_type.verbs:
             return bodies.decode_body(orjson.dumps(content), "json", resource_type, field_validation.STRICT)[0]
         decoded, _ = decode.decode(
             content, resource_type.schema, resource_type.kind, resource_type.api_version, lenient=resource_type.lenient
@@ -171,7 +171,7 @@ class LocalClient(HeartbeatClient):
         resource_type = self._resolve_type(resource, "list")
         await self._registry.ensure_fresh(resource_type)
         selection = _parse_selection(resource_type, namespace, label_selector, field_selector)
-        if not resource_type.stored:
+        if not resource_type.is_stored:
             page = await self._registry.virtual.list_page(resource_type, selection)
         else:
             revision = parse_resource_version(at)
@@ -274,9 +274,9 @@ class LocalClient(HeartbeatClient):
         if subresource:
             return await subresources.create(self._registry, request, obj)
         decoded = self._decode(resource_type, obj)
-        if not resource_type.stored and "get" in resource_type.verbs:
+        if not resource_type.is_stored and "get" in resource_type.verbs:
             return self._convert_write_result(resource_type, await self._registry.virtual.create(request, decoded))
-        if not resource_type.stored:
+        if not resource_type.is_stored:
             registry = self._registry
             handler = registry.virtual.get_post_handler(resource_type)
             if handler is not None:
@@ -290,7 +290,7 @@ class LocalClient(HeartbeatClient):
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         resource_type = self._resolve_type(resource, "update")
         request = self._build_request(resource_type, namespace, obj["metadata"]["name"], subresource)
-        if not resource_type.stored and not subresource:
+        if not resource_type.is_stored and not subresource:
             return await self._update_virtual(request, self._decode(resource_type, obj))
         if subresource in ("", "status"):
             return self._convert_write_result(
@@ -332,7 +332,7 @@ class LocalClient(HeartbeatClient):
     ) -> JsonObject:
         resource_type = self._resolve_type(resource, "patch")
         request = self._build_request(resource_type, namespace, name, subresource)
-        if not resource_type.stored and not subresource:
+        if not resource_type.is_stored and not subresource:
             virtual_patcher = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], resource_type)
             current = self._registry.get(request).get_object()
             return await self._update_virtual(request, virtual_patcher.apply(current, field_validation.STRICT)[0])
@@ -358,7 +358,7 @@ class LocalClient(HeartbeatClient):
     ) -> JsonObject:
         resource_type = self._resolve_type(resource)
         delete_options = parse_delete_options({}, dict(options) if options is not None else None)
-        backend = self._registry if resource_type.stored else self._registry.virtual
+        backend = self._registry if resource_type.is_stored else self._registry.virtual
         result = await backend.delete(self._build_request(resource_type, namespace, name), delete_options)
         if result.removed and not resource_type.strategy.returns_deleted_object:
             return build_success_status(resource_type, name, result.get_object())

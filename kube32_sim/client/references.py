@@ -41,7 +41,7 @@ def find_type(table: ResourceTable, text: str) -> ResourceType:
     order is returned. Raises ValueError if no type matches.
     """
     query = text.lower()
-    resource_types = [resource_type for resource_type in table if resource_type.stored or resource_type.verbs]
+    resource_types = [resource_type for resource_type in table if resource_type.is_stored or resource_type.verbs]
     for resource_type in resource_types:
         names = {resource_type.plural, resource_type.singular, resource_type.kind.lower(), *resource_type.short_names}
         word, dot, rest = query.partition(".")

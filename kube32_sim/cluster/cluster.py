@@ -161,7 +161,7 @@ class Cluster:
         self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
         external_broadcaster = (
             WatchBroadcaster(self.store, self.clock.task_counter, durable_only=True)
-            if self.store.deferred
+            if self.store.defers_durability
             else self.broadcaster
         )
         scheduler = await create_scheduler(options, self.profile, self.store, may_yield=fork_state is not None)
@@ -362,10 +362,10 @@ class Cluster:
     async def _start_crd_controller(self) -> None:
         self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)
         self.hooks.add_post_write_hook(CRD_RESOURCE, self._crd_controller.sync)
-        if self.store.optimistic:
+        if self.store.is_optimistic:
             self.store.subscribe(self._crd_controller.handle_event, [CRD_RESOURCE])
         self._crd_recovery = CRDRecovery(self.store, self.clock, self._crd_controller.resume)
-        if self.store.deferred:
+        if self.store.defers_durability:
             self.store.subscribe(self._crd_recovery.handle_event, [CRD_RESOURCE])
         self._stop_stack.append(self._crd_recovery)
         await self._crd_controller.start()

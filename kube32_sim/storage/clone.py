@@ -25,11 +25,14 @@ class ClonedStore(MemoryStore):
         """Copy the objects and history of another store. Call this once, before any other method."""
         self.revision = self.last_revision = other.revision
         self._limits = other._limits
-        self._buckets.oldest = other._buckets.oldest
+        self._buckets.oldest_revision = other._buckets.oldest_revision
         for group_resource, bucket in other._buckets.items():
             table.ensure_known(group_resource)
             self._buckets[group_resource] = _copy_bucket(bucket)
-            self._inherited_fields[group_resource] = (*bucket.resource_type.fields, *bucket.resource_type.indexed)
+            self._inherited_fields[group_resource] = (
+                *bucket.resource_type.fields,
+                *bucket.resource_type.indexed_fields,
+            )
         self._log = other._log.copy()
         self._log_bytes = other._log_bytes
         self._uids = other._uids.copy()
@@ -44,7 +47,7 @@ class ClonedStore(MemoryStore):
         unchanged. This avoids rebuilding all custom resources when the clone registers their CRD.
         """
         bucket = self._buckets.get(group_resource)
-        fields = (*resource_type.fields, *resource_type.indexed)
+        fields = (*resource_type.fields, *resource_type.indexed_fields)
         if bucket is not None and self._inherited_fields.pop(group_resource, None) == fields:
             bucket.update_type(resource_type)
             bucket.invalidate_indexes()
@@ -67,5 +70,5 @@ def _copy_bucket(bucket: Bucket) -> Bucket:
     clone.objects.update(bucket.objects)
     clone.invalidate_indexes()
     clone.events = bucket.events.copy()
-    clone.oldest = bucket.oldest
+    clone.oldest_revision = bucket.oldest_revision
     return clone

@@ -4,7 +4,7 @@ A store holds immutable objects by group-resource and key, assigns one increasin
 retains recent events so that watches can start in the past. Reads are synchronous and served from memory.
 
 A single-process store applies a write without yielding to the event loop. Call `wait_until_durable` before exposing the
-result to a client. An `optimistic` store is shared with other processes and retries on conflicts, so the callbacks of
+result to a client. An optimistic store is shared with other processes and retries on conflicts, so the callbacks of
 `update` and `delete` may run more than once. Writes that depend on other objects must use `guard`.
 """
 
@@ -110,8 +110,8 @@ class Store(Protocol):
     """Object storage. A key is `namespace/name`, or `name` for a cluster-scoped object."""
 
     revision: int  # the latest revision across all resource types
-    optimistic: bool  # other processes also write to this store
-    deferred: bool  # writes are visible before they are durable, and may be rolled back until then
+    is_optimistic: bool  # other processes also write to this store
+    defers_durability: bool  # writes are visible before they are durable, and may be rolled back until then
 
     def get(self, group_resource: GroupResource, key: str) -> StoredObject | None: ...
 
@@ -198,7 +198,7 @@ class Store(Protocol):
         """Flush pending writes and close the store."""
 
     def atomic(self) -> AbstractContextManager[None]:
-        """Group the enclosed writes into one commit if the store is `deferred`.
+        """Group the enclosed writes into one commit if `defers_durability` is set.
 
         The block must not yield to the event loop, unless it is inside `bulk_write`.
         """
@@ -207,7 +207,7 @@ class Store(Protocol):
         """Let the current task make many writes as one `atomic` change, and yield to the event loop between them.
 
         Until the writes are durable, `wait_until_writable` and `guard` suspend all other tasks, and `list_revision`
-        stays at the revision before the first write. This has no effect in an `optimistic` store.
+        stays at the revision before the first write. This has no effect in an optimistic store.
         """
 
     async def wait_until_writable(self) -> None:
@@ -218,7 +218,7 @@ class Store(Protocol):
         """The latest revision that is not part of an unfinished `bulk_write`."""
 
     def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:
-        """Serialize writes that depend on the given subjects, such as "services", in an `optimistic` store.
+        """Serialize writes that depend on the given subjects, such as "services", in an optimistic store.
 
         The block holds a local lock. Its writes conflict if another process has written under the same subjects. In
         other stores, entering the block calls `wait_until_writable`.

@@ -52,14 +52,14 @@ class Bucket:
         self.objects: SortedDict = SortedDict()
         self._indexes: FieldIndexes | None = {}
         self.events: deque[Event] = deque()
-        self.oldest = 0
+        self.oldest_revision = 0
 
     @property
     def indexes(self) -> FieldIndexes:
         """The field indexes, which map each (field, value) pair to the matching objects by key."""
         if self._indexes is None:
             self._indexes = {}
-            for field in self.resource_type.indexed:
+            for field in self.resource_type.indexed_fields:
                 for key, stored in dict.items(self.objects):
                     self._indexes.setdefault((field, stored.get_field_value(field)), {})[key] = stored
         return self._indexes
@@ -73,7 +73,7 @@ class Bucket:
         self.resource_type, self.read_field_values, self._indexes = resource_type, build_field_reader(resource_type), {}
 
     def put(self, stored: StoredObject, previous: StoredObject | None) -> None:
-        for field in self.resource_type.indexed:
+        for field in self.resource_type.indexed_fields:
             value = stored.get_field_value(field)
             if previous is not None and previous.get_field_value(field) != value:
                 self._unindex(previous, field)
@@ -83,11 +83,11 @@ class Bucket:
     def replace(self, stored: StoredObject) -> None:
         """Replace an existing object with a new revision, whose indexed fields must be unchanged."""
         dict.__setitem__(self.objects, stored.key, stored)  # bypass SortedDict: the key order is unchanged
-        for field in self.resource_type.indexed:
+        for field in self.resource_type.indexed_fields:
             self.indexes[field, stored.get_field_value(field)][stored.key] = stored
 
     def drop(self, stored: StoredObject) -> None:
-        for field in self.resource_type.indexed:
+        for field in self.resource_type.indexed_fields:
             self._unindex(stored, field)
         del self.objects[stored.key]
 
@@ -117,18 +117,18 @@ class BucketMap(dict[GroupResource, Bucket]):
     def __init__(self, table: ResourceTable) -> None:
         super().__init__()
         self._table = table
-        self.oldest = 0  # compaction revision of types that have no bucket
+        self.oldest_revision = 0  # compaction revision of types that have no bucket
 
     def __missing__(self, group_resource: GroupResource) -> Bucket:
         bucket = self[group_resource] = Bucket(group_resource, self._table.get_by_group_resource(group_resource))
-        bucket.oldest = self.oldest
+        bucket.oldest_revision = self.oldest_revision
         return bucket
 
     def compact(self, revision: int) -> None:
         """Mark the history of every type as compacted up to `revision`."""
-        self.oldest = max(self.oldest, revision)
+        self.oldest_revision = max(self.oldest_revision, revision)
         for bucket in tuple(self.values()):
-            bucket.oldest = max(bucket.oldest, self.oldest)
+            bucket.oldest_revision = max(bucket.oldest_revision, self.oldest_revision)
             self.discard_if_unused(bucket)
 
     def discard_if_unused(self, bucket: Bucket) -> None:
@@ -138,7 +138,7 @@ class BucketMap(dict[GroupResource, Bucket]):
         """
         if bucket.objects or bucket.events or self._table.serves(bucket.group_resource):
             return
-        self.oldest = max(self.oldest, bucket.oldest)
+        self.oldest_revision = max(self.oldest_revision, bucket.oldest_revision)
         self.pop(bucket.group_resource, None)
 
 
@@ -156,8 +156,8 @@ class MemoryStore:
     The oldest events are compacted when the log exceeds `history_events`, `history_bytes` or `history_seconds`.
     """
 
-    optimistic = False
-    deferred = False
+    is_optimistic = False
+    defers_durability = False
 
     def __init__(
         self,
@@ -219,7 +219,7 @@ class MemoryStore:
         return _NULL_CONTEXT
 
     def bulk_write(self) -> AbstractAsyncContextManager[None]:
-        return _NULL_ASYNC_CONTEXT if self.optimistic else self._exclude_other_writers()
+        return _NULL_ASYNC_CONTEXT if self.is_optimistic else self._exclude_other_writers()
 
     @asynccontextmanager
     async def _exclude_other_writers(self) -> AsyncIterator[None]:
@@ -264,7 +264,7 @@ class MemoryStore:
         return self.get_bucket(group_resource).objects.get(key)  # type: ignore[no-any-return]
 
     def get_indexed_fields(self, group_resource: GroupResource) -> Sequence[str]:
-        return self.get_bucket(group_resource).resource_type.indexed
+        return self.get_bucket(group_resource).resource_type.indexed_fields
 
     def count(self, group_resource: GroupResource) -> int:
         return len(self.get_bucket(group_resource).objects)
@@ -299,7 +299,7 @@ class MemoryStore:
         return self._uids.get(uid)
 
     def get_oldest_revision(self, group_resource: GroupResource) -> int:
-        return self.get_bucket(group_resource).oldest
+        return self.get_bucket(group_resource).oldest_revision
 
     def iter_at_revision(
         self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
@@ -324,8 +324,8 @@ class MemoryStore:
         """
         if revision >= self.revision:
             return {}
-        if revision < bucket.oldest:
-            raise CompactedError(revision, bucket.oldest)
+        if revision < bucket.oldest_revision:
+            raise CompactedError(revision, bucket.oldest_revision)
         past: dict[str, StoredObject | None] = {}
         for event in reversed(bucket.events):
             if event.revision <= revision:
@@ -336,8 +336,8 @@ class MemoryStore:
 
     def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         bucket = self.get_bucket(group_resource)
-        if revision < bucket.oldest:
-            raise CompactedError(revision, bucket.oldest)
+        if revision < bucket.oldest_revision:
+            raise CompactedError(revision, bucket.oldest_revision)
         events = []
         for event in reversed(bucket.events):
             if event.revision <= revision:
@@ -516,7 +516,7 @@ class MemoryStore:
         event = self._log.popleft()
         bucket = self._buckets[event.stored.group_resource]
         bucket.events.popleft()
-        bucket.oldest = event.revision
+        bucket.oldest_revision = event.revision
         self._log_bytes -= event.retained_bytes
         if not bucket.events:
             self._buckets.discard_if_unused(bucket)
@@ -535,17 +535,17 @@ class MemoryStore:
                 assert self._uids[stored.uid] is stored
                 assert stored.get_object()["metadata"]["resourceVersion"] == str(stored.revision)
                 assert stored.get_object() == orjson.loads(stored.raw), "a stored object was mutated"
-                for field in bucket.resource_type.indexed:
+                for field in bucket.resource_type.indexed_fields:
                     assert bucket.indexes[field, stored.get_field_value(field)][key] is stored
                 for uid in stored.owners:
                     assert self._owned[uid][group_resource, key] is stored
             indexed = sum(len(entries) for entries in bucket.indexes.values())
-            assert indexed == len(bucket.objects) * len(bucket.resource_type.indexed)
+            assert indexed == len(bucket.objects) * len(bucket.resource_type.indexed_fields)
             revisions = [event.revision for event in bucket.events]
             for first, second in pairwise(bucket.events):
                 replaced = (first.type, second.type, first.stored.key) == ("DELETED", "ADDED", second.stored.key)
-                assert first.revision < second.revision or (self.optimistic and replaced)
-            assert all(revision > bucket.oldest for revision in revisions)
+                assert first.revision < second.revision or (self.is_optimistic and replaced)
+            assert all(revision > bucket.oldest_revision for revision in revisions)
         assert len(self._uids) == sum(len(bucket.objects) for bucket in self._buckets.values())
         assert [event.revision for event in self._log] == sorted(event.revision for event in self._log)
         assert self._log_bytes == sum(event.retained_bytes for event in self._log)

@@ -60,7 +60,7 @@ def _required_versions() -> Mapping[str, str]:
 
 
 def key_of(resource_type: ResourceType) -> Key:
-    return resource_type.group_resource if resource_type.stored else (resource_type.group, resource_type.plural)
+    return resource_type.group_resource if resource_type.is_stored else (resource_type.group, resource_type.plural)
 
 
 def served_table() -> str:

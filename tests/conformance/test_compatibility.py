@@ -25,7 +25,7 @@ def test_virtual_table_lists_all_unstored_resources() -> None:
     assert VIRTUAL.keys() == {
         key_of(resource_type)
         for resource_type in build_builtin_table().list_resource_types()
-        if not resource_type.stored
+        if not resource_type.is_stored
     }
 
 

@@ -118,7 +118,7 @@ async def step(rng: random.Random, store: MemoryStore, model: Model) -> None:
 
 def write_heartbeat(rng: random.Random, store: MemoryStore, model: Model, group_resource, key: str) -> bool:
     """Write a heartbeat with a possibly stale writer, and return whether the object changed."""
-    if store.optimistic:
+    if store.is_optimistic:
         return False  # Optimistic stores have no heartbeat writers.
     obj = deepcopy(model.now[group_resource, key])
     part = obj["status" if group_resource == PODS else "data"]

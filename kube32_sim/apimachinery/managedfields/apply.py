@@ -25,11 +25,11 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     FieldSet,
     build_field_element,
     build_set_from_path,
-    difference,
+    compute_difference,
+    compute_intersection,
+    compute_union,
     format_path,
-    intersection,
     iter_paths,
-    union,
 )
 from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
 from kube32_sim.apimachinery.managedfields.update import (
@@ -169,8 +169,8 @@ def apply_config(
     fields = write.field_filter.apply(to_field_set(write.shape, config))
     owned = VersionedSet(fields, write.version, last.time if last is not None else "")
     merged = merge_values(write.shape, live, config)
-    if last is not None and (last.version != write.version or difference(last.fields, fields)):
-        with_name = owned._replace(fields=union(fields, _NAME))
+    if last is not None and (last.version != write.version or compute_difference(last.fields, fields)):
+        with_name = owned._replace(fields=compute_union(fields, _NAME))
         merged = _prune(write, merged, {**owners, manager: with_name}, last)
     new_owners = {**owners, manager: owned}
     diffs = diff_versions(write, new_owners, live, merged)
@@ -194,7 +194,7 @@ def _prune(write: ManagedWrite, merged: JsonObject, owners: ManagedFields, last:
     pruned = remove_fields(shape, merged, before) or {}
     pruned = _add_back_owned(write.versions, last.version, merged, pruned, owners)
     all_fields, remaining = (include_struct_members(shape, to_field_set(shape, obj)) for obj in (merged, pruned))
-    pruned = remove_fields(shape, merged, intersection(difference(all_fields, remaining), before)) or {}
+    pruned = remove_fields(shape, merged, compute_intersection(compute_difference(all_fields, remaining), before)) or {}
     return write.versions.convert(pruned, last.version, write.version)
 
 
@@ -204,7 +204,7 @@ def _add_back_owned(
     """Restore pruned fields that still have an owner, including the manager that is applying."""
     by_version: dict[str, FieldSet] = {}
     for entry in owners.values():
-        by_version[entry.version] = union(by_version.get(entry.version, {}), entry.fields)
+        by_version[entry.version] = compute_union(by_version.get(entry.version, {}), entry.fields)
     for other in sorted(by_version, key=lambda candidate: candidate != version):
         shape = versions.get_shape(other)
         if shape is not None:
@@ -215,8 +215,8 @@ def _add_back_owned(
 
 def _add_back_fields(shape: Shape, merged: JsonObject, pruned: JsonObject, fields: FieldSet) -> JsonObject:
     all_fields, remaining = (include_struct_members(shape, to_field_set(shape, obj)) for obj in (merged, pruned))
-    retained = union(remaining, include_struct_members(shape, fields))
-    return remove_fields(shape, merged, difference(all_fields, retained)) or {}
+    retained = compute_union(remaining, include_struct_members(shape, fields))
+    return remove_fields(shape, merged, compute_difference(all_fields, retained)) or {}
 
 
 def build_conflict_error(conflicts: Conflicts) -> ApiError:
@@ -245,5 +245,5 @@ def _format_conflicts(entries: list[tuple[str, str]]) -> str:
 
 def exclude_allowed_conflicts(conflicts: Conflicts, allowed: FieldSet) -> Conflicts:
     """Return the conflicts on fields that are not in `allowed`."""
-    remaining = {manager: difference(fields, allowed) for manager, fields in conflicts.items()}
+    remaining = {manager: compute_difference(fields, allowed) for manager, fields in conflicts.items()}
     return {manager: fields for manager, fields in remaining.items() if fields}

@@ -9,7 +9,13 @@ import json
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.managedfields.fieldset import EMPTY_SET, FieldSet, parse_fields_v1, sort_field_set, union
+from kube32_sim.apimachinery.managedfields.fieldset import (
+    EMPTY_SET,
+    FieldSet,
+    compute_union,
+    parse_fields_v1,
+    sort_field_set,
+)
 from kube32_sim.apimachinery.managedfields.gotext import quote
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
@@ -143,7 +149,7 @@ def cap_update_managers(owners: ManagedFields) -> ManagedFields:
         if manager != bucket:
             del capped[manager]
             capped[bucket] = VersionedSet(
-                sort_field_set(union(owned.fields, capped[bucket].fields)), owned.version, owned.time
+                sort_field_set(compute_union(owned.fields, capped[bucket].fields)), owned.version, owned.time
             )
         count -= 1
     return capped

@@ -70,14 +70,14 @@ def _collapse_node(node: FieldSet) -> FieldSet:
     return EMPTY_SET if len(node) == 1 and MEMBER in node else node
 
 
-def union(fields: FieldSet, other: FieldSet) -> FieldSet:
+def compute_union(fields: FieldSet, other: FieldSet) -> FieldSet:
     """Return the union of two sets, reusing `fields` if `other` adds nothing."""
     if not fields or not other or fields is other:
         return fields or other
     result: FieldSet | None = None
     for element, node in other.items():
         existing = fields.get(element)
-        merged = node if existing is None else _union_nodes(existing, node)
+        merged = node if existing is None else _merge_nodes(existing, node)
         if merged is not existing:
             if result is None:
                 result = dict(fields)
@@ -85,15 +85,15 @@ def union(fields: FieldSet, other: FieldSet) -> FieldSet:
     return fields if result is None else result
 
 
-def _union_nodes(fields: FieldSet, other: FieldSet) -> FieldSet:
+def _merge_nodes(fields: FieldSet, other: FieldSet) -> FieldSet:
     if fields and other:
-        return union(fields, other)
+        return compute_union(fields, other)
     if not other:
         return fields if not fields or MEMBER in fields else {MEMBER: EMPTY_SET, **fields}
     return other if MEMBER in other else {MEMBER: EMPTY_SET, **other}
 
 
-def difference(fields: FieldSet, other: FieldSet) -> FieldSet:
+def compute_difference(fields: FieldSet, other: FieldSet) -> FieldSet:
     """Return the members of `fields` that are not in `other`, reusing `fields` if the sets are disjoint.
 
     Removing a member does not remove its children.
@@ -120,11 +120,11 @@ def difference(fields: FieldSet, other: FieldSet) -> FieldSet:
 def _subtract_node(node: FieldSet, excluded: FieldSet) -> FieldSet | None:
     if not node:
         return node if excluded and MEMBER not in excluded else None
-    remaining = difference(node, excluded or _MEMBER_ONLY)
+    remaining = compute_difference(node, excluded or _MEMBER_ONLY)
     return remaining if remaining is node else _collapse_node(remaining) if remaining else None
 
 
-def recursive_difference(fields: FieldSet, other: FieldSet) -> FieldSet:
+def compute_recursive_difference(fields: FieldSet, other: FieldSet) -> FieldSet:
     """Return `fields` without the members of `other` and all of their children."""
     if fields.keys().isdisjoint(other):
         return fields
@@ -134,13 +134,13 @@ def recursive_difference(fields: FieldSet, other: FieldSet) -> FieldSet:
         if excluded is None:
             result[element] = node
         elif excluded and MEMBER not in excluded:
-            remaining = recursive_difference(expand_node(node), excluded)
+            remaining = compute_recursive_difference(expand_node(node), excluded)
             if remaining:
                 result[element] = _collapse_node(remaining)
     return result
 
 
-def intersection(fields: FieldSet, other: FieldSet) -> FieldSet:
+def compute_intersection(fields: FieldSet, other: FieldSet) -> FieldSet:
     result: FieldSet = {}
     smaller, larger = (fields, other) if len(fields) < len(other) else (other, fields)
     for element, node in smaller.items():
@@ -150,7 +150,7 @@ def intersection(fields: FieldSet, other: FieldSet) -> FieldSet:
         if element == MEMBER or not (node or other_node):
             result[element] = EMPTY_SET
             continue
-        common = intersection(node or _MEMBER_ONLY, other_node or _MEMBER_ONLY)
+        common = compute_intersection(node or _MEMBER_ONLY, other_node or _MEMBER_ONLY)
         if common:
             result[element] = _collapse_node(common)
     return result

@@ -19,11 +19,11 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     EMPTY_SET,
     FieldSet,
     build_field_element,
-    difference,
-    intersection,
-    recursive_difference,
+    compute_difference,
+    compute_intersection,
+    compute_recursive_difference,
+    compute_union,
     sort_field_set,
-    union,
 )
 from kube32_sim.apimachinery.managedfields.shapes import FREE, FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
 from kube32_sim.apimachinery.resources import ResourceType
@@ -96,10 +96,10 @@ class FieldFilter(NamedTuple):
     exclude: FieldSet
 
     def apply(self, fields: FieldSet) -> FieldSet:
-        return recursive_difference(fields, self.exclude) if fields else fields
+        return compute_recursive_difference(fields, self.exclude) if fields else fields
 
 
-_CUSTOM_STATUS_FILTER = FieldFilter(union(STRIPPED_FIELDS, _SPEC_AND_METADATA))
+_CUSTOM_STATUS_FILTER = FieldFilter(compute_union(STRIPPED_FIELDS, _SPEC_AND_METADATA))
 
 
 def get_field_filter(resource_type: ResourceType, subresource: str) -> FieldFilter:
@@ -117,9 +117,9 @@ def get_field_filter(resource_type: ResourceType, subresource: str) -> FieldFilt
 @cache  # not keyed by ResourceType, which would leak the types of deleted CRDs
 def _build_filter(subresource: str, endpoint: tuple[tuple[str, str], str] | None, has_status: bool) -> FieldFilter:
     if endpoint is not None:
-        return FieldFilter(union(STRIPPED_FIELDS, _RESET_FIELDS[endpoint]))
+        return FieldFilter(compute_union(STRIPPED_FIELDS, _RESET_FIELDS[endpoint]))
     reset = _SPEC if subresource == "status" else _STATUS if has_status else {}
-    return FieldFilter(union(STRIPPED_FIELDS, reset))
+    return FieldFilter(compute_union(STRIPPED_FIELDS, reset))
 
 
 def reconcile_with_schema(shape: Shape, fields: FieldSet) -> FieldSet:
@@ -212,10 +212,10 @@ def revoke_ownership(
             remaining[manager] = owned
         elif diff is not None:
             changed, removed = diff
-            lost = intersection(owned.fields, changed)
+            lost = compute_intersection(owned.fields, changed)
             if lost:
                 conflicts[manager] = lost
-            fields = difference(difference(owned.fields, lost), removed)
+            fields = compute_difference(compute_difference(owned.fields, lost), removed)
             remaining[manager] = owned if fields is owned.fields else VersionedSet(fields, owned.version, owned.time)
     return drop_empty_managers(remaining), conflicts
 
@@ -240,10 +240,12 @@ def track_update(write: ManagedWrite, owners: ManagedFields, old: JsonObject, ne
     remaining, _ = revoke_ownership(owners, diffs, writer)
     before = remaining.get(writer)
     if before is not None and removed:
-        remaining[writer] = before = VersionedSet(difference(before.fields, removed), before.version, before.time)
+        remaining[writer] = before = VersionedSet(
+            compute_difference(before.fields, removed), before.version, before.time
+        )
     if changed:
         previous = before.fields if before is not None else {}
-        fields = union(previous, changed)
+        fields = compute_union(previous, changed)
         remaining[writer] = VersionedSet(
             fields if fields is previous else sort_field_set(fields), write.version, write.now
         )

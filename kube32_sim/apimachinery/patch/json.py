@@ -49,7 +49,7 @@ class _CopyOnWriteDocument:
     def __init__(self, root: Any) -> None:
         self.root = root
         self._owned: dict[int, Any] = {}  # by id(); holding a reference prevents ID reuse
-        self.copied = 0
+        self.copied_bytes = 0
 
     def make_writable(self, container: Any) -> Any:
         if id(container) in self._owned:
@@ -172,11 +172,11 @@ def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
         encoded = orjson.dumps(get_member(source, key))
     except orjson.JSONEncodeError as error:
         raise _OperationError(str(error)) from None
-    draft.copied += len(encoded)
-    if draft.copied > MAX_COPY_BYTES:
+    draft.copied_bytes += len(encoded)
+    if draft.copied_bytes > MAX_COPY_BYTES:
         raise _OperationError(
             "Unable to complete the copy, the accumulated size increase of copy is "
-            f"{draft.copied}, exceeding the limit {MAX_COPY_BYTES}"
+            f"{draft.copied_bytes}, exceeding the limit {MAX_COPY_BYTES}"
         )
     value = orjson.loads(encoded)
     container, name = draft.find_parent(_get_pointer(operation, "path"), write=True)

@@ -13,7 +13,7 @@ from typing import Any
 
 import orjson
 
-from kube32_sim.apimachinery.serializer.decode.leaves import ExactNumber
+from kube32_sim.apimachinery.serializer.decode.scalars import ExactNumber
 from kube32_sim.apimachinery.types import JsonObject
 
 MAX_DEPTH_MSG = "exceeded max depth"

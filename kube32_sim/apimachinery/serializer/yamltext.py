@@ -46,7 +46,7 @@ class _OpenCollection:
 
     value: Any
     anchor: str | None
-    started: int
+    first_node_index: int
     key: str | None = None
     expects_key: bool = False
     merges: list[Any] = field(default_factory=list)
@@ -57,10 +57,10 @@ class _ParserState:
     stack: list[_OpenCollection] = field(default_factory=list)
     anchors: dict[str, tuple[Any, int]] = field(default_factory=dict)
     duplicate_keys: list[str] = field(default_factory=list)
-    plain: dict[str, Any] = field(default_factory=dict)
+    plain_scalar_cache: dict[str, Any] = field(default_factory=dict)
     root: Any = None
-    nodes: int = 0
-    aliased: int = 0
+    node_count: int = 0
+    aliased_node_count: int = 0
 
 
 def loads(data: bytes) -> tuple[Any, list[str]]:
@@ -117,8 +117,8 @@ def _format_error(error: Exception) -> str:
 
 
 def _count_node(state: _ParserState) -> None:
-    state.nodes += 1
-    if state.nodes + state.aliased > MAX_NODES:
+    state.node_count += 1
+    if state.node_count + state.aliased_node_count > MAX_NODES:
         raise YamlError(f"yaml: document contains more than {MAX_NODES} nodes; send it as JSON")
 
 
@@ -126,9 +126,9 @@ def _handle_scalar(state: _ParserState, event: Any) -> None:
     _count_node(state)
     if event.tag is None and event.implicit[0]:
         text = event.value
-        value = state.plain.get(text, state)
+        value = state.plain_scalar_cache.get(text, state)
         if value is state:
-            value = state.plain[text] = _resolve_plain(text)
+            value = state.plain_scalar_cache[text] = _resolve_plain(text)
     else:
         value = _resolve_scalar(event)
     if event.anchor:
@@ -141,8 +141,8 @@ def _handle_alias(state: _ParserState, event: Any) -> None:
     if name is None or name not in state.anchors:
         raise YamlError(f"yaml: unknown anchor '{name}' referenced")
     value, size = state.anchors[name]
-    state.aliased += size - 1
-    if state.aliased > _MAX_ALIASED_NODES + 10 * state.nodes:
+    state.aliased_node_count += size - 1
+    if state.aliased_node_count > _MAX_ALIASED_NODES + 10 * state.node_count:
         raise YamlError("yaml: document contains excessive aliasing")
     _count_node(state)
     _add_to_parent(state, value, event)
@@ -152,7 +152,7 @@ def _open_collection(state: _ParserState, value: Any, event: Any) -> None:
     _count_node(state)
     if len(state.stack) >= MAX_DEPTH:
         raise YamlError(f"yaml: document is nested more than {MAX_DEPTH} levels deep; send it as JSON")
-    started = state.nodes + state.aliased
+    started = state.node_count + state.aliased_node_count
     state.stack.append(_OpenCollection(value, event.anchor, started, expects_key=value.__class__ is dict))
 
 
@@ -163,7 +163,10 @@ def _close_collection(state: _ParserState, event: Any) -> None:
             for name, item in mapping.items():
                 collection.value.setdefault(name, item)
     if collection.anchor:
-        state.anchors[collection.anchor] = (collection.value, state.nodes + state.aliased - collection.started + 1)
+        state.anchors[collection.anchor] = (
+            collection.value,
+            state.node_count + state.aliased_node_count - collection.first_node_index + 1,
+        )
     _add_to_parent(state, collection.value, event)
 
 

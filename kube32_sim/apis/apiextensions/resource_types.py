@@ -245,7 +245,7 @@ def _build_resource_type(
         subresources=tuple(subresources),
         group_resource=(group, plural),
         fields=fields,
-        generation=True,
+        tracks_generation=True,
         strategy=CustomResourceStrategy(version),
         columns=build_columns(entry),
         unstructured=True,

@@ -54,7 +54,7 @@ class SigningKey:
         from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
         der = self.private_key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-        return _b64url_encode(hashlib.sha256(der).digest())
+        return _encode_base64url(hashlib.sha256(der).digest())
 
 
 PROCESS_SIGNING_KEY = SigningKey()
@@ -73,14 +73,14 @@ def generate_key_pem() -> bytes:
     return _generate_key().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
 
-def _b64url_encode(data: bytes) -> str:
+def _encode_base64url(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def _b64url_decode(text: str) -> bytes:
+def _decode_base64url(text: str) -> bytes:
     """Decode unpadded base64url. Raise `ValueError` if the encoding is not canonical."""
     data = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
-    if _b64url_encode(data) != text:
+    if _encode_base64url(data) != text:
         raise ValueError("the token has a non-canonical base64url encoding")
     return data
 
@@ -99,7 +99,7 @@ def read_unverified_issuer(token: str) -> str:
     if len(parts) != 3:
         return ""
     try:
-        claims = orjson.loads(_b64url_decode(parts[1]))
+        claims = orjson.loads(_decode_base64url(parts[1]))
     except (ValueError, binascii.Error):
         return ""
     issuer = claims.get("iss") if isinstance(claims, dict) else None
@@ -129,7 +129,7 @@ def _verify_signature(token: str, key: SigningKey) -> bytes:
 
     verified = api_jws.decode_complete(token, key.private_key.public_key(), algorithms=[_ALGORITHM])
     # PyJWT accepts several base64 spellings of one signature. Only the issued spelling is valid.
-    if verified["header"].get("kid") != key.id or token.rpartition(".")[2] != _b64url_encode(verified["signature"]):
+    if verified["header"].get("kid") != key.id or token.rpartition(".")[2] != _encode_base64url(verified["signature"]):
         raise ValueError("the token has the wrong key ID or a non-canonical signature")
     return bytes(verified["payload"])
 

@@ -74,7 +74,7 @@ class EquivalentResourceMapper:
             self._table_version = self._table.generation
             self._cache = {}
             for other in self._table:
-                if other.stored:
+                if other.is_stored:
                     self._cache.setdefault(other.group_resource, []).append(other)
         candidates = self._cache.get(resource_type.group_resource, ())
         return [

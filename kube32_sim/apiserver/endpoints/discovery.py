@@ -109,7 +109,7 @@ def build_resource_list(table: ResourceTable, group: str, version: str, read_onl
     resources = []
     for resource_type in resource_types:
         entry = _build_resource(resource_type, read_only)
-        if resource_type.stored and "watch" in resource_type.verbs:
+        if resource_type.is_stored and "watch" in resource_type.verbs:
             entry["storageVersionHash"] = compute_storage_version_hash(
                 table.get_by_group_resource(resource_type.group_resource)
             )

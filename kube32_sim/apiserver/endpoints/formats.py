@@ -41,7 +41,8 @@ class VersioningCodec:
         if resource_type.custom is not None:
             return resource_type.custom.matches_storage_schema
         return (
-            not resource_type.stored or self._table.get_by_group_resource(resource_type.group_resource) is resource_type
+            not resource_type.is_stored
+            or self._table.get_by_group_resource(resource_type.group_resource) is resource_type
         )
 
     def encode_item(self, resource_type: ResourceType, stored: StoredObject) -> bytes:

@@ -200,7 +200,7 @@ class ResourceHandler:
         exact = opts.match == "Exact" or (version and opts.limit and not opts.match)
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
         selection = build_selection(context.resource_type, context.info.namespace, opts.labels, opts.fields)
-        if not context.resource_type.stored:
+        if not context.resource_type.is_stored:
             page = await self._registry.virtual.list_page(context.resource_type, selection, opts.continue_)
             return self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
         page = list_page(
@@ -266,7 +266,7 @@ class ResourceHandler:
         kind = negotiation.get_body_encoding(
             context.request.headers.get("Content-Type", ""), protobuf=not context.resource_type.unstructured
         )
-        if not context.resource_type.stored and "update" in context.resource_type.verbs:
+        if not context.resource_type.is_stored and "update" in context.resource_type.verbs:
             validation = STRICT  # nothing is stored, so an ignored field would go unnoticed
         context.input_size = len(data)
         obj, warnings = await run_step(
@@ -279,10 +279,10 @@ class ResourceHandler:
         opts = options.parse_create_options(context.query)
         obj, _ = await self._decode_body(context, opts.field_validation)
         request = context.to_write_request(opts)
-        if not context.resource_type.stored and "get" in context.resource_type.verbs:
+        if not context.resource_type.is_stored and "get" in context.resource_type.verbs:
             result = await self._registry.virtual.create(request, obj)
             return self._respond_with_result(context, result)
-        if not context.resource_type.stored:
+        if not context.resource_type.is_stored:
             review = await reviews.handle_review(self._registry, request, obj, context.user, self._tokens)
             return self._respond_with_object(context, review, 201, context.warnings)
         if context.resource_type.lenient:
@@ -295,7 +295,7 @@ class ResourceHandler:
         opts = options.parse_update_options(context.query)
         obj, warnings = await self._decode_body(context, opts.field_validation)
         request = context.to_write_request(opts)
-        if not context.resource_type.stored:
+        if not context.resource_type.is_stored:
             return self._respond_with_object(context, await self._registry.virtual.update(request, obj), 200, warnings)
         if context.resource_type.lenient:
             result = await board_requests.update(self._registry, request, obj)
@@ -305,7 +305,7 @@ class ResourceHandler:
 
     async def _patch(self, context: RequestContext) -> web.StreamResponse:
         patcher, opts = await self._read_patch(context, context.resource_type)
-        if not context.resource_type.stored:
+        if not context.resource_type.is_stored:
             return await self._patch_virtual(context, patcher, opts)
         if isinstance(patcher, ApplyConfiguration):
             result = await self._registry.apply(context.to_write_request(opts), patcher, force=opts.force)
@@ -368,7 +368,7 @@ class ResourceHandler:
         context.warnings.extend(
             self._registry.get_deletion_warnings(context.resource_type, opts)
         )  # sent even on failure
-        backend = self._registry if context.resource_type.stored else self._registry.virtual
+        backend = self._registry if context.resource_type.is_stored else self._registry.virtual
         result = await backend.delete(context.to_write_request(), opts)
         if not result.removed or context.resource_type.strategy.returns_deleted_object:
             response = self._respond_with_result(context, result)

@@ -267,4 +267,4 @@ def is_long_running(context: RequestContext) -> bool:
     info = context.info
     if info.verb == "watch" or info.subresource == "log":
         return True
-    return info.subresource == "advance" and not context.resource_type.stored
+    return info.subresource == "advance" and not context.resource_type.is_stored

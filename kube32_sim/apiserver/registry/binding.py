@@ -43,7 +43,7 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
     def assign_node(pod: JsonObject) -> JsonObject:
         _check_preconditions(request, pod["metadata"], metadata)
         _check_bindable(request, pod)
-        if registry.store.optimistic and request.user.name == SCHEDULER_USER:
+        if registry.store.is_optimistic and request.user.name == SCHEDULER_USER:
             _check_fit(registry, request, pod, node)
         pod["spec"]["nodeName"] = node
         if metadata.get("annotations"):

@@ -102,7 +102,7 @@ class ComputedEndpoints:
             self._track_service(stored)
         store.subscribe(self._on_service_changed, [SERVICES])
         store.subscribe(self._on_pod_changed, [PODS])
-        if store.deferred:
+        if store.defers_durability:
             store.subscribe(self._on_endpoints_changed, COMPUTED_RESOURCES)
 
     def _mark_stored_dirty(self) -> None:

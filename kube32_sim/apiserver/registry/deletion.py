@@ -25,7 +25,7 @@ def check_preconditions(resource_type: ResourceType, name: str, metadata: JsonOb
             if expected not in (None, actual):
                 reason = f"Precondition failed: {label} in precondition: {expected}, {label} in object meta: {actual}"
                 raise errors.conflict(resource_type.group, resource_type.plural, name, reason)
-    group = resource_type.group_resource[0] if resource_type.stored else resource_type.group
+    group = resource_type.group_resource[0] if resource_type.is_stored else resource_type.group
     if options.uid is not None and options.uid != metadata.get("uid"):
         reason = (
             f"the UID in the precondition ({options.uid}) does not match the UID in record ({metadata.get('uid')}). "

@@ -39,7 +39,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     Path,
     build_field_element,
     build_set_from_path,
-    difference,
+    compute_difference,
     has_path,
     sort_field_set,
 )
@@ -115,7 +115,7 @@ def to_parent_owners(owners: ManagedFields, scale_owners: ManagedFields, version
     }
     for manager, ownership in owners.items():
         if has_path(ownership.fields, path) and new.pop(_to_scale_manager(manager), None) is None:
-            merged[manager] = ownership._replace(fields=difference(ownership.fields, replicas))
+            merged[manager] = ownership._replace(fields=compute_difference(ownership.fields, replicas))
         else:
             merged[manager] = ownership
     for manager in new:
@@ -513,7 +513,7 @@ def _find_last_applied_fields(write: ManagedWrite, live: JsonObject) -> dict[str
         return {}
     fields = to_field_set(write.shape, config)
     for differing in compare_values(write.shape, config, live):
-        fields = difference(fields, differing)
+        fields = compute_difference(fields, differing)
     return fields
 
 

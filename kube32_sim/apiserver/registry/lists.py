@@ -44,7 +44,7 @@ def build_selection(
         name = equalities.get("metadata.name", "")
         if name:
             fields = fields.drop_requirement("metadata.name")
-        for path in resource_type.indexed:
+        for path in resource_type.indexed_fields:
             if path in equalities:
                 exact, fields = (path, equalities[path]), fields.drop_requirement(path)
                 break

@@ -161,7 +161,7 @@ class StorePolicyDispatcher:
         return self._validating.is_active or self._mutating.is_active
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
-        if resource_type.group_resource in _EXEMPT_RESOURCES or not resource_type.stored:
+        if resource_type.group_resource in _EXEMPT_RESOURCES or not resource_type.is_stored:
             return False
         policies = self._find_matching(self._validating, resource_type, subresource, operation)
         return bool(policies or self._find_matching(self._mutating, resource_type, subresource, operation))
@@ -184,7 +184,7 @@ class StorePolicyDispatcher:
         return validate(bound, request, self._equivalents, self._authorizer)
 
     def _find_for_request(self, source: _PolicySource, request: AdmissionRequest) -> Sequence[PolicyWithBindings]:
-        if request.resource_type.group_resource in _EXEMPT_RESOURCES or not request.resource_type.stored:
+        if request.resource_type.group_resource in _EXEMPT_RESOURCES or not request.resource_type.is_stored:
             return ()
         matching = self._find_matching(source, request.resource_type, request.subresource, request.operation)
         return [(policy.compile(), bindings) for policy, bindings in matching]

@@ -197,7 +197,7 @@ class Registry:
 
     def get(self, request: WriteRequest) -> StoredObject:
         """Return an object or raise a 404. For a computed resource, call `ensure_fresh` first."""
-        if not request.resource_type.stored:
+        if not request.resource_type.is_stored:
             return self.virtual.get(request)
         stored = self.store.get(request.resource_type.group_resource, request.key)
         if stored is None:
@@ -281,14 +281,14 @@ class Registry:
             The stored object (None for a dry run), the final JSON object and the warnings.
         """
         resource_type, store = request.resource_type, self.store
-        pristine = orjson.dumps(obj) if store.optimistic else b""
+        pristine = orjson.dumps(obj) if store.is_optimistic else b""
         for _ in range(MAX_ATTEMPTS):
             async with self._guard(resource_type, request.namespace):
                 if store.get(resource_type.group_resource, request.key) is not None and await exists_in_backend(
                     store, resource_type.group_resource, request.key
                 ):
                     raise identity.build_already_exists_error(request, obj, store)
-                warnings = self.pipeline.complete_create(request, obj, recheck_quota=store.optimistic)
+                warnings = self.pipeline.complete_create(request, obj, recheck_quota=store.is_optimistic)
                 if request.dry_run:
                     return None, obj, warnings
                 try:
@@ -305,7 +305,7 @@ class Registry:
 
     def _guard(self, resource_type: ResourceType, namespace: str) -> AbstractAsyncContextManager[None]:
         return self.store.guard(
-            *(self._hooks.get_guard_keys(resource_type, namespace) if self.store.optimistic else ())
+            *(self._hooks.get_guard_keys(resource_type, namespace) if self.store.is_optimistic else ())
         )
 
     async def update(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
@@ -316,7 +316,7 @@ class Registry:
         metadata = obj.setdefault("metadata", {})
         identity.ensure_namespace_matches(request, metadata)
         identity.check_name(metadata, request.name)
-        pristine = orjson.dumps(obj) if self.store.optimistic else b""
+        pristine = orjson.dumps(obj) if self.store.is_optimistic else b""
         transform: TransformFunc = (lambda current: orjson.loads(pristine)) if pristine else (lambda current: obj)
         return await self._update(request, transform, UpdateMode(patch=False))
 
@@ -451,7 +451,9 @@ class Registry:
     ) -> StoredObject:
         """Store an update and its inline modules, and notify the hooks. `updater` must fill in `outcome`."""
         resource_type = request.resource_type
-        checked = partial(self._images.update_if_modules_stored, modules, updater) if self.store.optimistic else updater
+        checked = (
+            partial(self._images.update_if_modules_stored, modules, updater) if self.store.is_optimistic else updater
+        )
         try:
             async with self._guard(resource_type, request.namespace):
                 change = await self.store.update(

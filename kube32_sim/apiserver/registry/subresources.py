@@ -33,7 +33,7 @@ from kube32_sim.apiserver.registry.tokens import create_token
 
 async def create(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
     """Handle a POST to a subresource such as pods/binding, and return the response with apiVersion and kind."""
-    if not request.resource_type.stored:
+    if not request.resource_type.is_stored:
         return await registry.virtual.post(request, body)
     if request.subresource == "activate":
         return await activate(registry, request)

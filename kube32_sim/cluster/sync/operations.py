@@ -69,7 +69,7 @@ class ClusterOperations:
         if not self.cluster.options.strict or group == sim.GROUP:
             return
         info = RequestInfo("resource", verb, path="", group=group, plural=plural, subresource=subresource)
-        if error := surface.check_resource(info) or (resource_type.stored and surface.check_body(info, body)):
+        if error := surface.check_resource(info) or (resource_type.is_stored and surface.check_body(info, body)):
             raise error
 
     async def _wait_until_idle(self) -> None:

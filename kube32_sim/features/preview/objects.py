@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
-from kube32_sim.apimachinery.serializer.decode.leaves import InvalidScalarError, normalize_quantity
+from kube32_sim.apimachinery.serializer.decode.scalars import InvalidScalarError, normalize_quantity
 from kube32_sim.apimachinery.strategy import ObjectReader, Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata

@@ -21,7 +21,12 @@ async def record(
 ) -> None:
     """Record a completed write, unless it targets `sim.kube32.io` or data that is not stored."""
     info = context.info
-    if info.verb not in METHODS or info.group == GROUP or not context.resource_type.stored or info.subresource == "log":
+    if (
+        info.verb not in METHODS
+        or info.group == GROUP
+        or not context.resource_type.is_stored
+        or info.subresource == "log"
+    ):
         return
     body, content_type = await _read_body(context)
     buffer.record(

@@ -38,7 +38,7 @@ def wrap_with_warnings(blobs: BlobStore, handler: HandlerFunc) -> HandlerFunc:
     # Not a coroutine function, so that reads pay for no extra coroutine.
     def handle(context: RequestContext, accept: str) -> Awaitable[web.StreamResponse]:
         info = context.info
-        if info.verb in READ_VERBS or not context.resource_type.stored or surface.is_exempt(context.request, info):
+        if info.verb in READ_VERBS or not context.resource_type.is_stored or surface.is_exempt(context.request, info):
             return handler(context, accept)
         return handle_write(context, accept)
 

@@ -246,7 +246,7 @@ class ExplanationResource:
 
     def _build_notices(self, pod: JsonObject | None) -> list[str]:
         notices = []
-        if self._registry.store.optimistic:
+        if self._registry.store.is_optimistic:
             notices.append("each replica records only its own writes; query the leader for the most complete history")
         spec = pod["spec"] if pod is not None else {}
         if pod is None or spec.get("nodeName") or "deletionTimestamp" in pod["metadata"]:

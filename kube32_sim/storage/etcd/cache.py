@@ -107,7 +107,7 @@ class CommittedWrite(NamedTuple):
 class WatchCache(MemoryStore):
     """In-memory copy of all objects under an etcd prefix, complete up to `revision`."""
 
-    optimistic = True
+    is_optimistic = True
 
     def __init__(self, table: ResourceTable, clock: Clock, keys: KeyLayout, **history: Any) -> None:
         super().__init__(table, clock, **history)

@@ -188,8 +188,8 @@ class Journal:
             "revision": batch.revision,
             "time": max(self._clock.now(), self._state["time"]),
             "forgotten": batch.compacted[-1].revision if batch.compacted else self._state["forgotten"],
-            "rows": changes.rows,
-            "total": changes.total,
+            "rows": changes.row_count,
+            "total": changes.revision_sum,
             "private": self._state["private"] + len(batch.private),
         }
         self._file.stage_state(batch.state)

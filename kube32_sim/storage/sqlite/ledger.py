@@ -28,12 +28,12 @@ class HeartbeatBase(NamedTuple):
 
 @dataclass(slots=True)
 class RowChanges:
-    """Rows to insert and delete, with the resulting row count (`rows`) and sum of revisions (`total`)."""
+    """Rows to insert and delete, with the resulting row count and sum of revisions."""
 
     written: list[Event]
     deleted: list[int]
-    rows: int
-    total: int
+    row_count: int
+    revision_sum: int
     bases: dict[int, HeartbeatBase] = field(default_factory=dict)  # only those that change
 
 
@@ -41,13 +41,13 @@ class RowLedger:
     """Bookkeeping for the log table. The row count and the sum of revisions reveal missing rows at startup."""
 
     def __init__(self) -> None:
-        self.rows = 0
-        self.total = 0
+        self.row_count = 0
+        self.revision_sum = 0
         self._bases: dict[int, HeartbeatBase] = {}
 
     def plan(self, written: Sequence[Event], compacted: Iterable[Event]) -> RowChanges:
         """Compute the row changes for written and compacted events without modifying the ledger."""
-        changes = RowChanges(list(written), [], self.rows, self.total)
+        changes = RowChanges(list(written), [], self.row_count, self.revision_sum)
         for event in written:
             if isinstance(event.stored, HeartbeatRevision):
                 self._adjust_refcount(changes, event.stored.base, 1)
@@ -58,13 +58,19 @@ class RowLedger:
                 changes.deleted.append(event.revision)
         self._drop_transient_rows(changes)
         for event in changes.written:
-            changes.rows, changes.total = changes.rows + 1, (changes.total + event.revision) & _INT63_MASK
+            changes.row_count, changes.revision_sum = (
+                changes.row_count + 1,
+                (changes.revision_sum + event.revision) & _INT63_MASK,
+            )
         for revision in changes.deleted:
-            changes.rows, changes.total = changes.rows - 1, (changes.total - revision) & _INT63_MASK
+            changes.row_count, changes.revision_sum = (
+                changes.row_count - 1,
+                (changes.revision_sum - revision) & _INT63_MASK,
+            )
         return changes
 
     def commit(self, changes: RowChanges) -> None:
-        self.rows, self.total = changes.rows, changes.total
+        self.row_count, self.revision_sum = changes.row_count, changes.revision_sum
         for revision, base in changes.bases.items():
             if base.heartbeat_count:
                 self._bases[revision] = base
@@ -101,7 +107,7 @@ class RowLedger:
 
     def count_row(self, revision: int) -> None:
         """Count a row that was loaded at startup."""
-        self.rows, self.total = self.rows + 1, (self.total + revision) & _INT63_MASK
+        self.row_count, self.revision_sum = self.row_count + 1, (self.revision_sum + revision) & _INT63_MASK
 
     def add_heartbeat_ref(self, base: StoredObject) -> None:
         entry = self._bases.get(base.revision) or HeartbeatBase(base, 0, True)

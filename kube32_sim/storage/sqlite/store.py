@@ -71,7 +71,7 @@ class SqliteHeartbeatWriter(MemoryHeartbeatWriter):
 class SqliteStore(MemoryStore):
     """A `MemoryStore` that is persisted to a SQLite file. Opening it may raise `StoreError`."""
 
-    deferred = True
+    defers_durability = True
 
     def __init__(
         self, path: Path, table: ResourceTable, clock: Clock, check: PrivateCheck | None = None, **history: Any
@@ -191,8 +191,12 @@ class SqliteStore(MemoryStore):
         return event
 
     def get_compaction_revisions(self) -> JsonObject:
-        oldest = {format_group_resource(key): bucket.oldest for key, bucket in self._buckets.items() if bucket.oldest}
-        return {"oldest": oldest, "compacted": self._buckets.oldest}
+        oldest = {
+            format_group_resource(key): bucket.oldest_revision
+            for key, bucket in self._buckets.items()
+            if bucket.oldest_revision
+        }
+        return {"oldest": oldest, "compacted": self._buckets.oldest_revision}
 
     def subscribe(
         self,
@@ -221,7 +225,7 @@ class SqliteStore(MemoryStore):
         self._rolled_back_ranges.append(range(self.durable_revision + 1, self.last_revision + 1))
         self.revision = self.durable_revision
         for bucket in self._buckets.values():
-            bucket.oldest = min(bucket.oldest, self.durable_revision)
+            bucket.oldest_revision = min(bucket.oldest_revision, self.durable_revision)
         _notify([self._revert_event(event) for event in reversed(events)], self._listeners)
 
     def _revert_event(self, event: Event) -> Event:
@@ -316,14 +320,14 @@ class _LogLoader:
         for revision, header, raw, crc in file.read_log():
             self._load_row(revision, raw, decode_row(revision, header, raw, crc))
         ledger = self._ledger
-        if (ledger.rows, ledger.total) != (state["rows"], state["total"]):
+        if (ledger.row_count, ledger.revision_sum) != (state["rows"], state["total"]):
             raise CorruptRecordError(
-                f"the log does not match the state record: found {ledger.rows} rows with a revision sum of "
-                f"{ledger.total}, expected {state['rows']} rows with a sum of {state['total']}"
+                f"the log does not match the state record: found {ledger.row_count} rows with a revision sum of "
+                f"{ledger.revision_sum}, expected {state['rows']} rows with a sum of {state['total']}"
             )
         for name, oldest in state["oldest"].items():
             bucket = self._get_bucket(name).bucket
-            bucket.oldest = max(bucket.oldest, oldest)
+            bucket.oldest_revision = max(bucket.oldest_revision, oldest)
         for loaded in self._buckets.values():
             self._finish_bucket(loaded)
         for event in store._log:
@@ -401,7 +405,7 @@ class _LogLoader:
             store._uids[stored.uid] = stored
             for uid in stored.owners:
                 store._owned.setdefault(uid, {})[stored.group_resource, stored.key] = stored
-            for field in bucket.resource_type.indexed:
+            for field in bucket.resource_type.indexed_fields:
                 bucket.indexes.setdefault((field, stored.get_field_value(field)), {})[stored.key] = stored
 
 

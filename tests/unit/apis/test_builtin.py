@@ -56,14 +56,14 @@ def test_aliased_types_share_group_resource() -> None:
         "autoscaling",
         "horizontalpodautoscalers",
     )
-    assert not get_type("authorization.k8s.io", "subjectaccessreviews").stored
+    assert not get_type("authorization.k8s.io", "subjectaccessreviews").is_stored
 
 
 def test_pods_have_node_index_and_eviction_subresource() -> None:
     pods = get_type("", "pods")
-    assert pods.indexed == ("spec.nodeName",)
-    assert set(pods.indexed) <= set(pods.fields)
-    assert pods.generation
+    assert pods.indexed_fields == ("spec.nodeName",)
+    assert set(pods.indexed_fields) <= set(pods.fields)
+    assert pods.tracks_generation
     eviction = pods.get_subresource("eviction")
     assert eviction is not None
     assert (eviction.kind, eviction.group, eviction.verbs) == ("Eviction", "policy", ("create",))

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.strategies import NOW, TABLE, UID, context_of
 
-STORED_TYPES = [row for row in TABLE if row.stored]
+STORED_TYPES = [row for row in TABLE if row.is_stored]
 TEXTS = (
     "",
     "a",

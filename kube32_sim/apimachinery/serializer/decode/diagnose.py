@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 from kube32_sim.apimachinery import leniency
-from kube32_sim.apimachinery.serializer.decode import leaves
+from kube32_sim.apimachinery.serializer.decode import scalars
 from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, get_struct
 
 # The limit of sigs.k8s.io/json.
@@ -74,7 +74,7 @@ class DiagnosticDecoder:
             return self._build_zero_value(go_type)
         try:
             return _DECODERS[go_type.kind](self, go_type, value)
-        except leaves.InvalidScalarError as error:
+        except scalars.InvalidScalarError as error:
             raise DecodeAbortedError(str(error)) from None
 
     def _build_zero_value(self, go_type: GoType) -> Any:
@@ -92,7 +92,7 @@ class DiagnosticDecoder:
         source = get_json_type_name(value)
         if quote_number and source == "number":
             self.inexact = self.inexact or value.__class__ is float
-            source = f"number {leaves.format_number(value)}"
+            source = f"number {scalars.format_number(value)}"
         target = f"Go struct field {self._struct}.{'.'.join(self._fields)}" if self._fields else "Go value"
         return f"json: cannot unmarshal {source} into {target} of type {go_type.go_name}"
 
@@ -179,19 +179,19 @@ class DiagnosticDecoder:
 
     def decode_float(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, int | float) and not isinstance(value, bool):
-            return float(value) if isinstance(value, leaves.ExactNumber) else value
+            return float(value) if isinstance(value, scalars.ExactNumber) else value
         self._record_type_error(go_type, value)
         return None
 
     def decode_bytes(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, str):
             try:
-                return leaves.normalize_base64(value)
-            except leaves.InvalidScalarError as error:
+                return scalars.normalize_base64(value)
+            except scalars.InvalidScalarError as error:
                 self.error = self.error or str(error)
                 return None
         if isinstance(value, list) and all(type(item) is int and 0 <= item < 256 for item in value):
-            return leaves.encode_base64(bytes(value))
+            return scalars.encode_base64(bytes(value))
         self._record_type_error(go_type, value)
         return None
 
@@ -201,13 +201,13 @@ class DiagnosticDecoder:
             if len(self.warnings) < MAX_UNKNOWN_FIELDS:
                 self.warnings.append(f'{"".join(self._path)}: quantity "{value}" {leniency.UNKNOWN_SUFFIX_MSG}')
             return "0"  # Storing the invalid text would make Go clients fail to decode any list with this object.
-        return (leaves.normalize_quantity if go_type.kind == "quantity" else leaves.normalize_resource_amount)(value)
+        return (scalars.normalize_quantity if go_type.kind == "quantity" else scalars.normalize_resource_amount)(value)
 
     def decode_time(self, go_type: GoType, value: Any) -> Any:
-        return leaves.normalize_time(self._require_string(value))
+        return scalars.normalize_time(self._require_string(value))
 
     def decode_microtime(self, go_type: GoType, value: Any) -> Any:
-        return leaves.normalize_microtime(self._require_string(value))
+        return scalars.normalize_microtime(self._require_string(value))
 
     def _require_string(self, value: Any) -> str:
         if isinstance(value, str):
@@ -226,7 +226,7 @@ class DiagnosticDecoder:
         raise self._build_abort_error("int32", value, quote_number=True)
 
     def decode_raw(self, go_type: GoType, value: Any) -> Any:
-        return leaves.strip_exact_numbers(value)
+        return scalars.strip_exact_numbers(value)
 
     def decode_schema_or_bool(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, bool):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from kube32_sim.apimachinery.serializer.decode import leaves
+from kube32_sim.apimachinery.serializer.decode import scalars
 from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, get_struct
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
@@ -168,7 +168,7 @@ def _build_string_decoder(parse: Callable[[str], Any]) -> Decoder:
             raise SlowPathRequiredError
         try:
             return parse(value)
-        except leaves.InvalidScalarError:
+        except scalars.InvalidScalarError:
             raise SlowPathRequiredError from None
 
     return decode
@@ -204,12 +204,12 @@ def _decode_schema_or_bool(value: Any) -> Any:
 _EXACT: dict[str, type] = {"string": str, "bool": bool}
 _INTS: dict[int, Decoder] = {32: _decode_int32, 64: _decode_int64}
 _LEAVES: dict[str, Decoder] = {
-    "quantity": _build_string_decoder(memoize_short_strings(leaves.normalize_quantity)),
-    "resource-amount": _build_string_decoder(memoize_short_strings(leaves.normalize_resource_amount)),
+    "quantity": _build_string_decoder(memoize_short_strings(scalars.normalize_quantity)),
+    "resource-amount": _build_string_decoder(memoize_short_strings(scalars.normalize_resource_amount)),
     "intorstring": _decode_int_or_string,
-    "time": _build_string_decoder(memoize_short_strings(leaves.normalize_time)),
-    "microtime": _build_string_decoder(leaves.normalize_microtime),
-    "bytes": _build_string_decoder(leaves.normalize_base64),
+    "time": _build_string_decoder(memoize_short_strings(scalars.normalize_time)),
+    "microtime": _build_string_decoder(scalars.normalize_microtime),
+    "bytes": _build_string_decoder(scalars.normalize_base64),
     "float": _decode_float,
     "raw": _decode_raw,
     "schema-or-array": _decode_schema,

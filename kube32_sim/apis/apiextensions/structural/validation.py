@@ -68,14 +68,14 @@ class SchemaViolation:
 
     Attributes:
         name: The value's path, with a leading dot if upstream has one.
-        valid: The exceeded limit, or the allowed enum values.
+        constraint: The exceeded limit, or the allowed enum values.
     """
 
     code: ViolationCode
     name: str
     message: str
     value: Any = None
-    valid: Any = None
+    constraint: Any = None
 
     def to_field_error(self, base: str) -> FieldError:
         """Convert to a field error. `base` is the path of the validated value, or "" for a whole object."""
@@ -85,12 +85,12 @@ class SchemaViolation:
             case ViolationCode.REQUIRED:
                 return required(path)
             case ViolationCode.ENUM:
-                texts = [item if isinstance(item, str) else _to_json(item) for item in self.valid]
+                texts = [item if isinstance(item, str) else _to_json(item) for item in self.constraint]
                 return not_supported(path, to_go_json(self.value), texts)
             case ViolationCode.TOO_LONG:
-                return too_long(path, self.valid)
+                return too_long(path, self.constraint)
             case ViolationCode.TOO_MANY:
-                return too_many(path, self.value, self.valid)
+                return too_many(path, self.value, self.constraint)
             case ViolationCode.TYPE:
                 return FieldError(
                     "FieldValueTypeInvalid", path, f"Invalid value: {format_go_value(self.value)}: {self.message}"
@@ -258,16 +258,16 @@ class ValidationResult:
 
     Attributes:
         violations: Failed checks, deduplicated by message.
-        matches: Number of passed checks, counted as upstream does to rank alternatives.
-        visits: Amount of work done, for enforcing `MAX_VISITS`.
+        match_count: Number of passed checks, counted as upstream does to rank alternatives.
+        visit_count: Amount of work done, for enforcing `MAX_VISITS`.
     """
 
-    __slots__ = ("_text_length", "matches", "violations", "visits")
+    __slots__ = ("_text_length", "match_count", "violations", "visit_count")
 
     def __init__(self, violations: Iterable[SchemaViolation] = (), matches: int = 0) -> None:
         self.violations: dict[str, SchemaViolation] = {}
-        self.matches = matches
-        self.visits = 1
+        self.match_count = matches
+        self.visit_count = 1
         self._text_length = 0
         for violation in violations:
             self.add_violation(violation)
@@ -275,8 +275,8 @@ class ValidationResult:
     def add(self, other: ValidationResult) -> None:
         for violation in other.violations.values():
             self.add_violation(violation)
-        self.matches += other.matches
-        self.visits += other.visits
+        self.match_count += other.match_count
+        self.visit_count += other.visit_count
 
     def add_violation(self, violation: SchemaViolation) -> None:
         self.violations.setdefault(violation.message, violation)
@@ -286,7 +286,7 @@ class ValidationResult:
     def is_full(self) -> bool:
         """Whether an error limit has been reached, so that the remaining values can be skipped."""
         many = len(self.violations) >= MAX_FIELD_ERRORS or self._text_length >= MAX_ERROR_TEXT_LENGTH
-        return many or (self.visits >= MAX_VISITS and bool(self.violations))
+        return many or (self.visit_count >= MAX_VISITS and bool(self.violations))
 
 
 def validate_object(schema: JsonObject, value: JsonObject, old: JsonObject) -> ValidationResult:
@@ -303,7 +303,7 @@ def validate_value(
     """Validate the value at the path `name`. Violations are ignored if `pair` shows that the value is unchanged."""
     result = _validate_value(schema, value, name, pair)
     if result.violations and pair is not None and pair.is_equal:
-        return ValidationResult((), result.matches)
+        return ValidationResult((), result.match_count)
     return result
 
 
@@ -315,13 +315,13 @@ def _validate_value(schema: JsonObject, value: Any, name: str, pair: CorrelatedO
         return result
     if get_allowed_types(schema) or get_known_format(schema):
         result.add(_validate_type(schema, value, name))
-        result.matches += 1
+        result.match_count += 1
     result.add(_validate_combinators(schema, value, name))
-    result.matches += 1
+    result.match_count += 1
     for kind_result in _validate_by_kind(schema, value, name, pair):
         result.add(kind_result)
-        result.matches += 1
-    result.matches += 1
+        result.match_count += 1
+    result.match_count += 1
     return result
 
 
@@ -444,11 +444,11 @@ def _validate_combinators(schema: JsonObject, value: Any, name: str) -> Validati
         if subschemas := schema.get(key):
             results = [_validate_value(alternative, value, name, None) for alternative in subschemas]
             result.add(combine(results, name))
-            result.visits += sum(alternative.visits for alternative in results)
+            result.visit_count += sum(alternative.visit_count for alternative in results)
     negated = schema.get("not")
     if negated is not None and not _validate_value(negated, value, name, None).violations:
         result.add_violation(build_pathless_violation(f"{quote(name)} must not validate the schema (not)"))
-    result.matches += 1
+    result.match_count += 1
     return result
 
 
@@ -486,7 +486,7 @@ def _validate_all_of(results: list[ValidationResult], name: str) -> ValidationRe
 
 def _select_best_match(results: list[ValidationResult]) -> ValidationResult:
     """Return the first of the results that passed the most checks."""
-    return max(results, key=lambda item: item.matches)
+    return max(results, key=lambda item: item.match_count)
 
 
 _COMBINATORS: dict[str, Callable[[list[ValidationResult], str], ValidationResult]] = {

@@ -27,15 +27,15 @@ class _SchemaNode(NamedTuple):
 
     Attributes:
         cardinality: How many times its value can occur in one object.
-        uncorrelated: Path of an enclosing list whose old and new items cannot be matched, or "".
-        root: Whether its values are whole resources.
+        uncorrelated_list_path: Path of an enclosing list whose old and new items cannot be matched, or "".
+        is_resource_root: Whether its values are whole resources.
     """
 
     schema: JsonObject
     path: str
     cardinality: Cardinality
-    uncorrelated: str
-    root: bool
+    uncorrelated_list_path: str
+    is_resource_root: bool
 
 
 class _CompilationResult(NamedTuple):
@@ -75,9 +75,9 @@ def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
         yield from _walk_nodes(_build_child_node(node, values, f"{path}.additionalProperties", cardinality))
     items = schema.get("items")
     if isinstance(items, dict):
-        uncorrelated = node.uncorrelated if schema.get("x-kubernetes-list-type") == "map" else path
+        uncorrelated = node.uncorrelated_list_path if schema.get("x-kubernetes-list-type") == "map" else path
         yield from _walk_nodes(
-            _build_child_node(node._replace(uncorrelated=uncorrelated), items, f"{path}.items", cardinality)
+            _build_child_node(node._replace(uncorrelated_list_path=uncorrelated), items, f"{path}.items", cardinality)
         )
     if schema.get(RULES) or schema.get("default") is not None:
         yield node
@@ -88,11 +88,11 @@ def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
 
 
 def _build_child_node(node: _SchemaNode, schema: JsonObject, path: str, cardinality: Cardinality) -> _SchemaNode:
-    return _SchemaNode(schema, path, cardinality, node.uncorrelated, bool(schema.get(EMBEDDED)))
+    return _SchemaNode(schema, path, cardinality, node.uncorrelated_list_path, bool(schema.get(EMBEDDED)))
 
 
 def _check_node(node: _SchemaNode, budget: CostBudget) -> list[FieldError]:
-    sized = build_sized_type(node.schema, resource_root=node.root)
+    sized = build_sized_type(node.schema, resource_root=node.is_resource_root)
     if sized is None:
         return [FieldError("InternalError", f"{node.path}.{RULES}", f"Internal error: internal error: {_NO_TYPE}")]
     compiler = _RuleCompiler(sized)
@@ -113,8 +113,10 @@ def _check_rule(
         errors.append(invalid_value(f"{path}.rule", format_rule(rule), detail))
     elif rule.get("messageExpression"):
         errors += _check_message_expression(compiler, rule, f"{path}.messageExpression", budget, optional=optional)
-    if compiled.uses_old_self and node.uncorrelated:
-        reason = f"oldSelf cannot be used on the uncorrelatable portion of the schema within {node.uncorrelated}"
+    if compiled.uses_old_self and node.uncorrelated_list_path:
+        reason = (
+            f"oldSelf cannot be used on the uncorrelatable portion of the schema within {node.uncorrelated_list_path}"
+        )
         errors.append(invalid_value(f"{path}.rule", rule["rule"], reason))
     if not compiled.uses_old_self and rule.get("optionalOldSelf") is not None:
         reason = "may not be set if oldSelf is not used in rule"

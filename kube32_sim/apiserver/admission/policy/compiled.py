@@ -35,7 +35,7 @@ def resolve_param_kind(kind: JsonObject, table: ResourceTable) -> ResourceType:
     """Return the resource type of a paramKind, or raise PolicyConfigurationError."""
     group, version = split_api_version(kind["apiVersion"])
     resource_type = table.get_by_kind(group, version, kind["kind"])
-    if resource_type is None or not resource_type.stored:
+    if resource_type is None or not resource_type.is_stored:
         gvk = f"{group}/{version}, Kind={kind['kind']}"
         raise PolicyConfigurationError(f"failed to find resource referenced by paramKind: '{gvk}'")
     return resource_type

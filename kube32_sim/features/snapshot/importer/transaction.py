@@ -312,7 +312,7 @@ class ImportTransaction:
                     NAMESPACES, name, _build_namespace(name, self._registry.ids.generate_uid(), self._now)
                 )
                 self._result.loaded += 1
-        if not self._store.optimistic:
+        if not self._store.is_optimistic:
             objects.reverse()
             while objects:
                 await self._put_local(objects.pop())
@@ -412,7 +412,7 @@ class ImportTransaction:
         """
         resource_type, store = validated.resource_type, self._store
         guard_keys = (
-            self._hooks.get_guard_keys(resource_type, validated.key.partition("/")[0]) if store.optimistic else ()
+            self._hooks.get_guard_keys(resource_type, validated.key.partition("/")[0]) if store.is_optimistic else ()
         )
         if resource_type.group_resource != SERVICES:
             async with store.invalidate_guards(*guard_keys):

@@ -184,7 +184,7 @@ class ImportValidator:
             versions = [served.version for served in self.table.list_resource_types(group) if served.kind == kind]
             hint = f" in this API version, only in {' and '.join(versions)}" if versions else ""
             raise SkippedObjectError(f"{kind} ({api_version})", f"the simulator does not serve this type{hint}")
-        if not resource_type.stored:
+        if not resource_type.is_stored:
             raise SkippedObjectError(f"{kind} ({api_version})", "objects of this type are not persisted")
         if resource_type.group_resource in self.computed:
             raise SkippedObjectError(f"{kind} ({api_version})", "this type is computed from Services and Pods")

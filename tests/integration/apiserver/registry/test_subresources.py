@@ -233,7 +233,7 @@ def test_status_cases_cover_kinds_with_status_subresource(cluster: Cluster) -> N
     with_status = {
         (resource_type.api_version, resource_type.plural)
         for resource_type in cluster.registry.table
-        if resource_type.stored and resource_type.get_subresource("status")
+        if resource_type.is_stored and resource_type.get_subresource("status")
     }
     seen = {(version.lstrip("/"), plural) for version, plural, _, _ in KINDS}
     others = {"certificatesigningrequests", "validatingadmissionpolicies", "resourceclaims"}

@@ -158,7 +158,7 @@ async def test_fork_of_sqlite_cluster_is_not_persisted(tmp_path: Path) -> None:
             assert fork.options.store == "memory"
             await fork.client.create(MAPS, "default", config_map("after"))
             await fork.advance("1h")
-            assert not fork.store.deferred
+            assert not fork.store.defers_durability
     async with Cluster(nodes=1, clock="virtual", store=f"sqlite:{file}") as restarted:
         names = {item["metadata"]["name"] for item in (await restarted.client.list(MAPS, "default")).items}
         assert "before" in names
@@ -196,7 +196,7 @@ async def test_fork_of_etcd_replica_runs_standalone_in_memory(etcd: Etcd) -> Non
         await eventually(is_registered, "the leader's board has registered")
         await client.create(MAPS, "default", config_map("before"))
         async with cluster.fork() as fork:
-            assert not fork.store.optimistic
+            assert not fork.store.is_optimistic
             await fork.client.create(PODS, "default", pod("p"))
             await fork.advance("60s")
             assert (await fork.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"

@@ -8,15 +8,15 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.managedfields.fieldset import (
     build_set_from_path,
-    difference,
+    compute_difference,
+    compute_intersection,
+    compute_recursive_difference,
+    compute_union,
     format_path,
     has_path,
-    intersection,
     iter_paths,
     parse_fields_v1,
-    recursive_difference,
     sort_field_set,
-    union,
 )
 
 ELEMENTS = ("f:a", "f:b", 'k:{"name":"x"}', 'v:"y"', "i:2", "i:10")
@@ -27,7 +27,7 @@ MEMBERS = st.frozensets(PATHS, max_size=8)
 def build_set(members):
     fields = {}
     for path in sorted(members):
-        fields = union(fields, build_set_from_path(path))
+        fields = compute_union(fields, build_set_from_path(path))
     return fields
 
 
@@ -43,16 +43,16 @@ def test_field_set_contains_its_paths(members):
 @given(MEMBERS, MEMBERS)
 def test_set_operations_match_python_sets(paths, other):
     first, second = build_set(paths), build_set(other)
-    assert set(iter_paths(union(first, second))) == paths | other
-    assert set(iter_paths(difference(first, second))) == paths - other
-    assert set(iter_paths(intersection(first, second))) == paths & other
+    assert set(iter_paths(compute_union(first, second))) == paths | other
+    assert set(iter_paths(compute_difference(first, second))) == paths - other
+    assert set(iter_paths(compute_intersection(first, second))) == paths & other
     assert (first, second) == (build_set(paths), build_set(other)), "the operands are unchanged"
 
 
 @given(MEMBERS, MEMBERS)
 def test_recursive_difference_removes_children(paths, other):
     expected = {path for path in paths if not any(path[: len(prefix)] == prefix for prefix in other)}
-    assert set(iter_paths(recursive_difference(build_set(paths), build_set(other)))) == expected
+    assert set(iter_paths(compute_recursive_difference(build_set(paths), build_set(other)))) == expected
 
 
 def test_sort_set_matches_upstream_order():
@@ -121,15 +121,15 @@ def test_elements_sort_by_decoded_value():
 @given(MEMBERS, MEMBERS)
 def test_noop_operations_return_same_object(paths, other):
     first = build_set(paths)
-    assert union(first, build_set(paths & other)) is first or not paths & other
-    assert difference(first, build_set(other - paths)) is first
+    assert compute_union(first, build_set(paths & other)) is first or not paths & other
+    assert compute_difference(first, build_set(other - paths)) is first
 
 
 @given(MEMBERS, MEMBERS)
 def test_set_operations_return_canonical_sets(paths, other):
     for fields, members in (
-        (union(build_set(paths), build_set(other)), paths | other),
-        (difference(build_set(paths), build_set(other)), paths - other),
-        (intersection(build_set(paths), build_set(other)), paths & other),
+        (compute_union(build_set(paths), build_set(other)), paths | other),
+        (compute_difference(build_set(paths), build_set(other)), paths - other),
+        (compute_intersection(build_set(paths), build_set(other)), paths & other),
     ):
         assert fields == build_set(members)

@@ -12,12 +12,12 @@ from kube32_sim.apimachinery.managedfields.apply import ApplyConflictError, appl
 from kube32_sim.apimachinery.managedfields.compare import compare_values, include_struct_members, to_field_set
 from kube32_sim.apimachinery.managedfields.entries import ManagedFields, Manager
 from kube32_sim.apimachinery.managedfields.fieldset import (
-    difference,
-    intersection,
+    compute_difference,
+    compute_intersection,
+    compute_union,
     iter_paths,
     parse_fields_v1,
     sort_field_set,
-    union,
 )
 from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, MAP, SET, Shape, compile_shape
 from kube32_sim.apimachinery.managedfields.update import FieldFilter, ManagedWrite, reconcile_with_schema, track_update
@@ -110,10 +110,14 @@ def test_merge_is_idempotent_and_includes_config(live, config):
     assert merge_values(SHAPE, merged, {}) == merged
     assert merge_values(SHAPE, {}, config) == config
     specified = to_field_set(SHAPE, config)
-    assert difference(specified, to_field_set(SHAPE, merged)) == {} or any(value == {} for value in _walk(config))
+    assert compute_difference(specified, to_field_set(SHAPE, merged)) == {} or any(
+        value == {} for value in _walk(config)
+    )
     changed, removed = compare_values(SHAPE, live, merged)
     assert (
-        difference(include_struct_members(SHAPE, changed), include_struct_members(SHAPE, union(specified, changed)))
+        compute_difference(
+            include_struct_members(SHAPE, changed), include_struct_members(SHAPE, compute_union(specified, changed))
+        )
         == {}
     )
     assert all(path[0] == "f:free" for path in iter_paths(removed)), "only a change of type removes fields"
@@ -153,11 +157,11 @@ def test_apply_is_idempotent_and_respects_other_owners(history, last):
         merged, remaining = apply_config(write("X"), owners, live, last, force=False)
     except ApplyConflictError as conflict:
         for manager, fields in conflict.conflicts.items():
-            assert difference(fields, owners[manager].fields) == {} != fields
+            assert compute_difference(fields, owners[manager].fields) == {} != fields
         return
     new = live if merged is None else merged
     changed, _ = compare_values(SHAPE, live, new)
-    assert all(intersection(owned.fields, changed) == {} for owned in owners.values())
+    assert all(compute_intersection(owned.fields, changed) == {} for owned in owners.values())
     reapplied, same = apply_config(write("X"), remaining, new, last, force=False)
     assert reapplied is None
     assert same == remaining

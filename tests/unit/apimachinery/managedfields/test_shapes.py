@@ -21,7 +21,7 @@ TABLE = build_builtin_table()
 
 def shape_at(kind, path):
     resource_type = next(
-        resource_type for resource_type in TABLE if resource_type.kind == kind and resource_type.stored
+        resource_type for resource_type in TABLE if resource_type.kind == kind and resource_type.is_stored
     )
     shape = get_resource_shape(resource_type)
     for name in path.split("."):
@@ -62,7 +62,7 @@ def test_port_key_protocol_defaults_to_tcp():
 
 def test_every_stored_kind_has_a_shape_and_an_empty_object():
     for resource_type in TABLE:
-        if resource_type.stored:
+        if resource_type.is_stored:
             assert get_resource_shape(resource_type).kind == MAP
             assert build_empty_object(resource_type)["metadata"] == {}
 

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.serializer.decode import (
     decode,
     decode_value,
     fast,
-    leaves,
+    scalars,
 )
 from kube32_sim.apimachinery.serializer.decode.diagnose import DiagnosticDecoder
 from kube32_sim.apimachinery.serializer.decode.types import GoType
@@ -136,7 +136,7 @@ def test_quantities_are_canonicalized(given: dict[str, Any], written: dict[str, 
 
 
 def test_exact_numbers_preserve_quantity_text() -> None:
-    value = pod(resources={"limits": {"cpu": leaves.ExactNumber("1e3")}})
+    value = pod(resources={"limits": {"cpu": scalars.ExactNumber("1e3")}})
     assert decode_value(value, POD)[0]["spec"]["containers"][0]["resources"] == {"limits": {"cpu": "1e3"}}
     with pytest.raises(InexactNumberError):
         decode_value(pod(resources={"limits": {"cpu": 1000.0}}), POD, exact=True)

@@ -139,7 +139,7 @@ def test_reopened_store_matches_durable_state(seed: int, actions: list[str], his
                 stored.revision for group_resource in (PODS, MAPS) for stored in driver.store.list(group_resource)
             }
             needed = states | present | {event.revision for event in log}
-            assert ledger.rows == len(needed | set(ledger._bases))
+            assert ledger.row_count == len(needed | set(ledger._bases))
             assert all(base.released == (revision not in needed) for revision, base in ledger._bases.items())
             await driver.store.close()
 

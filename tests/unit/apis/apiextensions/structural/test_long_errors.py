@@ -36,7 +36,7 @@ def test_nested_any_of_stops_at_visit_limit() -> None:
         schema = {"anyOf": [schema] * 10}
     result = validate_value({"type": "array", "items": schema}, [1] * 500)
     assert result.violations
-    assert result.visits < 2 * MAX_VISITS
+    assert result.visit_count < 2 * MAX_VISITS
 
 
 @pytest.mark.parametrize(

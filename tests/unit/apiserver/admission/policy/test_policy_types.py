@@ -91,7 +91,7 @@ def test_wildcard_unknown_and_subresource_rules_are_not_checked(match_rule: Json
 
 
 def test_number_of_checked_types_is_limited() -> None:
-    core = [resource.plural for resource in TABLE.list_resource_types("", "v1") if resource.stored]
+    core = [resource.plural for resource in TABLE.list_resource_types("", "v1") if resource.is_stored]
     assert len(core) > MAX_TYPES
     (warning,) = collect_type_warnings(policy("object.nope == 1", rules=[rule("", *core)]), TABLE)
     assert warning["warning"].count("undefined field") == MAX_TYPES
