@@ -10,8 +10,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
-from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS
+from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS, get_creation_warnings
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
+from kube32_sim.cluster.profile import KUBERNETES
 from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
 from tests.conformance.kubectl_player import RELEASE
 from tests.conformance.reconciled_kinds import DATA, RECONCILED, STORED_ONLY, VIRTUAL, Key
@@ -105,6 +106,12 @@ def render_compatibility() -> str:
     unsupported = markdown_table(
         ["Request", "Status code"], ([case.description, case.status] for case in UNSUPPORTED_REQUESTS)
     )
+    implemented_in = {
+        key: "Neither profile"
+        if get_creation_warnings(key, {"metadata": {}}, KUBERNETES.controllers)
+        else "The `kubernetes` profile only; see [Workloads](workloads.md) and [StatefulSets](statefulsets.md)"
+        for key in UNRECONCILED_KINDS
+    }
     return f"""\
 # API compatibility
 
@@ -113,10 +120,10 @@ This page is generated from the code and the test suite. For behavior that diffe
 
 ## Comparison with a real API server
 
-Requests, watches and kubectl 1.{RELEASE} commands were recorded against Kubernetes 1.36 without controllers. The
-tests replay them against `serve --profile kubernetes --controllers none`. Each step compares the status code,
-content type, warnings and body, or a command's exit code and output.
-These cases are not the CNCF conformance suite.
+Each test case is a sequence of steps: HTTP requests, watches or kubectl 1.{RELEASE} commands. The expected results were
+recorded from a Kubernetes 1.36 API server that ran without controllers. The tests replay the steps against
+`serve --profile kubernetes --controllers none`. For a request, they compare the status code, content type, warnings
+and body. For a command, they compare the exit code and output. These cases are not the CNCF conformance suite.
 
 {score_table()}
 Known mismatches:
@@ -142,16 +149,15 @@ These resources hold plain data and need no controller: {format_resources(DATA)}
 
 ## Stored-only resources
 
-The default profile stores the following resources but does not implement them, so creating one returns a warning
-unless you use `--controllers none`: {format_resources(UNRECONCILED_KINDS)}.
+The default profile stores the resources in the following table but does not implement them. When you create an object
+that the active profile does not implement, the response has a warning that names the limitation. The server omits this
+warning under `--controllers none`, and for a ReplicaSet that is owned by a controller.
 
+{description_table(implemented_in, ["Resource", "Implemented by"])}
 Ingresses route no traffic, but the default profile does [publish an address](profiles.md#api-rules) in their status.
 
-`--profile kubernetes` does [implement](workloads.md) `replicasets`, `replicationcontrollers`, `cronjobs` and
-`horizontalpodautoscalers`.
-It also [implements](statefulsets.md) `statefulsets`, `persistentvolumeclaims` and `persistentvolumes`.
-
-The following resources have little or no effect, but return no warning:
+The next table lists resources that have little or no effect in either profile. The server does not warn about these
+limitations, although the default profile does [warn](profiles.md#warnings) that real kube32 would reject the write.
 
 {description_table(STORED_ONLY, ["Resource", "Limitation"])}
 ## Unsupported requests

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 Key = tuple[str, str]  # (group, plural)
 
 _COMPUTED = "Computed from Services and pods"
-_RBAC = "Authorize ServiceAccounts, or all users with `--authorization-mode=RBAC`"
+_RBAC = "Authorize ServiceAccounts and impersonated users, or all users with `--authorization-mode=RBAC`"
 _REVIEWED = "Evaluated according to `--authorization-mode`"
 
 RECONCILED: Mapping[Key, str] = {
@@ -23,9 +23,9 @@ RECONCILED: Mapping[Key, str] = {
     ("", "endpoints"): _COMPUTED,
     ("discovery.k8s.io", "endpointslices"): _COMPUTED,
     ("", "events"): "Recorded by components and deleted after an hour",
-    ("", "limitranges"): "Apply defaults and limits to pods and claims",
+    ("", "limitranges"): "Apply defaults and limits to pods and PersistentVolumeClaims",
     ("", "resourcequotas"): "Enforced at admission; usage is reported in the status",
-    ("apps", "deployments"): "Manage pods directly. `--profile kubernetes` uses ReplicaSets",
+    ("apps", "deployments"): "Manage pods directly, or through ReplicaSets under `--profile kubernetes`",
     ("apps", "daemonsets"): "Run a pod on each matching node",
     ("batch", "jobs"): "Run pods to completion",
     ("rbac.authorization.k8s.io", "roles"): _RBAC,

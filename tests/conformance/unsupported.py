@@ -52,7 +52,7 @@ UNSUPPORTED_REQUESTS = (
         "proxy is not supported: node {node} is simulated and runs no code",
     ),
     UnsupportedRequest(
-        "Writing Endpoints",
+        "Writing Endpoints in the default profile",
         "POST",
         f"{NAMESPACED}/endpoints",
         405,
@@ -60,7 +60,7 @@ UNSUPPORTED_REQUESTS = (
         {"metadata": {"name": "mine"}},
     ),
     UnsupportedRequest(
-        "Writing EndpointSlices",
+        "Writing EndpointSlices in the default profile",
         "POST",
         SLICES,
         405,

@@ -15,16 +15,17 @@ from kube32_sim.apis.sim.schema_helpers import (
 
 def build_definitions() -> dict[str, JsonObject]:
     status = {
-        "phase": describe_string("Receiving, Staged or Failed."),
+        "phase": describe_string("Phase of the firmware upload: Receiving, Staged or Failed."),
         "sha256": describe_string("The expected SHA-256 digest of the firmware image."),
-        "size": describe_integer("The expected size in bytes."),
+        "size": describe_integer("The expected size of the firmware image, in bytes."),
         "received": describe_integer("Number of bytes uploaded."),
         "version": describe_string("The firmware version read from the image."),
         "message": describe_string("Why the upload failed, if the phase is Failed."),
     }
     blob = build_kind_schema(
         "Blob",
-        "An inline Wasm module, named after its digest, or a part of the staged firmware image. Read-only.",
+        "A read-only object that holds an inline Wasm module or a part of the uploaded firmware image. "
+        "Only the Blob named `firmware` has a status.",
         data={**describe_string("The base64-encoded contents of the blob."), "format": "byte"},
         status=describe_sim_ref("BlobStatus", "Set only on the Blob named firmware."),
     )

@@ -15,11 +15,6 @@ from kube32_sim.apis.sim.schema_helpers import (
     describe_string_array,
 )
 
-NAMESPACE, NAME = (
-    describe_string("Namespace of the object. Defaults to default."),
-    describe_string("Name of the object."),
-)
-
 
 def _build_ref_array_schema(name: str, description: str) -> JsonObject:
     return {
@@ -30,7 +25,11 @@ def _build_ref_array_schema(name: str, description: str) -> JsonObject:
 
 
 _TIME = f"{META}.MicroTime"
-_IDENTITY = {"namespace": NAMESPACE, "name": NAME, "uid": describe_string("UID of the object.")}
+_IDENTITY = {
+    "namespace": describe_string("Namespace of the object."),
+    "name": describe_string("Name of the object."),
+    "uid": describe_string("UID of the object."),
+}
 
 
 def _build_cause_schema() -> JsonObject:
@@ -77,7 +76,8 @@ def _build_status_schema() -> JsonObject:
 
 def build_definitions() -> dict[str, JsonObject]:
     pod = describe_sim_ref(
-        "ExplainedPod", "The pod to explain. If uid is omitted, the latest pod of that name is used."
+        "ExplainedPod",
+        'The pod to explain. The namespace defaults to "default". Without a uid, the latest pod of that name is used.',
     )
     state = {
         **_IDENTITY,
@@ -86,7 +86,10 @@ def build_definitions() -> dict[str, JsonObject]:
         "deletionTimestamp": describe_string("The pod's deletionTimestamp, if it is terminating."),
         "gone": describe_boolean("Whether the pod has been deleted."),
     }
-    node_result = {"name": NAME, "reason": describe_string("Why the pod does not fit on this node.")}
+    node_result = {
+        "name": describe_string("Name of the node."),
+        "reason": describe_string("Why the pod does not fit on this node."),
+    }
     return {
         "Explanation": build_kind_schema(
             "Explanation",

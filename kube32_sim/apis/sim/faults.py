@@ -56,7 +56,9 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
         "A fault and the requests to which it applies.",
         {
             "name": describe_string("Name shown in responses and the transcript. Must be a DNS label. Required."),
-            "match": describe_sim_ref("FaultMatch", "The requests to match. Defaults to all that support the effect."),
+            "match": describe_sim_ref(
+                "FaultMatch", "The requests to match. Defaults to all that the effect can apply to."
+            ),
             "probability": probability,
             "every": describe_integer("Affect every Nth matching request. Cannot be combined with probability."),
             "times": describe_integer("Maximum number of times to inject the fault."),
@@ -91,11 +93,12 @@ def _build_rule_schemas() -> dict[str, JsonObject]:
         {
             "status": describe_integer("HTTP status to return: 409, 410, 429, 500, 503 or 504."),
             "retryAfter": describe_integer(
-                "Retry-After header in seconds. Defaults to 1 for a 429 and is omitted for a 503."
+                "Retry-After header of a 429 or 503, in seconds. If unset, a 429 uses 1 and a 503 has no such header."
             ),
             "reset": describe_boolean("Reset the connection without sending a response."),
             "when": describe_string(
-                "Before (default) fails the request without processing it. After processes it first."
+                "When to inject the fault: Before (default) or After the request is processed. "
+                "After applies only to writes."
             ),
             "latency": describe_string(f"Response delay, in real time. {_DURATION}"),
             "latencyMost": describe_string(f"If set, the delay is random between latency and this value. {_DURATION}"),
@@ -145,7 +148,7 @@ def _build_status_schemas() -> dict[str, JsonObject]:
             "userAgent": describe_string("User-Agent header of the request."),
             "rule": describe_string("Name of the rule that injected the fault."),
             "effect": describe_string(
-                "The effect, for example: 429, reset after, latency 120ms, watch Close after 3 events."
+                'Summary of the effect, such as "429", "latency 120ms" or "watch Close after 3 events".'
             ),
         },
     )

@@ -42,7 +42,7 @@ def _build_spec_schema() -> JsonObject:
 def _build_node_result_schema() -> JsonObject:
     percentages = {
         "additionalProperties": {"format": "int32", "type": "integer"},
-        "description": "Percentage of each of the two scored resources that would remain free.",
+        "description": "For each resource that the scheduler scores, the percentage that would remain free.",
         "type": ["object", "null"],
     }
     return describe_object(
@@ -67,7 +67,7 @@ def _build_victim_schema() -> JsonObject:
             "priority": describe_integer("Priority of the pod."),
             "node": describe_string("Node to which the pod would be rescheduled."),
             "phase": describe_string(
-                "Pending if the pod would not fit on any node, or Deleted if it would not be recreated."
+                "Set if the pod gets no new node: Pending if it would fit nowhere, or Deleted if it is not recreated."
             ),
         },
     )
@@ -80,7 +80,7 @@ def _build_placement_schema() -> JsonObject:
             "pod": describe_string("Name of the pod. Generated names end in a number."),
             "namespace": describe_string("Namespace of the pod."),
             "owner": describe_string("The workload that owns the pod, such as Deployment/web."),
-            "node": describe_string("The selected node, or null if the pod is unschedulable."),
+            "node": describe_string("The selected node, or null if the pod would not be placed."),
             "score": describe_integer("Score of the selected node."),
             "message": describe_string("The scheduler's message."),
             "note": describe_string("Additional information, for example that the kubelet would reject the pod."),
@@ -117,7 +117,8 @@ def build_definitions() -> dict[str, JsonObject]:
         "Placements in scheduling order.", describe_sim_ref("SchedulingPreviewPlacement", "A placement.")
     )
     workloads = _build_array_schema(
-        "Workloads that already exist.", describe_sim_ref("SchedulingPreviewWorkload", "A workload.")
+        "The effect of the manifests on workloads that already exist.",
+        describe_sim_ref("SchedulingPreviewWorkload", "A workload."),
     )
     warnings = describe_string_array("Omissions and assumptions that affect the result.")
     preview = build_kind_schema(

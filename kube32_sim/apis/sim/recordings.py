@@ -43,7 +43,8 @@ def build_definitions() -> dict[str, JsonObject]:
     )
     recording = build_kind_schema(
         "Recording",
-        "Records client writes and pod placements. POST a new name to start a recording, and again to poll it.",
+        "Records client writes and pod placements. The first POST with a given name starts a recording. "
+        "Later POSTs with that name return the recorded lines.",
         spec=describe_sim_ref("RecordingSpec", "The part of the recording to return."),
         status=describe_sim_ref("RecordingStatus", "A batch of recorded lines."),
     )

@@ -22,15 +22,15 @@ def build_definitions() -> dict[str, JsonObject]:
             "more": describe_boolean("Whether more parts follow. Nothing is stored until the last part arrives."),
             "lines": describe_string("Objects of any kind, in JSON Lines format."),
             "time": describe_string(
-                "When the snapshot was taken (RFC 3339). A virtual clock is advanced to this time."
+                "When the snapshot was taken (RFC 3339). A virtual clock that is behind jumps to this time."
             ),
             "profile": describe_string("Profile of the saved cluster. If set, it must match this server's profile."),
             "complete": describe_boolean(
-                "Whether the snapshot covers the whole cluster, so missing owners count as deleted."
+                "Whether the snapshot covers the whole cluster. If so, missing owners count as deleted."
             ),
             "onConflict": describe_string("How to handle objects that already exist: Fail (default), Skip or Replace."),
             "foreign": describe_boolean(
-                "Whether the snapshot comes from a real cluster, so its objects need translation."
+                "Whether the snapshot comes from a real cluster. If so, its objects are adapted to the simulator."
             ),
             "strict": describe_boolean("Reject unsupported kinds and unknown fields instead of skipping them."),
             "leaveNodes": describe_boolean("Do not start simulated kubelets for the imported nodes."),
@@ -47,7 +47,8 @@ def build_definitions() -> dict[str, JsonObject]:
     )
     snapshot = build_kind_schema(
         "Snapshot",
-        "Imports cluster state, in one or more requests with the same name. Requires administrator access.",
+        "Imports cluster state. A large import is split into several requests that have the same name. "
+        "Permission to create a Snapshot allows a user to write any object.",
         spec=describe_sim_ref("SnapshotSpec", "The objects to import."),
         status=describe_sim_ref("SnapshotStatus", "The result of the import."),
     )

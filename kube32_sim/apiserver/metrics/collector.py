@@ -112,7 +112,7 @@ class MetricsCollector:
             ),
         )
         if (is_leader := self._is_leader()) is not None:
-            help_text = "Whether this replica runs the control loops."
+            help_text = "Whether this replica is the elected leader (1) or not (0)."
             yield build_family(
                 "leader_election_master_status", "gauge", help_text, [({"name": "kube32-sim"}, int(is_leader))]
             )

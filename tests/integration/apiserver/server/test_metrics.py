@@ -249,6 +249,10 @@ async def test_metrics_reference_lists_all_metrics(virtual_cluster: Cluster) -> 
         await wire("POST", PODS, pod("one"))
         text = (await wire("GET", "/metrics")).body.decode()
     rows = re.findall(r"^# HELP (\S+) (.*)\n# TYPE \S+ (\S+)$", text, re.M)
-    leader_row = ("leader_election_master_status", "Whether this replica runs the control loops.", "gauge")
+    leader_row = (
+        "leader_election_master_status",
+        "Whether this replica is the elected leader (1) or not (0).",
+        "gauge",
+    )
     table = [[f"`{name}`", kind, description] for name, description, kind in sorted([*rows, leader_row])]
     documents.Page("docs/reference/metrics.md").check_table(["Metric", "Type", "Description"], table)
