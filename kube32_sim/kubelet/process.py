@@ -185,8 +185,8 @@ async def run_kubelets(
 def _log_unregistered(kubelets: Sequence[Kubelet]) -> None:
     missing = [kubelet for kubelet in kubelets if not kubelet.registered.is_set()]
     if missing:
-        errors = (kubelet.registration_error for kubelet in missing if kubelet.registration_error)
-        detail = f"{missing[0].name}: {next(errors, 'no response yet')}"
+        example = next((kubelet for kubelet in missing if kubelet.registration_error), missing[0])
+        detail = f"{example.name}: {example.registration_error or 'no response yet'}"
         log.warning("%d of %d nodes are not registered yet and will retry: %s", len(missing), len(kubelets), detail)
 
 

@@ -9,10 +9,12 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.errors import forbidden
 from kube32_sim.client import LEASES, NODES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.leadership import LocalKubelets
 from kube32_sim.kubelet import process
+from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.options import HeartbeatConfig
 from tests.support.etcd import Etcd
 from tests.support.loop_time import pace_event_loop
@@ -99,6 +101,21 @@ async def test_hanging_webhook_does_not_block_startup(
             "2 of 2 nodes are not registered yet and will retry: esp32-node-01: no response yet",
         ]
         release.set()
+
+
+async def test_registration_warning_names_the_rejected_node(
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def register(kubelet: Kubelet) -> None:
+        if kubelet.name == "esp32-node-02":
+            raise forbidden("", "nodes", kubelet.name, "not now")
+        kubelet.registration_attempted.set()  # Let the server start without a response.
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(Kubelet, "_register", register)
+    async with Cluster(port=0, nodes=2, clock="real"):
+        (line,) = registration_warnings(caplog)
+    assert line.endswith('will retry: esp32-node-02: nodes "esp32-node-02" is forbidden: not now')
 
 
 async def test_rejected_registration_does_not_block_leadership(etcd: Etcd, caplog: pytest.LogCaptureFixture) -> None:
