@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 _LAYOUT = "2006-01-02T15:04:05Z07:00"
 _MICRO_LAYOUT = "2006-01-02T15:04:05.000000Z07:00"
@@ -94,8 +94,8 @@ def _to_utc(text: str, layout: str, parsed: tuple[list[int], str]) -> datetime:
     if rest:
         raise TimeParseError(f"parsing time {_quote(text)}: extra text: {_quote(rest)}")
     try:
-        timestamp = datetime(*numbers, micro, tzinfo=timezone(offset))  # type: ignore[arg-type,misc]
-        return timestamp.astimezone(UTC)
+        # Go accepts offsets up to 24:60, which datetime.timezone cannot represent.
+        return datetime(*numbers, micro, tzinfo=UTC) - offset  # type: ignore[arg-type,misc]
     except (ValueError, OverflowError):
         raise TimeParseError(f"parsing time {_quote(text)}: day out of range") from None
 

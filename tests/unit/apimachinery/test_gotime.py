@@ -14,6 +14,9 @@ from kube32_sim.apimachinery.gotime import TimeParseError
         ("2024-01-01T00:00:00Z", "2024-01-01T00:00:00Z"),
         ("2024-01-01T02:30:00+02:30", "2024-01-01T00:00:00Z"),
         ("2023-12-31T23:00:00-01:00", "2024-01-01T00:00:00Z"),
+        ("2024-01-02T00:00:00+24:00", "2024-01-01T00:00:00Z"),
+        ("2024-01-02T00:00:00+23:60", "2024-01-01T00:00:00Z"),
+        ("2024-01-02T00:00:00-24:60", "2024-01-03T01:00:00Z"),
         ("2024-01-01T00:00:00.999Z", "2024-01-01T00:00:00Z"),
         ("0999-01-01T00:00:00.5Z", "0999-01-01T00:00:00Z"),
         ("0001-01-01T00:00:00Z", None),
@@ -36,6 +39,8 @@ def test_time_is_canonicalized_to_utc_seconds(text: str, written: str | None) ->
         ("2024-13-01T00:00:00Z", 'parsing time "2024-13-01T00:00:00Z": month out of range'),
         ("2024-02-30T00:00:00Z", 'parsing time "2024-02-30T00:00:00Z": day out of range'),
         ("2024-01-01T24:00:00Z", 'parsing time "2024-01-01T24:00:00Z": hour out of range'),
+        ("2024-01-01T00:00:00+25:00", 'parsing time "2024-01-01T00:00:00+25:00": time zone offset hour out of range'),
+        ("2024-01-01T00:00:00+00:61", 'parsing time "2024-01-01T00:00:00+00:61": time zone offset minute out of range'),
         ("2024-01-01T00:00:00Zx", 'parsing time "2024-01-01T00:00:00Zx": extra text: "x"'),
     ],
 )
