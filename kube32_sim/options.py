@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, fields, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar
 
 from kube32_sim.apimachinery.util.hosts import is_loopback, normalize_host
 
@@ -309,9 +309,9 @@ def parse_authorization_modes(selection: str) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class StoreConfig:
-    """The storage backend and its location. `kind` is `memory`, `sqlite` or `etcd`."""
+    """The storage backend and its location."""
 
-    kind: str
+    kind: Literal["memory", "sqlite", "etcd"]
     path: Path = Path()  # SQLite file
     endpoints: tuple[tuple[str, int], ...] = ()  # (host, port) of each etcd member
     prefix: str = ""  # etcd key prefix, with a leading but no trailing slash

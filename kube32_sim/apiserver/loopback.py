@@ -24,6 +24,7 @@ from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.request import UPDATE
 from kube32_sim.apiserver.endpoints import bodies
+from kube32_sim.apiserver.endpoints.patch import Patcher
 from kube32_sim.apiserver.registry import reviews, subresources
 from kube32_sim.apiserver.registry.deletion import build_success_status
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
@@ -333,12 +334,12 @@ class LocalClient(HeartbeatClient):
         resource_type = self._resolve_type(resource, "patch")
         request = self._build_request(resource_type, namespace, name, subresource)
         if not resource_type.is_stored and not subresource:
-            virtual_patcher = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], resource_type)
+            virtual_patcher = Patcher(orjson.dumps(patch), PATCHES[kind], resource_type)
             current = self._registry.get(request).get_object()
             return await self._update_virtual(request, virtual_patcher.apply(current, field_validation.STRICT)[0])
         sub = resource_type.get_subresource(subresource)
         scale = bodies.build_body_type(sub.group, sub.version, sub.kind) if sub and sub.kind == "Scale" else None
-        patcher = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], scale or resource_type)
+        patcher = Patcher(orjson.dumps(patch), PATCHES[kind], scale or resource_type)
 
         def apply_patch(current: JsonObject) -> JsonObject:
             return patcher.apply(current, field_validation.IGNORE, subresource)[0]

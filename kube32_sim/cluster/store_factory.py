@@ -44,11 +44,9 @@ async def open_store(
         access = config.tls
         tls = TlsConfig(access.etcd_cafile, access.etcd_certfile, access.etcd_keyfile) if access.etcd_cafile else None
         return await EtcdStore.open(table, clock, config.endpoints, config.prefix, tls=tls, **history)
-    if config.kind == "sqlite":
-        from kube32_sim.storage.sqlite.store import SqliteStore
+    from kube32_sim.storage.sqlite.store import SqliteStore
 
-        return SqliteStore(config.path, table, clock, check, **history)
-    raise StoreError(f"--store: {config.kind} is not supported")
+    return SqliteStore(config.path, table, clock, check, **history)
 
 
 def resolve_stored_profile(options: ServeOptions, private: Mapping[str, bytes]) -> str:

@@ -22,6 +22,7 @@ from kube32_sim.apis.cel.messages import CompileError
 from kube32_sim.apis.cel.types import DYN
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
+from kube32_sim.apiserver.endpoints.patch import Patcher
 from kube32_sim.apiserver.filters.inflight import parse_timeout
 from kube32_sim.apiserver.registry.lists import decode_continue_token
 from tests.support.fuzzing import protobuf_bodies
@@ -45,7 +46,7 @@ def body_decoder(kind: str) -> Callable[[bytes], object]:
 
 def patch_decoder(kind: str) -> Callable[[bytes], object]:
     def apply(data: bytes) -> object:
-        patcher = bodies.create_patcher(data, f"application/{kind}", POD)
+        patcher = Patcher(data, f"application/{kind}", POD)
         patched, _ = patcher.apply(CURRENT, "Warn", "status" if len(data) % 5 == 0 else "")
         return orjson.dumps(patched)
 

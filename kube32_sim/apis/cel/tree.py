@@ -136,7 +136,6 @@ class SyntaxTree:
     root: Expr
     types: dict[int, CheckedType] = field(default_factory=dict)
     references: dict[int, Reference] = field(default_factory=dict)
-    checked: bool = False
     source_info: bytes = b""
 
     def get_type(self, expr: Expr) -> CheckedType:
@@ -154,7 +153,7 @@ def decode(serialized: bytes) -> SyntaxTree:
     if url == CHECKED_TYPE_URL:
         types = {item.get_varint(1): _decode_type(item.get_bytes(2)) for item in body.parse_messages(3)}
         references = {item.get_varint(1): _decode_reference(read(item.get_bytes(2))) for item in body.parse_messages(2)}
-        return SyntaxTree(_decode_expr(read(body.get_bytes(4))), types, references, True, body.get_bytes(5))
+        return SyntaxTree(_decode_expr(read(body.get_bytes(4))), types, references, body.get_bytes(5))
     if url == PARSED_TYPE_URL:
         return SyntaxTree(_decode_expr(read(body.get_bytes(2))), source_info=body.get_bytes(3))
     raise ValueError(f"not a CEL syntax tree: {url!r}")

@@ -24,9 +24,6 @@ from kube32_sim.apimachinery.serializer.decode import (
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
-from kube32_sim.apiserver.endpoints.patch import Patcher
-
-__all__ = ["Patcher", "build_body_type", "create_patcher", "decode_body", "decode_untyped"]
 
 # Kinds that are accepted in any API version.
 _ANY_VERSION_KINDS = ("Eviction",)
@@ -47,11 +44,6 @@ def get_subresource_body_type(resource_type: ResourceType, sub: Subresource, dat
     if sub.kind == "Eviction" and b"policy/v1beta1" in data:
         version = "v1beta1"  # older clients still send this version
     return build_body_type(sub.group or resource_type.group, version, sub.kind)
-
-
-def create_patcher(data: bytes, content_type: str, resource_type: ResourceType) -> Patcher:
-    """Create a Patcher for a PATCH body. Raise a 415 ApiError if the patch type is not supported."""
-    return Patcher(data, content_type, resource_type)
 
 
 def decode_body(

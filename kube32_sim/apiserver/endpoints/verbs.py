@@ -34,7 +34,7 @@ from kube32_sim.apiserver.endpoints.formats import (
 from kube32_sim.apiserver.endpoints.list_stream import send_list
 from kube32_sim.apiserver.endpoints.log_stream import LogStream
 from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
-from kube32_sim.apiserver.endpoints.patch import select_patch_type
+from kube32_sim.apiserver.endpoints.patch import Patcher, select_patch_type
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, EncodedResponse, build_response
 from kube32_sim.apiserver.endpoints.watch import StreamTracker, WatchOptions, WatchStream
@@ -330,7 +330,7 @@ class ResourceHandler:
         return self._respond_with_result(context, result)
 
     async def _patch_virtual(
-        self, context: RequestContext, patcher: bodies.Patcher | ApplyConfiguration, opts: options.WriteOptions
+        self, context: RequestContext, patcher: Patcher | ApplyConfiguration, opts: options.WriteOptions
     ) -> web.StreamResponse:
         if isinstance(patcher, ApplyConfiguration):
             raise errors.unsupported_media_type(
@@ -344,9 +344,9 @@ class ResourceHandler:
 
     async def _read_patch(
         self, context: RequestContext, resource_type: ResourceType
-    ) -> tuple[bodies.Patcher | ApplyConfiguration, options.WriteOptions]:
+    ) -> tuple[Patcher | ApplyConfiguration, options.WriteOptions]:
         data = await read_body(context.request)
-        patcher = bodies.create_patcher(data, board_requests.get_patch_content_type(context), resource_type)
+        patcher = Patcher(data, board_requests.get_patch_content_type(context), resource_type)
         # A few copy operations can produce a large object.
         context.input_size = LARGE_INPUT_BYTES if patcher.kind == "json" and b'"copy"' in data else len(data)
         if patcher.kind != "apply":

@@ -52,10 +52,6 @@ class RangeAllocator:
         if self._allocated[number] <= 0:
             del self._allocated[number]
 
-    def find_free(self) -> int | None:
-        """Return a free number without allocating it, or None if the range is full."""
-        return next(self.iter_free(lambda _: False), None)
-
     def iter_free(self, is_excluded: Callable[[int], bool]) -> Iterator[int]:
         """Yield free numbers for which `is_excluded` is false, without allocating them.
 

@@ -19,7 +19,8 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
 from kube32_sim.apis.autoscaling import scale
 from kube32_sim.apiserver.admission.request import CREATE
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
-from kube32_sim.apiserver.endpoints.bodies import Patcher, build_body_type
+from kube32_sim.apiserver.endpoints.bodies import build_body_type
+from kube32_sim.apiserver.endpoints.patch import Patcher
 from kube32_sim.apiserver.registry.binding import SUCCESS, bind
 from kube32_sim.apiserver.registry.dynamic_admission import SubresourceView
 from kube32_sim.apiserver.registry.eviction import evict

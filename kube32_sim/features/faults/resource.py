@@ -12,8 +12,6 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
-import orjson
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339_micro
@@ -185,12 +183,6 @@ class FaultScenarioResource:
 
     def clear(self) -> None:
         self.active, self._obj = None, {}
-
-    def load(self, obj: JsonObject) -> JsonObject:
-        """Decode an unvalidated object and activate it. Raise ApiError (400 or 422) if it is invalid."""
-        from kube32_sim.features.faults.scenario import decode_scenario
-
-        return self.set(decode_scenario(orjson.dumps(obj)))
 
     def set(self, obj: JsonObject, *, dry_run: bool = False) -> JsonObject:
         """Validate a decoded FaultScenario, activate it unless `dry_run` is set, and return it with its status.

@@ -379,7 +379,7 @@ def _iter_paths(resource_type: ResourceType) -> Iterable[_Path]:
     yield (item, item_params, [_Route(METHODS[verb], verb, resource_type) for verb in objects if verb in verbs])
     if resource_type.namespaced and "list" in verbs:
         yield build_path(resource_type), (), [_Route("get", "list", resource_type, all_namespaces=True)]
-    if "watch" in verbs and not _is_custom(resource_type):
+    if "watch" in verbs and not resource_type.unstructured:
         yield from _iter_watch_paths(resource_type, item, item_params)
     for sub in resource_type.subresources:
         yield f"{item}/{sub.name}", item_params, _build_subresource_routes(resource_type, sub)
@@ -413,10 +413,6 @@ def _build_subresource_routes(
     ]
 
 
-def _is_custom(resource_type: ResourceType) -> bool:
-    return resource_type.unstructured
-
-
 def _returns_deleted_object(resource_type: ResourceType) -> bool:
     """Return whether upstream's OpenAPI declares that a delete returns the object rather than a Status."""
     strategy = resource_type.strategy
@@ -428,7 +424,7 @@ def _get_response_media_types(route: _Route) -> tuple[str, ...]:
         return ("*/*",)
     if route.sub is not None and route.sub.name == "log":
         return ("text/plain", *RESPONSE_MEDIA_TYPES)
-    if _is_custom(route.resource_type):
+    if route.resource_type.unstructured:
         return _CUSTOM_MEDIA_TYPES
     if route.is_watch or route.verb == "list":
         return (*RESPONSE_MEDIA_TYPES, f"{JSON}{STREAM}", f"{PROTOBUF}{STREAM}")
@@ -436,7 +432,7 @@ def _get_response_media_types(route: _Route) -> tuple[str, ...]:
 
 
 def _get_supported_patch_types(resource_type: ResourceType) -> tuple[str, ...]:
-    return (*_PATCHES, _APPLY_PATCH) if _is_custom(resource_type) else (*_PATCHES, _STRATEGIC_PATCH, _APPLY_PATCH)
+    return (*_PATCHES, _APPLY_PATCH) if resource_type.unstructured else (*_PATCHES, _STRATEGIC_PATCH, _APPLY_PATCH)
 
 
 def _to_gvk(resource_type: ResourceType, sub: Subresource | None) -> JsonObject:

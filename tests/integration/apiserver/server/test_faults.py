@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import PODS
@@ -379,13 +378,9 @@ async def test_in_process_controllers_and_kubelets_are_exempt() -> None:
         assert status["requests"] == 0
 
 
-async def test_python_api_loads_and_clears_faults(bare: Cluster, wire: RawConnection) -> None:
-    with pytest.raises(ApiError, match=r'unknown field "spec.rules\[0\].bogus"'):
-        bare.faults.load(scenario(rule(bogus=0.5)))
-    with pytest.raises(ApiError, match="of type float64"):
-        bare.faults.load(scenario(rule(probability="often")))
+async def test_python_api_sets_and_clears_faults(bare: Cluster, wire: RawConnection) -> None:
     assert (await wire("GET", MAPS_PATH)).status == 200
-    bare.faults.load(scenario(rule()))
+    bare.faults.set(scenario(rule()))
     assert (await wire("GET", MAPS_PATH)).status == 503
     bare.faults.clear()
     assert (await wire("GET", MAPS_PATH)).status == 200

@@ -124,7 +124,7 @@ def _kind(expression: str) -> CheckedType:
 
 def test_an_unchecked_tree_has_no_types() -> None:
     tree = _tree("unknown.f(1)", checked=False)
-    assert (tree.checked, tree.types, tree.references) == (False, {}, {})
+    assert (tree.types, tree.references) == ({}, {})
     assert tree.get_overloads(tree.root) == ()
 
 

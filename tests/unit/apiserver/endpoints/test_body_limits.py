@@ -7,7 +7,8 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apiserver.endpoints.bodies import Patcher, build_body_type, decode_body
+from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body
+from kube32_sim.apiserver.endpoints.patch import Patcher
 
 
 def nested(depth: int) -> bytes:

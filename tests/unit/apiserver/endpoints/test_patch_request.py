@@ -10,7 +10,8 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apiserver.endpoints.bodies import build_body_type, create_patcher
+from kube32_sim.apiserver.endpoints.bodies import build_body_type
+from kube32_sim.apiserver.endpoints.patch import Patcher
 
 DEPLOYMENT = build_body_type("apps", "v1", "Deployment")
 CONFIG_MAP = build_body_type("", "v1", "ConfigMap")
@@ -37,9 +38,7 @@ def patch(
 ) -> tuple[dict[str, Any], list[str]]:
     data = body if isinstance(body, bytes) else json.dumps(body).encode()
     suffix = "+json" if kind != "apply" else "+yaml"
-    return create_patcher(data, f"application/{kind}-patch{suffix}; charset=utf-8", resource_type).apply(
-        obj, validation
-    )
+    return Patcher(data, f"application/{kind}-patch{suffix}; charset=utf-8", resource_type).apply(obj, validation)
 
 
 def patch_error(kind: str, body: Any, code: int, **options: Any) -> ApiError:
@@ -155,7 +154,7 @@ def test_json_patch_rejects_non_string_members(member: str) -> None:
 @pytest.mark.parametrize("media", ["application/json", "text/plain", "application/yaml", ""])
 def test_unsupported_media_type_returns_415(media: str) -> None:
     with pytest.raises(ApiError) as raised:
-        create_patcher(b"{}", media, DEPLOYMENT)
+        Patcher(b"{}", media, DEPLOYMENT)
     assert (raised.value.code, raised.value.message) == (415, "415: Unsupported Media Type")
 
 
@@ -167,7 +166,7 @@ def test_custom_resource_accepts_merge_but_not_strategic_patch() -> None:
 
 
 def test_apply_media_type_is_recognized() -> None:
-    assert create_patcher(b"{}", "application/apply-patch+yaml", DEPLOYMENT).kind == "apply"
+    assert Patcher(b"{}", "application/apply-patch+yaml", DEPLOYMENT).kind == "apply"
 
 
 def test_format_value_matches_go() -> None:

@@ -107,6 +107,12 @@ def test_unknown_field_is_rejected_with_its_path() -> None:
         decode_scenario(text)
 
 
+def test_field_of_wrong_type_is_rejected() -> None:
+    text = b"kind: FaultScenario\napiVersion: sim.kube32.io/v1alpha1\nspec: {rules: [{name: a, probability: often}]}\n"
+    with pytest.raises(ApiError, match="of type float64"):
+        decode_scenario(text)
+
+
 @pytest.mark.parametrize(
     ("match", "attributes", "expected"),
     [
