@@ -176,18 +176,13 @@ class LocalClient(HeartbeatClient):
             page = await self._registry.virtual.list_page(resource_type, selection)
         else:
             revision = parse_resource_version(at)
-            await self._wait_for_revision(revision)
+            await self._registry.wait_for_revision(revision)
             page = list_page(self._registry.store, resource_type, selection, revision=revision)
         if resource_type.converter is not None:
             page = await convert_page(resource_type, selection, page)
         return ListResult(
             [self._convert_stored_object(resource_type, stored) for stored in page.items], str(page.revision)
         )
-
-    async def _wait_for_revision(self, revision: int | None) -> None:
-        store = self._registry.store
-        if revision is not None and not await store.wait_for_revision(revision):
-            raise errors.resource_version_too_large(revision, store.revision)
 
     @asynccontextmanager
     async def watch(
@@ -204,7 +199,7 @@ class LocalClient(HeartbeatClient):
         selection = _parse_selection(resource_type, namespace, label_selector, field_selector)
         since = parse_resource_version(resource_version)
         await self._registry.ensure_fresh(resource_type)
-        await self._wait_for_revision(since)
+        await self._registry.wait_for_revision(since)
         queue: deque[tuple[str, StoredObject] | None] = deque()
         signal = self._registry.clock.new_signal()
 

@@ -175,12 +175,8 @@ class ResourceHandler:
         body = self._select_format(context, is_list=False).encode_unstored(resource_type, obj)
         return self._respond(context.accepted, body, status, warnings)
 
-    async def _wait_for_revision(self, version: int | None) -> None:
-        if version is not None and not await self._registry.store.wait_for_revision(version):
-            raise errors.resource_version_too_large(version, self._registry.store.revision)
-
     async def _get(self, context: RequestContext) -> web.StreamResponse:
-        await self._wait_for_revision(options.parse_get_options(context.query))
+        await self._registry.wait_for_revision(options.parse_get_options(context.query))
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
         stored = self._registry.get(context.to_write_request())
         response_format = self._select_format(context, is_list=False)
@@ -196,7 +192,7 @@ class ResourceHandler:
         opts = options.parse_list_options(context.query, context.resource_type)
         response_format = self._select_format(context, is_list=True)
         version = opts.resource_version
-        await self._wait_for_revision(version)
+        await self._registry.wait_for_revision(version)
         exact = opts.match == "Exact" or (version and opts.limit and not opts.match)
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
         selection = build_selection(context.resource_type, context.info.namespace, opts.labels, opts.fields)
@@ -226,7 +222,7 @@ class ResourceHandler:
         response_format = self._select_format(context, is_list=False)
         context.stale_reason = await self._registry.ensure_fresh(resource_type)
         version, initial = opts.resource_version, opts.send_initial_events
-        await self._wait_for_revision(version)
+        await self._registry.wait_for_revision(version)
         if initial is not None:
             since, send_initial = (None, True) if initial else (version or None, False)
         else:
@@ -445,7 +441,7 @@ class ResourceHandler:
             raise errors.path_not_found()
         expected = bodies.build_body_type(sub.group, sub.version, sub.kind)
         if context.info.verb == "get":
-            await self._wait_for_revision(options.parse_get_options(context.query))
+            await self._registry.wait_for_revision(options.parse_get_options(context.query))
             obj = await subresources.get_scale(self._registry, context.to_write_request())
         elif context.info.verb == "update":
             opts = options.parse_update_options(context.query)

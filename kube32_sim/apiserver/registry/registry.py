@@ -189,6 +189,11 @@ class Registry:
         """Refresh a computed resource before a read. Return the reason if it is still stale, otherwise ""."""
         return "" if self._computed is None else await self._computed.ensure_fresh(resource_type.group_resource)
 
+    async def wait_for_revision(self, revision: int | None) -> None:
+        """Wait until the store has reached a resourceVersion, if one is given. Raise a 504 if it does not."""
+        if revision is not None and not await self.store.wait_for_revision(revision):
+            raise errors.resource_version_too_large(revision, self.store.revision)
+
     def reject_if_computed(self, resource_type: ResourceType, verb: str) -> None:
         """Raise a 405 for a write to a computed resource."""
         if self._computed is not None and resource_type.group_resource in self._computed.group_resources:

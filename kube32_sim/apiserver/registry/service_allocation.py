@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.core.service.validation import CLUSTER_IP_NONE, is_headless, needs_health_check
 from kube32_sim.apis.ip_validation import Network, is_ipv6, parse_cidr_sloppy, parse_ip
+from kube32_sim.apiserver.registry.service_addresses import get_cluster_ips
 
 SERVICE_RANGE = "10.96.0.0/16"
 NODE_PORTS = (30000, 32767)
@@ -187,13 +188,12 @@ class ServiceAllocators:
         for port in after[1] - before[1]:
             self._node_ports.take(port)
 
-    def _get_allocations(self, service: JsonObject | None) -> tuple[set[str], set[int]]:
+    def _get_allocations(self, service: JsonObject | None) -> tuple[frozenset[str], set[int]]:
         """Return a Service's cluster IPs and the offsets of its node ports in the port range."""
         if service is None:
-            return set(), set()
-        spec = service["spec"]
-        addresses = {str(address) for text in spec.get("clusterIPs") or () if (address := parse_ip(text)) is not None}
-        return addresses, {port - self.ports[0] for port in iter_node_ports(spec) if self.is_port_in_range(port)}
+            return frozenset(), set()
+        ports = filter(self.is_port_in_range, iter_node_ports(service["spec"]))
+        return get_cluster_ips(service), {port - self.ports[0] for port in ports}
 
     def set_allocated(self, text: str, *, taken: bool) -> None:
         """Mark an address as allocated or released."""
