@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 __all__ = ["Kube32", "matching"]
 
+SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
+
 
 def __getattr__(name: str) -> Any:
     if name in __all__:

@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kube32_sim.testing import SCENARIO_SUFFIXES
 from kube32_sim.testing.clients import use_kubeconfig
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
 
 NAME = "kube32"
-SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 SETTINGS = {
     "profile": "system to simulate: kube32 (the default) or kubernetes",
     "strict": "true to serve only kube32's API, with the limits of a real board",

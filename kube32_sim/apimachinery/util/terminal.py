@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import unicodedata
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 
 def escape_unprintable(text: str) -> str:
@@ -23,6 +23,12 @@ def print_stderr(line: str) -> None:
 def pluralize(number: int, noun: str) -> str:
     """Format a count with a regular noun, as in `1 pod` or `2 pods`."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+
+
+def format_names(names: Collection[str], limit: int = 5) -> str:
+    """Join the first `limit` names with commas, and count the rest as in `a, b and 3 more`."""
+    listed = ", ".join(list(names)[:limit])
+    return f"{listed} and {len(names) - limit} more" if len(names) > limit else listed
 
 
 def format_table(rows: Sequence[Sequence[str]]) -> list[str]:

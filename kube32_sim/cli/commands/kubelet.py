@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 
 from kube32_sim.apimachinery.types import Work
+from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.options import (
     KUBELET_RULES_BY_PROFILE,
     OptionError,
@@ -35,7 +36,7 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
         raise OptionError(format_invalid_value("--count", parsed.count, "must be at least 1"))
     count: int = parsed.count
     names = [parsed.name] if count == 1 else [f"{parsed.name}-{number}" for number in range(count)]
-    if not all(_is_node_name(name) for name in names):
+    if any(map(validate_dns1123_subdomain, names)):
         raise OptionError(
             format_invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1")
         )
@@ -55,12 +56,3 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
         await run_kubelets(servers, names, board, heartbeat, node_types, KUBELET_RULES_BY_PROFILE[parsed.profile])
 
     return run_all_kubelets
-
-
-def _is_node_name(name: str) -> bool:
-    """Return whether a name is a valid RFC 1123 subdomain."""
-    letters = set("abcdefghijklmnopqrstuvwxyz0123456789-")
-    labels = name.split(".")
-    return len(name) <= 253 and all(
-        label and set(label) <= letters and label[0] != "-" and label[-1] != "-" for label in labels
-    )

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.apimachinery.util.terminal import format_names, print_stderr
+from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement, PreviewError
 from kube32_sim.options import OptionError
 
@@ -72,13 +73,6 @@ def _check_operations_options(parsed: argparse.Namespace) -> None:
         raise OptionError(f"-o {parsed.output} cannot be used with --operations: use json or yaml")
 
 
-def write_output(text: str) -> None:
-    if sys.stdout is None:
-        raise PreviewError("standard output is closed")
-    sys.stdout.write(text)
-    sys.stdout.flush()  # Show the result before later messages on stderr.
-
-
 def run_operations(parsed: argparse.Namespace) -> int:
     """Run a file of Kestrel operations and print the results."""
     from kube32_sim.kestrel.operations import count_steps, run
@@ -89,9 +83,9 @@ def run_operations(parsed: argparse.Namespace) -> int:
     if parsed.output == "yaml":
         import yaml
 
-        write_output(yaml.safe_dump(results, sort_keys=False))
+        write_stdout(yaml.safe_dump(results, sort_keys=False))
     else:
-        write_output(json.dumps(results) + "\n")
+        write_stdout(json.dumps(results) + "\n")
     return 0
 
 
@@ -170,7 +164,7 @@ def run_preview(parsed: argparse.Namespace) -> int:
         placements = place_all(placer, pods, details=output != "table", limit=parsed.limit, progress=progress)
     for warning in dict.fromkeys((*state.warnings, *iter_missing_controller_warnings(pods, profile), *placer.warnings)):
         print_stderr(f"Warning: {warning}")
-    write_output(render(placements, placer.profile, output, state.outcomes))
+    write_stdout(render(placements, placer.profile, output, state.outcomes))
     code = verify_placements(placements, state, profile) if parsed.verify else 0
     counts = {
         "be placed": sum(not placement.node for placement in placements),
@@ -295,7 +289,7 @@ def _print_result(text: str, warnings: Iterable[str]) -> int:
 
     for warning in dict.fromkeys(warnings):
         print_stderr(f"Warning: {warning}")
-    write_output(text)
+    write_stdout(text)
     return 0
 
 
@@ -339,7 +333,6 @@ def _find_manifest_pod(
 
 
 def _find_pod_index(text: str, pods: Sequence[CandidatePod], namespace: str) -> int:
-    from kube32_sim.features.preview.placements import format_names
 
     pod_namespace, name = _parse_pod_name(text, namespace)
     has_namespace = "/" in text.removeprefix("pod/").removeprefix("pods/").removeprefix("po/")
@@ -364,7 +357,6 @@ def _find_pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[C
     from dataclasses import replace
 
     from kube32_sim.apis.core.pod.state import is_finished
-    from kube32_sim.features.preview.placements import format_names
 
     pod_namespace, name = _parse_pod_name(text, namespace)
     pods = {(pod["metadata"].get("namespace", "default"), pod["metadata"]["name"]): pod for pod in state.pods}

@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
@@ -69,7 +70,7 @@ class _StatusCondition:
         self.text, self._kind, self._value = text, kind.lower(), value.lower()
 
     def _find(self, obj: JsonObject) -> Mapping[str, Any] | None:
-        conditions = (obj.get("status") or {}).get("conditions") or ()
+        conditions = get_conditions(obj)
         return next(
             (condition for condition in conditions if str(condition.get("type", "")).lower() == self._kind), None
         )
@@ -84,10 +85,9 @@ class _StatusCondition:
     def describe(self, obj: JsonObject) -> str:
         condition = self._find(obj)
         if condition is None:
-            kinds = [str(item.get("type")) for item in (obj.get("status") or {}).get("conditions") or ()]
+            kinds = [str(item.get("type")) for item in get_conditions(obj)]
             return f"condition not found; existing conditions: {', '.join(kinds) or 'none'}"
-        reason = ": ".join(part for part in (condition.get("reason"), condition.get("message")) if part)
-        return f"{condition.get('type')}={condition.get('status')}" + (f" ({reason})" if reason else "")
+        return format_condition(condition)
 
 
 class _JsonPathCondition:
@@ -176,13 +176,9 @@ def format_status(obj: JsonObject) -> str:
     return ", ".join(f"{name} {value if isinstance(value, str) else json.dumps(value)}" for name, value in scalars)
 
 
-def format_conditions(obj: JsonObject) -> list[str]:
-    conditions = (obj.get("status") or {}).get("conditions") or ()
-    lines = []
-    for condition in conditions:
-        reason = ": ".join(part for part in (condition.get("reason"), condition.get("message")) if part)
-        lines.append(f"{condition.get('type')}={condition.get('status')}" + (f" ({reason})" if reason else ""))
-    return lines
+def format_condition(condition: Mapping[str, Any]) -> str:
+    reason = ": ".join(part for part in (condition.get("reason"), condition.get("message")) if part)
+    return f"{condition.get('type')}={condition.get('status')}" + (f" ({reason})" if reason else "")
 
 
 def format_pod(pod: JsonObject) -> str:
@@ -371,7 +367,7 @@ class ConditionWaiter:
         lines = [f"  last seen: {prefix}{self._condition.describe(obj)}"]
         if status := format_status(obj):
             lines.append(f"  status: {status}")
-        lines += format_section("conditions", format_conditions(obj))
+        lines += format_section("conditions", [format_condition(condition) for condition in get_conditions(obj)])
         pods = await self._list_owned_pods(obj)
         lines += format_section("pods", [format_pod(pod) for pod in pods])
         uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in pods)}

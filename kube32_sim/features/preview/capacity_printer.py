@@ -6,10 +6,9 @@ import json
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.features.preview.capacity import MAX_PODS, CapacityEstimate, ResourceUsage
 from kube32_sim.features.preview.node_failure import DomainFailure, FailureAnalysis
-from kube32_sim.features.preview.placements import format_names
 from kube32_sim.features.preview.pod_changes import format_quantity
 from kube32_sim.features.preview.printer import NONE, Row, dump_yaml
 
@@ -81,15 +80,11 @@ def _format_limiting_factor(capacity: CapacityEstimate) -> Iterator[str]:
         yield f"Limiting factor{suffix}: {factor}."
     elif capacity.stop_reason.shortages:
         shortages = [
-            f"{resource} on {_format_node_count(count)}" for resource, count in capacity.stop_reason.shortages.items()
+            f"{resource} on {pluralize(count, 'node')}" for resource, count in capacity.stop_reason.shortages.items()
         ]
         yield f"Limiting factor{suffix}: insufficient {', '.join(shortages)}."
     else:
-        yield f"Limiting factor{suffix}: {factor} ({_format_node_count(nodes)})."
-
-
-def _format_node_count(count: int) -> str:
-    return "1 node" if count == 1 else f"{count} nodes"
+        yield f"Limiting factor{suffix}: {factor} ({pluralize(nodes, 'node')})."
 
 
 def _build_usage_rows(capacity: CapacityEstimate) -> Iterator[Row]:
@@ -152,7 +147,7 @@ def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimat
     if analysis.unbounded:
         added = " with any number of additional pods"
     elif capacity is not None and analysis.rounds is not None:
-        added = f" with {_format_pod_count(analysis.rounds * sum(capacity.per_round))} added"
+        added = f" with {pluralize(analysis.rounds * sum(capacity.per_round), 'pod')} added"
     if analysis.is_survivable:
         yield f"The cluster survives the loss of any {analysis.domain_type}{added}: all pods fit on the other nodes."
     else:
@@ -166,15 +161,11 @@ def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimat
 def _format_worst_case(failure: DomainFailure, analysis: FailureAnalysis) -> str:
     if not failure.stranded:
         return (
-            f"The worst case is {analysis.domain_type} {failure.domain}: {_format_pod_count(failure.moved)} would move."
+            f"The worst case is {analysis.domain_type} {failure.domain}: {pluralize(failure.moved, 'pod')} would move."
         )
     prefix = "With more pods, the worst case is" if analysis.is_survivable else "The worst case is"
-    stranded = f"{len(failure.stranded)} of its {_format_pod_count(failure.moved)} would have no node"
+    stranded = f"{len(failure.stranded)} of its {pluralize(failure.moved, 'pod')} would have no node"
     return f"{prefix} {analysis.domain_type} {failure.domain}: {stranded}: {format_names(failure.stranded)}."
-
-
-def _format_pod_count(count: int) -> str:
-    return "1 pod" if count == 1 else f"{count} pods"
 
 
 def build_document(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None) -> JsonObject:

@@ -15,8 +15,9 @@ from dataclasses import dataclass
 
 from kube32_controllers.util.pod_control import get_controller_ref
 
+from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.features.preview.capacity import CapacityPlanner
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, format_names
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import passes_static_filters

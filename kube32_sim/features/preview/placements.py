@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from heapq import nsmallest
 from typing import TYPE_CHECKING
@@ -12,8 +12,6 @@ from kube32_sim.options import CommandError
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.node_types import NodeType
-
-MAX_NAMES = 5  # names listed in a message before "and N more"
 
 
 class PreviewError(CommandError):
@@ -194,8 +192,3 @@ def limit_results(placement: Placement, limit: int) -> Placement:
 
     best = nsmallest(limit, placement.node_results, key=rank)
     return replace(placement, node_results=tuple(best), omitted=len(placement.node_results) - limit)
-
-
-def format_names(names: Collection[str]) -> str:
-    listed = ", ".join(list(names)[:MAX_NAMES])
-    return f"{listed} and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else listed

@@ -8,10 +8,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.features.preview.boards import KubeletAdmission, get_revision, release_pods
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, format_names
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.models import NODE, ZONE, Node
 from kube32_sim.scheduler import kestrel, kube32, kubernetes

@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.sim import PROFILE_LABEL, SCHEDULER_LABEL
 from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
 from kube32_sim.features.preview.kinds import OTHER_KINDS
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, format_names
+from kube32_sim.features.preview.placements import ClusterState, PreviewError
 
 if TYPE_CHECKING:
     from kube32_sim.client.http import HttpClient

@@ -111,12 +111,7 @@ class Journal:
         if stored.group_resource == PODS:
             node = stored.get_field_value(NODE_NAME)
             placement = pop_placement(stored.uid)
-        at, cause, owners = self._clock.now(), CURRENT_CAUSE.get(), stored.owners
-        identity = stored.group_resource, stored.namespace, stored.name, stored.uid
-        requester = request.user.name, request.manager, request.subresource
-        self._entries.append(
-            JournalEntry(at, stored.revision, CREATED, *identity, *requester, cause, owners, node, "", False, placement)
-        )
+        self._append(request, CREATED, stored, node=node, placement=placement)
 
     def after_change(self, request: WriteRequest, change: StoreWriteResult, *, removed: bool) -> None:
         """Record a relevant update, deletion or subresource write. `removed` means the object left the store."""

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_optional_time
+from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -103,7 +104,6 @@ EVENTS = ("", "events")
 KIND = "Explanation"
 MAX_NODES = 200  # nodes listed for a pending pod
 MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy matching is slow
-SCHEDULER_NAMES = ("", "default-scheduler")
 
 
 class SchedulingExplainer(Protocol):

@@ -16,11 +16,11 @@ from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.cluster.sync.wait import parse_condition
 from kube32_sim.kubelet.node_types import load_node_types
 from kube32_sim.options import CommandError, OptionError, ServeOptions
+from kube32_sim.testing import SCENARIO_SUFFIXES
 from kube32_sim.testing.scenarios import steps
 from kube32_sim.testing.scenarios.steps import Action, Check, Scenario, Step
 
 KIND = "Scenario"
-SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 RESERVED_OPTIONS = frozenset(
     ("host", "port", "kubeconfig", "clock", "store", "limits", "election", "etcd", "allowed_hosts", "webhook_routes")
 )

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import yield_to_loop
-from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apimachinery.util.terminal import format_names, pluralize
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apiserver.registry.admission_runner import MAX_ATTEMPTS
 from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
@@ -280,7 +280,8 @@ class ImportTransaction:
         used = {validated.key.partition("/")[0] for validated in objects if validated.resource_type.namespaced}
         missing = [name for name in sorted(used - included) if self._store.get(NAMESPACES, name) is None]
         if missing:
-            self._result.notes.append(f"created namespaces that are missing from the snapshot: {format_names(missing)}")
+            listed = format_names(missing, MAX_REPORTED)
+            self._result.notes.append(f"created namespaces that are missing from the snapshot: {listed}")
         return missing
 
     async def _import_crd(self, validated: ValidatedObject) -> None:
@@ -489,7 +490,7 @@ class ImportTransaction:
         if self._result.stopped_nodes:
             notes.append(
                 f"nodes that were not Ready are annotated with sim.kube32.io/fault=stopped: "
-                f"{format_names(self._result.stopped_nodes)}"
+                f"{format_names(self._result.stopped_nodes, MAX_REPORTED)}"
             )
 
 
@@ -509,11 +510,6 @@ def build_import_error(field_errors: Sequence[FieldError], code: int, summary: s
     reason = "Conflict" if code == 409 else "Invalid"
     details = {"group": "sim.kube32.io", "kind": "snapshots", "causes": causes}
     return ApiError(code, reason, f"{summary}: {examples}{more}", details)
-
-
-def format_names(names: Sequence[str]) -> str:
-    listed = ", ".join(names[:MAX_REPORTED])
-    return f"{listed} and {len(names) - MAX_REPORTED} more" if len(names) > MAX_REPORTED else listed
 
 
 def _build_namespace(name: str, uid: str, now: str) -> JsonObject:
