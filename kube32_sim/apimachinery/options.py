@@ -26,6 +26,7 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.field_selectors import ALL_FIELDS, FieldRequirement, FieldSelector, compile_field_selector
 from kube32_sim.apimachinery.gotime import TimeParseError, canonicalize
+from kube32_sim.apimachinery.managedfields.entries import MAX_MANAGER_LENGTH
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector, parse_label_selector
@@ -35,7 +36,6 @@ from kube32_sim.apimachinery.util.integers import parse_clamped
 
 _INT = re.compile(r"[+-]?[0-9]+", re.ASCII).fullmatch
 _UINT = re.compile(r"[0-9]+", re.ASCII).fullmatch
-_MAX_MANAGER_LENGTH = 128
 _EXACT = "Exact"
 _NOT_OLDER = "NotOlderThan"
 _VALIDATIONS = ("", "Ignore", "Strict", "Warn")
@@ -272,8 +272,8 @@ def parse_patch_options(query: Query, *, apply: bool = False) -> WriteOptions:
 
 def _parse_write_options(kind: str, query: Query, errors: list[FieldError]) -> WriteOptions:
     manager = _get_first_param(query, "fieldManager")
-    if len(manager.encode("utf-8", "surrogatepass")) > _MAX_MANAGER_LENGTH:
-        errors.append(too_long("fieldManager", _MAX_MANAGER_LENGTH))
+    if len(manager.encode("utf-8", "surrogatepass")) > MAX_MANAGER_LENGTH:
+        errors.append(too_long("fieldManager", MAX_MANAGER_LENGTH))
     errors.extend(_validate_printable(manager))
     dry_run = query.get("dryRun", ())
     errors.extend(_validate_dry_run(dry_run))

@@ -13,10 +13,10 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.apimachinery.serializer.decode import MAX_DEPTH_MSG
 from kube32_sim.apimachinery.serializer.decode.scalars import ExactNumber
 from kube32_sim.apimachinery.types import JsonObject
 
-MAX_DEPTH_MSG = "exceeded max depth"
 MAX_VALUES = 300_000  # per body; one for every five bytes of the largest object that is stored by default
 DEPTH_HEADROOM = 12  # nesting levels reserved for managedFields, which mirror the object inside its metadata
 _SURROGATE = re.compile("[\ud800-\udfff]")

@@ -404,10 +404,6 @@ class VirtualClock(Clock):
         finally:
             cancel()
 
-    def resume(self, now: float) -> None:
-        """Restore the time that a previous run reached. Call this before scheduling any timers."""
-        self._now = max(self._now, round_to_micros(now))
-
     async def wait_until_idle(self) -> None:
         await self.task_counter.wait_until_idle()
 

@@ -9,7 +9,12 @@ from kube32_sim.apimachinery.redaction import is_sensitive, redact_message
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation as strictness
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.serializer.decode import DecodeError, build_undecodable_body_error, decode_value
+from kube32_sim.apimachinery.serializer.decode import (
+    MAX_DEPTH_MSG,
+    DecodeError,
+    build_undecodable_body_error,
+    decode_value,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 
@@ -24,7 +29,7 @@ def _parse(data: bytes) -> tuple[Any, list[str]]:
             if not jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value)):
                 return value, []
     except jsontext.JsonError as error:
-        if str(error) == jsontext.MAX_DEPTH_MSG:
+        if str(error) == MAX_DEPTH_MSG:
             raise _build_malformed_body_error(error) from None
     try:
         value, duplicates = yamltext.loads(data)

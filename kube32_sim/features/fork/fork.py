@@ -164,7 +164,7 @@ async def create_fork(
         await server.stop()
         raise
     # Do not await below this line: the state must be copied atomically.
-    fork_clock.resume(clock.now())
+    fork_clock.jump_forward(clock.now())
     fork_point = f"revision {store.revision} at {fork_clock.now():.6f}"
     table, fork_ids = build_builtin_table(), ids.fork(fork_point)
     assert isinstance(store, MemoryStore)  # every backend subclasses MemoryStore

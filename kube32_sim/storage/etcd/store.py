@@ -108,7 +108,7 @@ class EtcdStore(WatchCache):
         if isinstance(clock, VirtualClock):
             for kv in kvs:
                 if kv.key == store.keys.clock:
-                    clock.resume(float(kv.value))
+                    clock.jump_forward(float(kv.value))
         store._watcher.start()
         store._tasks = [
             asyncio.create_task(store._compact_periodically(compaction), name="etcd compaction"),

@@ -83,7 +83,7 @@ class SqliteStore(MemoryStore):
         state = _load(self, table, file, ledger)
         self.journal = Journal(file, ledger, state, self, clock)
         if isinstance(clock, VirtualClock):
-            clock.resume(state["time"])
+            clock.jump_forward(state["time"])
         elif state["time"] > clock.now() + _MAX_CLOCK_SKEW:
             log.warning(
                 "the time in %s is %s, but the system time is %s: object ages and pod run times do not advance until "
