@@ -24,6 +24,7 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
     build_eviction_actions,
     compute_eviction_time,
 )
+from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
@@ -96,16 +97,12 @@ class NodeObservation:
     pods: Sequence[JsonObject] = ()
 
 
-def _get_conditions(node: JsonObject) -> Sequence[JsonObject]:
-    return (node.get("status") or {}).get("conditions") or ()
-
-
 def _is_ready_condition(condition: JsonObject) -> bool:
     return condition.get("type") == "Ready"
 
 
 def get_ready_condition(node: JsonObject) -> JsonObject:
-    return next(filter(_is_ready_condition, _get_conditions(node)), {})
+    return next(filter(_is_ready_condition, get_conditions(node)), {})
 
 
 def find_unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
@@ -176,7 +173,7 @@ def build_unknown_status_update(
     node, expired = observed.node, observed.expires
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = format_rfc3339(now)
-    conditions = [old | unknown if old.get("type") in affected else old for old in _get_conditions(node)]
+    conditions = [old | unknown if old.get("type") in affected else old for old in get_conditions(node)]
     if not get_ready_condition(node):
         missing = {**unknown, **(missing_fields or {}), "message": "Kubelet never posted node status."}
         present = {condition.get("type") for condition in conditions}

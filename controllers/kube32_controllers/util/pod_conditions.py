@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kube32_sim.apimachinery.meta import set_condition
 from kube32_sim.apimachinery.types import JsonObject
 
 
@@ -10,16 +11,9 @@ def with_condition(status: JsonObject, condition: JsonObject) -> JsonObject:
 
     lastTransitionTime is preserved if the condition's status is unchanged.
     """
-    conditions = list(status.get("conditions") or ())
-    for index, old in enumerate(conditions):
-        if old.get("type") == condition["type"]:
-            if old.get("status") == condition["status"] and "lastTransitionTime" in old:
-                condition = {**condition, "lastTransitionTime": old["lastTransitionTime"]}
-            conditions[index] = condition
-            break
-    else:
-        conditions.append(condition)
-    return {**status, "conditions": conditions}
+    updated = dict(status)
+    set_condition(updated, condition)
+    return updated
 
 
 def build_disruption_condition(reason: str, message: str, now: str) -> JsonObject:

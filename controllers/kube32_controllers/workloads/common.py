@@ -1,14 +1,23 @@
-"""Provide the template hashes and status updates of kube32's workload controllers."""
+"""Provide the base class, template hashes and status updates of kube32's workload controllers."""
 
 from __future__ import annotations
 
+from abc import abstractmethod
 from collections.abc import Iterable
 
-from kube32_controllers.util.pod_control import create_merge_patch, filter_owned_pods
+from kube32_controllers.util.pod_control import (
+    build_owned_pods_query,
+    create_merge_patch,
+    filter_owned_pods,
+    get_object_key,
+    get_owner_key,
+    is_namespace_terminating,
+    plan_orphan_deletions,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
-from kube32_sim.client import Resource
-from kube32_sim.client.runtime.controller import Patch
+from kube32_sim.client import PODS, Resource
+from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
 
 def resize_hash(value: str, length: int) -> str:
@@ -54,3 +63,32 @@ def build_status_patches(
     namespace, name, observed = owner["metadata"]["namespace"], owner["metadata"]["name"], diff(status)
     expected = diff(status | {counter: status.get(counter, 0) + created}) if created else observed
     return [Patch(resource, namespace, name, expected, "status", observed)] if expected or observed else []
+
+
+class Kube32WorkloadController(Controller):
+    """Reconciles a workload of the apps group that owns its pods directly, and deletes the pods of deleted ones."""
+
+    resource: Resource
+    kind: str
+
+    @abstractmethod
+    def sync(self, workload: JsonObject, pods: Iterable[JsonObject], lister: Lister, now: float) -> ReconcileResult:
+        """Return the actions that reconcile an existing workload, given the pods that refer to its UID."""
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == self.resource:
+            return (get_object_key(obj, self.resource, lister),)
+        key = get_owner_key(obj, self.resource, "apps", self.kind, lister)
+        return (key,) if key is not None else ()
+
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+        return build_owned_pods_query(self.resource, key, lister)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, name, *deleted_uid = key.split("/")
+        if deleted_uid:
+            return plan_orphan_deletions(lister, self.kind, key)
+        workload = lister.get(self.resource, namespace, name)
+        if workload is None or is_namespace_terminating(lister, namespace):
+            return ReconcileResult()
+        return self.sync(workload, lister.list_owned(PODS, workload["metadata"]["uid"]), lister, now)

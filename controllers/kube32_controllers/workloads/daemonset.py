@@ -18,17 +18,13 @@ from kube32_controllers.util.daemons import (
 )
 from kube32_controllers.util.pod_control import (
     BURST,
-    build_owned_pods_query,
     build_pod_creation,
     build_pod_deletion_with_event,
     build_pod_from_template,
     compute_template_hash,
-    get_object_key,
-    get_owner_key,
-    is_namespace_terminating,
-    plan_orphan_deletions,
 )
 from kube32_controllers.workloads.common import (
+    Kube32WorkloadController,
     build_status_patches,
     drop_zero_counts,
     has_hash,
@@ -40,7 +36,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import build_object_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
-from kube32_sim.client.runtime.controller import Action, Controller, Lister, ReconcileResult, build_object_reference
+from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult, build_object_reference
 
 HOSTNAME_LABEL = "kubernetes.io/hostname"
 TOLERATED_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")  # tolerated indefinitely
@@ -141,32 +137,20 @@ def _select_pods_to_replace(
     return [pod for pod in stale if not is_running_and_ready(pod)] + list(filter(is_running_and_ready, stale))[:budget]
 
 
-class Kube32DaemonSetController(Controller):
+class Kube32DaemonSetController(Kube32WorkloadController):
     """Reconciles DaemonSets as kube32 does."""
 
     name = "daemonset"
+    resource, kind = DAEMONSETS, "DaemonSet"
     watches = (DAEMONSETS, PODS, NODES)
 
     def __init__(self) -> None:
         self._nodes = NodeTracker()
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        if resource == DAEMONSETS:
-            return (get_object_key(obj, DAEMONSETS, lister),)
         if resource == NODES:
             return self._nodes.observe_node(obj, lister)
-        key = get_owner_key(obj, DAEMONSETS, "apps", "DaemonSet", lister)
-        return (key,) if key is not None else ()
+        return super().map_to_keys(resource, obj, lister)
 
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return build_owned_pods_query(DAEMONSETS, key, lister)
-
-    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, name, *deleted_uid = key.split("/")
-        if deleted_uid:
-            return plan_orphan_deletions(lister, "DaemonSet", key)
-        daemonset = lister.get(DAEMONSETS, namespace, name)
-        if daemonset is None or is_namespace_terminating(lister, namespace):
-            return ReconcileResult()
-        pods = lister.list_owned(PODS, daemonset["metadata"]["uid"])
-        return reconcile_daemonset(daemonset, pods, self._nodes.list_nodes(lister))
+    def sync(self, workload: JsonObject, pods: Iterable[JsonObject], lister: Lister, now: float) -> ReconcileResult:
+        return reconcile_daemonset(workload, pods, self._nodes.list_nodes(lister))

@@ -9,20 +9,16 @@ from collections.abc import Iterable, Sequence
 
 from kube32_controllers.util.pod_control import (
     BURST,
-    build_owned_pods_query,
     build_pod_creation,
     build_pod_deletion,
     build_pod_deletion_with_event,
     build_pod_from_template,
     compute_creation_budget,
     compute_template_hash,
-    get_object_key,
-    get_owner_key,
-    is_namespace_terminating,
-    plan_orphan_deletions,
     resolve_int_or_percent,
 )
 from kube32_controllers.workloads.common import (
+    Kube32WorkloadController,
     build_status_patches,
     drop_zero_counts,
     has_hash,
@@ -35,8 +31,8 @@ from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.client import DEPLOYMENTS, PODS, Resource
-from kube32_sim.client.runtime.controller import Action, Controller, Lister, ReconcileResult, build_object_reference
+from kube32_sim.client import DEPLOYMENTS, PODS
+from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult, build_object_reference
 
 COMPONENT = "deployment-controller"
 HASH_LABEL = "pod-template-hash"
@@ -142,26 +138,12 @@ def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], upda
     ) | {"conditions": [build_condition("Available", *available), build_condition("Progressing", "True", *progress)]}
 
 
-class Kube32DeploymentController(Controller):
+class Kube32DeploymentController(Kube32WorkloadController):
     """Reconciles Deployments when they or their pods change."""
 
     name = "deployment"
+    resource, kind = DEPLOYMENTS, "Deployment"
     watches = (DEPLOYMENTS, PODS)
 
-    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        if resource == DEPLOYMENTS:
-            return (get_object_key(obj, DEPLOYMENTS, lister),)
-        key = get_owner_key(obj, DEPLOYMENTS, "apps", "Deployment", lister)
-        return (key,) if key is not None else ()
-
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return build_owned_pods_query(DEPLOYMENTS, key, lister)
-
-    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, name, *deleted_uid = key.split("/")
-        if deleted_uid:
-            return plan_orphan_deletions(lister, "Deployment", key)
-        deployment = lister.get(DEPLOYMENTS, namespace, name)
-        if deployment is None or is_namespace_terminating(lister, namespace):
-            return ReconcileResult()
-        return reconcile_deployment(deployment, lister.list_owned(PODS, deployment["metadata"]["uid"]), now)
+    def sync(self, workload: JsonObject, pods: Iterable[JsonObject], lister: Lister, now: float) -> ReconcileResult:
+        return reconcile_deployment(workload, pods, now)
