@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.autoscaling.conversion import SOURCE_FIELDS
-from kube32_sim.apis.core.quota_validation import validate_container_resource_name
+from kube32_sim.apis.core.pod.validation.resources import validate_container_resource_name
 from kube32_sim.apis.validation import validate_each, validate_format
 
 _MAX_WINDOW_SECONDS, _MAX_PERIOD_SECONDS = 3600, 1800

@@ -21,6 +21,8 @@ from kube32_sim.apis.core.pod.validation.resources import (
     is_extended_resource,
     is_huge_page,
     is_native_resource,
+    validate_container_resource_name,
+    validate_resource_name,
 )
 from kube32_sim.apis.validation import validate_format
 
@@ -45,26 +47,6 @@ _RESOURCES_BY_SCOPE = dict.fromkeys(
 def to_nanos(text: Any) -> int:
     """Convert a quantity to an integer number of nano units for comparison."""
     return quantity.parse(str(text)).nanos
-
-
-def validate_resource_name(name: str, path: str) -> list[FieldError]:
-    """Validate that a resource name is either standard or qualified with a domain."""
-    errors = validate_format(name, names.validate_qualified_name, path)
-    huge = name.startswith(("hugepages-", "requests.hugepages-"))
-    if errors or "/" in name or name in _QUOTA_RESOURCES or name == "storage" or huge:
-        return errors
-    return [invalid_value(path, name, "must be a standard resource type or fully qualified")]
-
-
-def validate_container_resource_name(name: str, path: str) -> list[FieldError]:
-    """Validate a container resource name. As upstream, an unknown name produces two errors."""
-    errors = validate_resource_name(name, path)
-    if "/" not in name:
-        if name not in _COMPUTE_RESOURCES and not is_huge_page(name):
-            errors.append(invalid_value(path, name, "must be a standard resource for containers"))
-    elif "kubernetes.io/" not in name and not is_extended_resource(name):
-        errors.append(invalid_value(path, name, "doesn't follow extended resource name standard"))
-    return errors
 
 
 def _may_overcommit(name: str) -> bool:

@@ -66,16 +66,26 @@ def is_overcommit_allowed(name: str) -> bool:
 NameValidator = Callable[[str, str], list[FieldError]]
 
 
-def _validate_container_resource_name(name: str, path: str) -> list[FieldError]:
+def validate_resource_name(name: str, path: str) -> list[FieldError]:
+    """Validate that a resource name is either standard or qualified with a domain."""
     return validate_format(name, _find_resource_name_errors, path)
 
 
+def _find_resource_name_errors(name: str) -> list[str]:
+    reasons = validate_qualified_name(name)
+    if reasons or "/" in name or name in _STANDARD_RESOURCES or is_huge_page(name.removeprefix("requests.")):
+        return reasons
+    return ["must be a standard resource type or fully qualified"]
+
+
+def validate_container_resource_name(name: str, path: str) -> list[FieldError]:
+    """Validate a container resource name. As upstream, an unknown name produces two errors."""
+    return validate_format(name, _find_container_resource_name_errors, path)
+
+
 @lru_cache(maxsize=1024)
-def _find_resource_name_errors(name: str) -> tuple[str, ...]:
-    """Return the reasons why a name is not a valid container resource."""
-    reasons = list(validate_qualified_name(name))
-    if not reasons and "/" not in name and name not in _STANDARD_RESOURCES and not is_huge_page(name):
-        reasons.append("must be a standard resource type or fully qualified")
+def _find_container_resource_name_errors(name: str) -> tuple[str, ...]:
+    reasons = list(_find_resource_name_errors(name))
     if "/" not in name:
         if name not in _CONTAINER_RESOURCES and not is_huge_page(name):
             reasons.append("must be a standard resource for containers")
@@ -98,7 +108,7 @@ def validate_resources(
     resources: JsonObject,
     claims: Collection[str],
     path: str,
-    validate_name: NameValidator = _validate_container_resource_name,
+    validate_name: NameValidator = validate_container_resource_name,
 ) -> list[FieldError]:
     """Validate a `resources` field. `claims` holds the names of the pod's resource claims."""
     limits = parse_resource_list(resources.get("limits"))
@@ -237,11 +247,8 @@ def validate_pod_resources(spec: JsonObject, claim_names: Collection[str], path:
 
 
 def _validate_pod_resource_name(name: str, path: str) -> list[FieldError]:
-    reasons = list(validate_qualified_name(name))
-    if not reasons and "/" not in name and name not in _STANDARD_RESOURCES and not is_huge_page(name):
-        reasons.append("must be a standard resource type or fully qualified")
-    if reasons:
-        return [invalid_value(path, name, reason) for reason in reasons]
+    if errors := validate_resource_name(name, path):
+        return errors
     return [] if is_pod_level_resource(name) else [not_supported(path, name, ("cpu", _HUGE_PAGES, "memory"))]
 
 
