@@ -9,6 +9,7 @@ from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.client import BLOBS, FIRMWARE_ROLLOUTS, NODES, Resource
 from kube32_sim.client.runtime.controller import (
@@ -44,7 +45,7 @@ class FirmwareRolloutController(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         rollouts = lister.list(FIRMWARE_ROLLOUTS)
         active = sorted(filter(is_rollout_active, rollouts), key=lambda rollout: "phase" not in rollout["status"])
-        nodes = sorted(lister.list(NODES), key=lambda n: kube32.CONTROL_PLANE_LABEL in n["metadata"].get("labels", ()))
+        nodes = sorted(lister.list(NODES), key=lambda n: CONTROL_PLANE_LABEL in n["metadata"].get("labels", ()))
         digests = {rollout["metadata"]["uid"]: _get_digest(rollout) for rollout in rollouts}
         # Release the nodes of rollouts that were deleted or superseded.
         abandoned = {digest for uid, digest in self._digests.items() if active or uid not in digests}

@@ -204,6 +204,7 @@ def conflict(group: str, plural: str, name: str, reason: str) -> ApiError:
 OPTIMISTIC_LOCK_MSG = "the object has been modified; please apply your changes to the latest version and try again"
 
 NON_NEGATIVE_MSG = "must be greater than or equal to 0"
+NIL_PATH = "<nil>"  # upstream's path for the root object, and for errors that do not belong to one field
 
 
 def format_aggregate(errors: Iterable[object]) -> str:

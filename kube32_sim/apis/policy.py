@@ -49,7 +49,7 @@ def validate_disruption_status(status: JsonObject) -> list[FieldError]:
 class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
     """Write strategy for PodDisruptionBudget objects."""
 
-    initial_status_counters = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
+    initial_status_counters = _BUDGET_COUNTS
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_path_segment(name, prefix=prefix)

@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 PROTOCOLS = ("SCTP", "TCP", "UDP")
 _PATH_PATTERN = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
 _MAX_DIGITS = 18  # longer numbers are truncated to limit parsing time
+INVALID_OPERATOR_MSG = "not a valid selector operator"
 
 
 def validate_format(value: Any, rule: Callable[[Any], Iterable[str]], path: str) -> list[FieldError]:
@@ -159,11 +160,15 @@ def validate_label_selector(selector: Mapping[str, Any] | None, path: str) -> li
     for key, value in sorted((selector.get("matchLabels") or {}).items()):
         errors += validate_format(key, names.validate_qualified_name, f"{path}.matchLabels")
         errors += validate_format(value, names.validate_label_value, f"{path}.matchLabels")
-    return errors + validate_each(selector.get("matchExpressions"), _validate_expression, f"{path}.matchExpressions")
+    return errors + validate_each(selector.get("matchExpressions"), validate_requirement, f"{path}.matchExpressions")
 
 
-def _validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
-    operator, key, values = expression.get("operator", ""), expression.get("key", ""), expression.get("values") or ()
+def validate_requirement(
+    requirement: Mapping[str, Any], path: str, *, allow_comparison: bool = False, check_values: bool = True
+) -> list[FieldError]:
+    """Validate an item of `matchExpressions`. `allow_comparison` permits Gt and Lt, which node selectors support."""
+    key, operator = requirement.get("key", ""), requirement.get("operator", "")
+    values = requirement.get("values") or ()
     errors: list[FieldError] = []
     if operator in ("In", "NotIn"):
         if not values:
@@ -172,11 +177,16 @@ def _validate_expression(expression: Mapping[str, Any], path: str) -> list[Field
         if values:
             reason = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
             errors.append(forbidden_field(f"{path}.values", reason))
+    elif allow_comparison and operator in ("Gt", "Lt"):
+        if len(values) != 1:
+            reason = "must be specified single value when `operator` is 'Lt' or 'Gt'"
+            errors.append(required(f"{path}.values", reason))
     else:
-        errors.append(invalid_value(f"{path}.operator", operator, "not a valid selector operator"))
+        errors.append(invalid_value(f"{path}.operator", operator, INVALID_OPERATOR_MSG))
     errors += validate_format(key, names.validate_qualified_name, f"{path}.key")
-    for index, value in enumerate(values):
-        errors += validate_format(value, names.validate_label_value, f"{path}.values[{index}]")
+    if check_values:
+        for index, value in enumerate(values):
+            errors += validate_format(value, names.validate_label_value, f"{path}.values[{index}]")
     return errors
 
 

@@ -36,7 +36,7 @@ from kube32_sim.apis.admissionregistration.webhook_validation import (
     validate_optional_enum,
     validate_required_enum,
 )
-from kube32_sim.apis.cel.types import BOOL, NULL, STRING
+from kube32_sim.apis.cel.types import BOOL, NULL, RESERVED_WORDS, STRING
 from kube32_sim.apis.validation import validate_format, validate_label_selector, validate_one_of, validate_required
 
 _REASONS = ("Forbidden", "Invalid", "RequestEntityTooLarge")
@@ -46,10 +46,6 @@ _PATCH_TYPES = (APPLY, JSON_PATCH)
 _MUTATING_OPERATIONS = ("*", "CONNECT", "CREATE", "UPDATE")
 _MAX_ANNOTATIONS, _MAX_VALUE_LENGTH = 20, 5 * 1024
 _EMPTY_POLICY_MSG = "validations or auditAnnotations must contain at least one item"
-_RESERVED = frozenset(
-    "true false null in as break const continue else for function if import let loop package "  # noqa: SIM905
-    "namespace return var void while".split()
-)
 _is_identifier = re.compile("[_a-zA-Z][_a-zA-Z0-9]*").fullmatch
 
 
@@ -146,7 +142,7 @@ def _validate_variable(variable: JsonObject, path: str, compiler: ExpressionComp
     name, errors = variable.get("name", ""), []
     if not name.strip():
         errors.append(required(f"{path}.name", "name is not specified"))
-    elif not _is_identifier(name) or name in _RESERVED:
+    elif not _is_identifier(name) or name in RESERVED_WORDS:
         errors.append(invalid_value(f"{path}.name", name, "must be a valid CEL identifier"))
     errors += _require_expression(variable, path, "expression")
     source = variable.get("expression", "")

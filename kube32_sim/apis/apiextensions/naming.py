@@ -15,7 +15,6 @@ from kube32_sim.apimachinery.types import JsonObject
 CRD_RESOURCE = ("apiextensions.k8s.io", "customresourcedefinitions")
 FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 APPROVAL_ANNOTATION = "api-approved.kubernetes.io"
-_PROTECTED_DOMAINS = ("k8s.io", "kubernetes.io")
 _RESOURCE_NAMES = (("plural", "PluralConflict"), ("singular", "SingularConflict"))
 _KIND_NAMES = (("kind", "KindConflict"), ("listKind", "ListKindConflict"))
 
@@ -120,14 +119,18 @@ def _build_approval_conditions(crd: JsonObject) -> list[tuple[str, str, str, str
 
     The list is empty unless the CRD is in a k8s.io or kubernetes.io group and has the approval annotation.
     """
-    group: str = crd["spec"]["group"]
-    if not any(group == domain or group.endswith(f".{domain}") for domain in _PROTECTED_DOMAINS):
+    if not is_protected_group(crd["spec"]["group"]):
         return []
     kind = "KubernetesAPIApprovalPolicyConformant"
     value = (crd["metadata"].get("annotations") or {}).get(APPROVAL_ANNOTATION, "")
     if value.startswith("unapproved"):
         return [(kind, "False", "UnapprovedAnnotation", f'not approved: "{value}"')]
     return [(kind, "True", "ApprovedAnnotation", f"approved in {value}")] if value else []
+
+
+def is_protected_group(group: str) -> bool:
+    """Return whether an API group is reserved for the Kubernetes project."""
+    return group in ("k8s.io", "kubernetes.io") or group.endswith((".k8s.io", ".kubernetes.io"))
 
 
 def with_condition(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from decimal import Decimal
 from functools import cached_property
 from typing import Any
 
@@ -17,6 +16,7 @@ from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import format_float
 from kube32_sim.apimachinery.validation.meta import collect_finalizer_warnings
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apis.apiextensions.naming import get_effective_names
@@ -75,20 +75,11 @@ def _format_value(value: Any) -> str:
     if value is None:
         return "<no value>"
     if isinstance(value, float):
-        return _format_float(value)
+        return format_float(value)
     if isinstance(value, bool):
         return "true" if value else "false"
     text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
-
-
-def _format_float(value: float) -> str:
-    """Format a float with the fewest digits, using scientific notation below 1e-4 and from 1e6."""
-    exact = Decimal(repr(value)).normalize()
-    if -4 <= exact.adjusted() < 6:
-        return f"{exact:f}"
-    mantissa, _, power = f"{exact:e}".partition("e")
-    return f"{mantissa}e{int(power):+03}"
 
 
 def _to_integer_cell(value: Any) -> Cell:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import orjson
 
-from kube32_sim.apimachinery.errors import FieldError, invalid_value, request_entity_too_large
+from kube32_sim.apimachinery.errors import NIL_PATH, FieldError, invalid_value, request_entity_too_large
 from kube32_sim.apimachinery.managedfields.shapes import Shape
 from kube32_sim.apimachinery.resources import compute_version_rank
 from kube32_sim.apimachinery.types import JsonObject
@@ -173,7 +173,7 @@ class CustomVersion:
         if self.rules is None:
             return errors
         if any(error.reason in _BLOCKING_REASONS for error in errors):
-            return [*errors, invalid_value("<nil>", None, _RULES_SKIPPED_MSG)]
+            return [*errors, invalid_value(NIL_PATH, None, _RULES_SKIPPED_MSG)]
         return errors + self.rules.validate(new, previous, api_version=self.api_version, kind=self._kind, warn=warn)
 
 

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
 from kube32_sim.apis.cel.tree import CheckedType
+from kube32_sim.apis.cel.types import RESERVED_WORDS
 
 MAX_UINT64 = (1 << 64) - 1
 
@@ -232,12 +233,6 @@ def _get_limit_or_estimate(declared: int | None, estimate: int) -> int:
     return estimate if declared is None else max(declared, 0)
 
 
-_RESERVED_WORDS = frozenset(
-    (
-        *("true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function"),
-        *("if", "import", "let", "loop", "package", "namespace", "return", "var", "void", "while"),
-    )
-)
 _ESCAPES = {"__": "__underscores__", ".": "__dot__", "-": "__dash__", "/": "__slash__"}
 _ESCAPED = re.compile("__|[./-]")
 _PROPERTY = re.compile(r"[A-Za-z_./-][A-Za-z0-9_./-]*")
@@ -245,7 +240,7 @@ _PROPERTY = re.compile(r"[A-Za-z_./-][A-Za-z0-9_./-]*")
 
 def escape_property_name(name: str) -> str | None:
     """Escape a property name as a CEL identifier (`a-b` becomes `a__dash__b`), or return None if impossible."""
-    if name in _RESERVED_WORDS:
+    if name in RESERVED_WORDS:
         return f"__{name}__"
     return _ESCAPED.sub(lambda match: _ESCAPES[match[0]], name) if _PROPERTY.fullmatch(name) else None
 

@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import cache, lru_cache, partial
 from typing import Any, NamedTuple, NoReturn
 
-from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value, required
+from kube32_sim.apimachinery.errors import NIL_PATH, FieldError, duplicate, forbidden_field, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
@@ -170,11 +170,10 @@ def uses_old_self(environment: Environment, source: str) -> bool:
     if "oldSelf" not in source:
         return False
     _, tree = environment.compile_to_tree(source)
-    return any(reference.name == "oldSelf" for reference in tree.references.values())
+    return tree.refers_to("oldSelf")
 
 
 _MAX_MESSAGE_LENGTH = 5 * 1024  # bytes in the result of a messageExpression
-NIL_PATH = "<nil>"  # upstream's field path for the root object
 
 
 class SchemaRules:

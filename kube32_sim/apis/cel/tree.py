@@ -145,6 +145,9 @@ class SyntaxTree:
         reference = self.references.get(expr.id)
         return reference.overloads if reference else ()
 
+    def refers_to(self, name: str) -> bool:
+        return any(reference.name == name for reference in self.references.values())
+
 
 def decode(serialized: bytes) -> SyntaxTree:
     """Decode the output of `Expression.serialize()`, or raise `ValueError` if it is malformed."""

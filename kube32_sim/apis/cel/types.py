@@ -1,9 +1,16 @@
-"""Types for checking CEL expressions, defined without importing the CEL library."""
+"""Types and reserved words for checking CEL expressions, defined without importing the CEL library."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+
+RESERVED_WORDS = frozenset(
+    (
+        *("true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function"),
+        *("if", "import", "let", "loop", "package", "namespace", "return", "var", "void", "while"),
+    )
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,6 @@ FIRMWARE_SLOT, FIRMWARE_STATE = "kube32.io/firmware-slot", "kube32.io/firmware-s
 FIRMWARE_FAILED = "kube32.io/firmware-failed"
 FIRMWARE_CONDITION = "FirmwareUpdate"
 FIRMWARE_BLOB = "firmware"  # the Blob whose status describes the uploaded image
-CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 
 
 def is_sha256(text: str) -> bool:

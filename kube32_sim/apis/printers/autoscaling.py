@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell, ColumnDefinition
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.autoscaling.conversion import SOURCE_FIELDS
 from kube32_sim.apis.printers.helpers import (
     AGE,
     NAME,
@@ -19,24 +20,17 @@ from kube32_sim.apis.printers.helpers import (
 )
 
 _MAX_METRICS_SHOWN = 2
-_SOURCE_FIELDS = {
-    "External": "external",
-    "Pods": "pods",
-    "Object": "object",
-    "Resource": "resource",
-    "ContainerResource": "containerResource",
-}
 
 
 def _format_metric(spec: JsonObject, status: JsonObject) -> str:
     """Format a metric as `current/target`."""
     kind = spec.get("type", "")
-    if kind not in _SOURCE_FIELDS:
+    if kind not in SOURCE_FIELDS:
         return "<unknown type>"
-    source = get_nested_map(spec, _SOURCE_FIELDS[kind])
-    target, current = get_nested_map(source, "target"), get_nested_map(status, _SOURCE_FIELDS[kind], "current")
+    source = get_nested_map(spec, SOURCE_FIELDS[kind])
+    target, current = get_nested_map(source, "target"), get_nested_map(status, SOURCE_FIELDS[kind], "current")
     average = target.get("averageValue")
-    missing = "<nil>" if _SOURCE_FIELDS[kind] in status else "<unknown>"
+    missing = "<nil>" if SOURCE_FIELDS[kind] in status else "<unknown>"
     if kind == "Pods":
         return f"{current.get('averageValue', missing)}/{average or '0'}"
     if kind in ("Resource", "ContainerResource"):

@@ -14,7 +14,8 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.paths import Query
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.kube32 import API_VERSION, CONTROL_PLANE_LABEL, FIRMWARE_BLOB, FIRMWARE_SLOT, GROUP, is_sha256
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
+from kube32_sim.apis.kube32 import API_VERSION, FIRMWARE_BLOB, FIRMWARE_SLOT, GROUP, is_sha256
 from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import build_response

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from kube32_sim.apimachinery.errors import FieldError, invalid_value
+from kube32_sim.apimachinery.errors import NIL_PATH, FieldError, invalid_value
 from kube32_sim.apimachinery.managedfields.shapes import Shape
 from kube32_sim.apimachinery.serializer.decode import MAX_DEPTH_MSG, DecodeError
 from kube32_sim.apimachinery.serializer.jsontext import MAX_VALUES
@@ -25,7 +25,6 @@ from kube32_sim.apis.apiextensions.structural.fast_validation import FastValidat
 from kube32_sim.apis.apiextensions.structural.managed_fields import build_object_shape
 from kube32_sim.apis.apiextensions.structural.pruning import Pruner
 from kube32_sim.apis.apiextensions.structural.validation import (
-    NIL_PATH,
     is_set_or_map,
     validate_list_uniqueness,
     validate_object,

@@ -17,6 +17,7 @@ from typing import Any
 from kube32_sim.apimachinery.errors import (
     MAX_ERROR_TEXT_LENGTH,
     MAX_FIELD_ERRORS,
+    NIL_PATH,
     FieldError,
     duplicate,
     format_go_value,
@@ -44,10 +45,6 @@ from kube32_sim.apis.apiextensions.structural.values import (
     is_integral,
     to_go_json,
 )
-
-# Upstream's path for errors that do not belong to one field, such as an anyOf failure.
-
-NIL_PATH = "<nil>"
 
 
 class ViolationCode(Enum):

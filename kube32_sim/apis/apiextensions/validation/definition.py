@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.errors import FieldError, forbidden_field, format_g
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.admissionregistration.webhook_validation import validate_client_config, validate_review_versions
-from kube32_sim.apis.apiextensions.naming import APPROVAL_ANNOTATION, is_condition_true
+from kube32_sim.apis.apiextensions.naming import APPROVAL_ANNOTATION, is_condition_true, is_protected_group
 from kube32_sim.apis.apiextensions.validation.formatting import format_version
 from kube32_sim.apis.apiextensions.validation.nodes import iter_schemas, walk_schema
 from kube32_sim.apis.apiextensions.validation.openapi import (
@@ -94,11 +94,6 @@ class ApprovalState(Enum):
     APPROVED = "Approved"
     BYPASSED = "Bypassed"
     MISSING = "Missing"
-
-
-def is_protected_group(group: str) -> bool:
-    """Return whether an API group is reserved for the Kubernetes project."""
-    return group in ("k8s.io", "kubernetes.io") or group.endswith((".k8s.io", ".kubernetes.io"))
 
 
 def get_approval_state(annotations: JsonObject | None) -> tuple[ApprovalState, str]:

@@ -16,7 +16,6 @@ from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, b
 from kube32_sim.apis.cel.environment import CompileError, Environment
 from kube32_sim.apis.cel.rules import EMBEDDED, RULES, validate_value
 from kube32_sim.apis.cel.schema_types import to_cel_type
-from kube32_sim.apis.cel.tree import SyntaxTree
 from kube32_sim.apis.cel.types import BOOL, STRING, CelType, build_optional_type
 
 _NO_TYPE = f"failed to retrieve type information for {RULES}"
@@ -155,8 +154,4 @@ class _RuleCompiler:
             return _CompilationResult(0, f"compilation failed: {error}", False)
         if kind != returns:
             return _CompilationResult(0, _WRONG_TYPE, False)
-        return _CompilationResult(estimate_cost(tree, self.sized).max, "", _uses_old_self(tree))
-
-
-def _uses_old_self(tree: SyntaxTree) -> bool:
-    return any(reference.name == "oldSelf" for reference in tree.references.values())
+        return _CompilationResult(estimate_cost(tree, self.sized).max, "", tree.refers_to("oldSelf"))

@@ -6,10 +6,10 @@ import math
 import operator
 import re
 from collections.abc import Callable
-from decimal import Decimal
 from functools import partial
 from typing import Any
 
+from kube32_sim.apimachinery.util.floats import format_float
 from kube32_sim.apis.cel.budget import charge_work
 from kube32_sim.apis.cel.functions.declarations import build_conversion_error, declare_builtin
 from kube32_sim.apis.cel.functions.times import ZERO_TIMESTAMP, format_time
@@ -98,22 +98,13 @@ def _to_bytes(text: str) -> bytes:
     return text.encode(errors="replace")
 
 
-def _format_double(value: float) -> str:
-    """Format a number as Go's `%g` does."""
-    if not math.isfinite(value):
-        return "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"
-    shortest = Decimal(repr(value)).normalize()
-    exponent = shortest.adjusted()
-    return f"{shortest:f}" if -4 <= exponent < 6 else f"{shortest.scaleb(-exponent):f}e{exponent:+03}"
-
-
 def to_string(value: Any) -> str:
     """Convert a scalar as CEL's `string` function does."""
     match value:
         case bool():
             return "true" if value else "false"
         case float():
-            return _format_double(value)
+            return format_float(value)
         case Timestamp() | Duration():
             return format_time(value)
         case bytes():

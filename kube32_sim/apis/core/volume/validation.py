@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 from kube32_sim.apis.core.node_labels import get_node_affinity_warnings
+from kube32_sim.apis.core.pod.validation.formatting import format_node_selector_term
 from kube32_sim.apis.core.pod.validation.resources import is_native_resource
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.quota_validation import to_nanos
@@ -375,38 +376,26 @@ def _format_affinity(affinity: JsonObject | None) -> Any:
     if affinity is None:
         return None
     terms = (affinity.get("required") or {}).get("nodeSelectorTerms")
-    formatted = terms and [
-        {
-            field: _format_requirements(term.get(field[0].lower() + field[1:]))
-            for field in ("MatchExpressions", "MatchFields")
-        }
-        for term in terms
-    ]
+    formatted = terms and [format_node_selector_term(term) for term in terms]
     return {"Required": None if "required" not in affinity else {"NodeSelectorTerms": formatted}}
-
-
-def _format_requirements(requirements: list[JsonObject] | None) -> Any:
-    return requirements and [
-        {"Key": item.get("key", ""), "Operator": item.get("operator", ""), "Values": item.get("values")}
-        for item in requirements
-    ]
 
 
 _RECYCLE_WARNING = (
     "The Recycle reclaim policy is deprecated. Instead, the recommended approach is to use dynamic provisioning."
 )
 _MOUNT_OPTIONS_ANNOTATION = "volume.beta.kubernetes.io/mount-options"
-_DEPRECATED_PLUGINS = {
-    "cephfs": ("v1.28", "v1.31"),
-    "photonPersistentDisk": ("v1.11", "v1.16"),
-    "scaleIO": ("v1.16", "v1.22"),
-    "storageos": ("v1.22", "v1.25"),
-    "glusterfs": ("v1.25", "v1.26"),
-    "flocker": ("v1.22", "v1.25"),
-    "quobyte": ("v1.22", "v1.25"),
-    "rbd": ("v1.28", "v1.31"),
+DEPRECATED_VOLUMES = {
+    "photonPersistentDisk": ("photonPersistentDisk", "deprecated in v1.11, non-functional in v1.16+"),
+    "gitRepo": ("gitRepo", "deprecated in v1.11, and disabled by default in v1.33+"),
+    "scaleIO": ("scaleIO", "deprecated in v1.16, non-functional in v1.22+"),
+    "flocker": ("flocker", "deprecated in v1.22, non-functional in v1.25+"),
+    "storageos": ("storageOS", "deprecated in v1.22, non-functional in v1.25+"),
+    "quobyte": ("quobyte", "deprecated in v1.22, non-functional in v1.25+"),
+    "glusterfs": ("glusterfs", "deprecated in v1.25, non-functional in v1.26+"),
+    "cephfs": ("cephfs", "deprecated in v1.28, non-functional in v1.31+"),
+    "rbd": ("rbd", "deprecated in v1.28, non-functional in v1.31+"),
 }
-"""Volume source -> (version that deprecated it, version that removed it)."""
+"""Volume source -> (field name in the warning, warning), in the order in which upstream checks the volumes of a pod."""
 
 
 def get_volume_warnings(obj: JsonObject) -> list[str]:
@@ -419,8 +408,7 @@ def get_volume_warnings(obj: JsonObject) -> list[str]:
         warnings.append(f"spec.persistentVolumeReclaimPolicy: {_RECYCLE_WARNING}")
     warnings += get_node_affinity_warnings(spec.get("nodeAffinity"), "spec.nodeAffinity")
     for kind in SOURCES:
-        if kind in _DEPRECATED_PLUGINS and spec.get(kind) is not None:
-            since, removed = _DEPRECATED_PLUGINS[kind]
-            field = "storageOS" if kind == "storageos" else kind
-            warnings.append(f"spec.{field}: deprecated in {since}, non-functional in {removed}+")
+        if kind in DEPRECATED_VOLUMES and spec.get(kind) is not None:
+            field, warning = DEPRECATED_VOLUMES[kind]
+            warnings.append(f"spec.{field}: {warning}")
     return warnings

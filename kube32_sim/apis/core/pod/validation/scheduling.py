@@ -20,12 +20,17 @@ from kube32_sim.apimachinery.validation.names import (
     validate_label_value,
     validate_qualified_name,
 )
-from kube32_sim.apis.validation import validate_each, validate_format, validate_label_selector
+from kube32_sim.apis.validation import (
+    INVALID_OPERATOR_MSG,
+    validate_each,
+    validate_format,
+    validate_label_selector,
+    validate_requirement,
+)
 
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
-_INVALID_OPERATOR_MSG = "not a valid selector operator"
 _NO_SELECTOR_MSG = "must not be specified when labelSelector is not set"
 _DUPLICATE_KEY_MSG = "exists in both matchLabelKeys and labelSelector"
 
@@ -99,32 +104,9 @@ def _validate_weight(term: JsonObject, path: str) -> list[FieldError]:
 def _validate_node_term(term: JsonObject, check_values: bool, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for index, requirement in enumerate(term.get("matchExpressions") or ()):
-        errors += _validate_requirement(requirement, check_values, f"{path}.matchExpressions[{index}]")
+        item_path = f"{path}.matchExpressions[{index}]"
+        errors += validate_requirement(requirement, item_path, allow_comparison=True, check_values=check_values)
     return errors + validate_each(term.get("matchFields"), _validate_field_requirement, f"{path}.matchFields")
-
-
-def _validate_requirement(requirement: JsonObject, check_values: bool, path: str) -> list[FieldError]:
-    key, operator = requirement.get("key", ""), requirement.get("operator", "")
-    values = requirement.get("values") or ()
-    errors: list[FieldError] = []
-    if operator in ("In", "NotIn"):
-        if not values:
-            errors.append(required(f"{path}.values", "must be specified when `operator` is 'In' or 'NotIn'"))
-    elif operator in ("Exists", "DoesNotExist"):
-        if values:
-            reason = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
-            errors.append(forbidden_field(f"{path}.values", reason))
-    elif operator in ("Gt", "Lt"):
-        if len(values) != 1:
-            reason = "must be specified single value when `operator` is 'Lt' or 'Gt'"
-            errors.append(required(f"{path}.values", reason))
-    else:
-        errors.append(invalid_value(f"{path}.operator", operator, _INVALID_OPERATOR_MSG))
-    errors += validate_format(key, validate_qualified_name, f"{path}.key")
-    if check_values:
-        for index, value in enumerate(values):
-            errors += validate_format(value, validate_label_value, f"{path}.values[{index}]")
-    return errors
 
 
 def _validate_field_requirement(requirement: JsonObject, path: str) -> list[FieldError]:
@@ -132,7 +114,7 @@ def _validate_field_requirement(requirement: JsonObject, path: str) -> list[Fiel
     values = requirement.get("values") or ()
     errors: list[FieldError] = []
     if operator not in ("In", "NotIn"):
-        errors.append(invalid_value(f"{path}.operator", operator, _INVALID_OPERATOR_MSG))
+        errors.append(invalid_value(f"{path}.operator", operator, INVALID_OPERATOR_MSG))
     elif len(values) != 1:
         reason = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
         errors.append(required(f"{path}.values", reason))

@@ -19,7 +19,7 @@ from kube32_sim.apis.core.pod.validation.annotations import (
     iter_app_armor_profiles,
 )
 from kube32_sim.apis.core.pod.validation.security import iter_all_containers
-from kube32_sim.apis.core.volume.validation import get_claim_warnings
+from kube32_sim.apis.core.volume.validation import DEPRECATED_VOLUMES, get_claim_warnings
 from kube32_sim.apis.ip_validation import get_ip_warnings
 
 _DEPRECATED_ANNOTATIONS = {
@@ -28,17 +28,6 @@ _DEPRECATED_ANNOTATIONS = {
     "security.alpha.kubernetes.io/unsafe-sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
 }
 _WARNED_ANNOTATION_PREFIXES = (*_DEPRECATED_ANNOTATIONS, APP_ARMOR, SECCOMP_POD, SECCOMP_CONTAINER)
-_DEPRECATED_VOLUMES = {
-    "photonPersistentDisk": ("photonPersistentDisk", "deprecated in v1.11, non-functional in v1.16+"),
-    "gitRepo": ("gitRepo", "deprecated in v1.11, and disabled by default in v1.33+"),
-    "scaleIO": ("scaleIO", "deprecated in v1.16, non-functional in v1.22+"),
-    "flocker": ("flocker", "deprecated in v1.22, non-functional in v1.25+"),
-    "storageos": ("storageOS", "deprecated in v1.22, non-functional in v1.25+"),
-    "quobyte": ("quobyte", "deprecated in v1.22, non-functional in v1.25+"),
-    "glusterfs": ("glusterfs", "deprecated in v1.25, non-functional in v1.26+"),
-    "cephfs": ("cephfs", "deprecated in v1.28, non-functional in v1.31+"),
-    "rbd": ("rbd", "deprecated in v1.28, non-functional in v1.31+"),
-}
 _APP_ARMOR_WARNING = 'deprecated since v1.30; use the "appArmorProfile" field instead'
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
@@ -190,7 +179,7 @@ def _get_placement_warnings(spec: JsonObject, path: str) -> list[str]:
 def _get_volume_warnings(spec: JsonObject, path: str) -> list[str]:
     warnings: list[str] = []
     for index, volume in enumerate(spec["volumes"] or ()):
-        for kind, (display_name, text) in _DEPRECATED_VOLUMES.items():
+        for kind, (display_name, text) in DEPRECATED_VOLUMES.items():
             if kind in volume:
                 warnings.append(f"{path}[{index}].{display_name}: {text}")
         if claim := (volume.get("ephemeral") or {}).get("volumeClaimTemplate"):
