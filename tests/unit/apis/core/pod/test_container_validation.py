@@ -59,6 +59,13 @@ CASES: list[tuple[JsonObject, list[str]]] = [
         [f'{AT}.resources.claims[0]: Not found: "gpu": {NO_CLAIMS}', f"{AT}.resources.claims[1]: Required value"],
     ),
     (
+        {"resources": {"requests": {"requests.hugepages-2Mi": "2Mi"}}},
+        [
+            f'{AT}.resources.requests[requests.hugepages-2Mi]: Invalid value: "requests.hugepages-2Mi": must be a '
+            "standard resource for containers"
+        ],
+    ),
+    (
         {"resources": {"limits": {"hugepages-2Mi": "3Mi", "cpu": "1"}}},
         [
             f'{AT}.resources.limits[hugepages-2Mi]: Invalid value: "3Mi": 3Mi is not positive integer multiple of '
