@@ -123,12 +123,10 @@ def _expand_manifests(
 ) -> tuple[Sequence[CandidatePod], ClusterState]:
     """Return the pods that the `-f` manifests define, and the updated cluster state."""
     from kube32_sim.client.manifests import read_manifests
-    from kube32_sim.features.preview.profiles import PROFILES
     from kube32_sim.features.preview.workloads import expand_manifests
 
     loaded = read_manifests(parsed.filename, parsed.namespace or namespace)
-    profile = PROFILES[parsed.profile]
-    return expand_manifests(loaded, state, upstream=not profile.models_boards, lenient=profile.lenient)
+    return expand_manifests(loaded, state, parsed.profile)
 
 
 def _plan_changes(

@@ -46,11 +46,17 @@ class PodFactory:
     controller: JsonObject | None = None
 
 
-def create_pod_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, upstream: bool = False) -> PodFactory:
+def create_pod_factory(
+    obj: JsonObject, nodes: Sequence[JsonObject], *, upstream: bool, bind_daemon_pods: bool
+) -> PodFactory:
     """Return the pod factory for a validated workload.
 
-    With `upstream`, Deployments, DaemonSets and Jobs follow kube-controller-manager instead of kube32.
+    Args:
+        upstream: Deployments, DaemonSets and Jobs follow kube-controller-manager instead of kube32.
+        bind_daemon_pods: Set the node name of DaemonSet pods, because the scheduler ignores their node affinity.
     """
+    if upstream and obj["kind"] == "DaemonSet":
+        return _build_upstream_daemon_set_factory(obj, nodes, bind=bind_daemon_pods)
     builder = _FACTORIES[obj["kind"]]
     return (_UPSTREAM_FACTORIES.get(obj["kind"], builder) if upstream else builder)(obj, nodes)
 
@@ -143,13 +149,16 @@ def _build_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> P
     )
 
 
-def _build_upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
+def _build_upstream_daemon_set_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, bind: bool) -> PodFactory:
     """Return a factory that builds one DaemonSet pod per eligible node, as kube-controller-manager does."""
     revision = compute_template_hash(obj["spec"]["template"])
     targets = [name for name, eligible in match_nodes(obj, nodes).items() if eligible]
 
     def build_pod(index: int) -> JsonObject:
-        return build_daemon_pod(obj, targets[index], revision)
+        pod = build_daemon_pod(obj, targets[index], revision)
+        if bind:
+            pod["spec"]["nodeName"] = targets[index]
+        return pod
 
     return PodFactory(
         len(targets),
@@ -185,7 +194,6 @@ def _build_upstream_job_factory(obj: JsonObject, nodes: Sequence[JsonObject]) ->
 
 _UPSTREAM_FACTORIES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
     "Deployment": _build_upstream_deployment_factory,
-    "DaemonSet": _build_upstream_daemon_set_factory,
     "Job": _build_upstream_job_factory,
 }
 _FACTORIES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {

@@ -175,6 +175,15 @@ PROFILES = {
 DEFAULT_PROFILE = kube32.PLUGINS.name
 
 
+def has_upstream_controllers(state: ClusterState, profile: str) -> bool:
+    """Return whether a preview models upstream's workload controllers rather than kube32's.
+
+    `--scheduler-profile` does not change a simulator's controllers, so a preview that uses the simulator's own
+    scheduler also uses its controllers.
+    """
+    return not PROFILES[state.server_profile if profile == state.server_scheduler else profile].models_boards
+
+
 def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
     """Return a scheduler profile and the reason for it: kube32 if any node is a board, or else kubernetes."""
     if any(map(reports_free_resources, nodes)):

@@ -141,8 +141,7 @@ class PreviewResource:
             pods, state = self._expand_manifests(request, captured.decode(translations), MAX_PODS)
             if not needs_rollout_plan(pods, state, request.profile):
                 return _build_status(create_placer(request.profile, state, pods, translations), pods, state, request)
-        state = replace(captured.decode(), server_profile=self._profile, server_scheduler=self._scheduler_profile)
-        pods, state = self._expand_manifests(request, state, MAX_PODS)
+        pods, state = self._expand_manifests(request, captured.decode(), MAX_PODS)
         planned, state = plan_changes(pods, state, request.profile)
         return _build_status(create_placer(request.profile, state, planned), planned, state, request)
 
@@ -150,10 +149,8 @@ class PreviewResource:
         self, request: _PreviewRequest, state: ClusterState, max_pods: int
     ) -> tuple[list[CandidatePod], ClusterState]:
         max_pods = min(max_pods, MAX_NODE_RESULTS // max(1, len(state.nodes)))
-        upstream = not PROFILES[request.profile].models_boards
-        return expand_manifests(
-            request.manifests, state, upstream=upstream, lenient=PROFILES[request.profile].lenient, max_pods=max_pods
-        )
+        state = replace(state, server_profile=self._profile, server_scheduler=self._scheduler_profile)
+        return expand_manifests(request.manifests, state, request.profile, max_pods=max_pods)
 
     def _drop_translations(self) -> None:
         self._translations = None

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.admission import QuotaLedger, find_restricted_namespaces
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, WorkloadOutcome, get_object_key
 from kube32_sim.features.preview.placer import PodPlacer, create_placer
-from kube32_sim.features.preview.profiles import PROFILES
+from kube32_sim.features.preview.profiles import has_upstream_controllers
 from kube32_sim.scheduler import kubernetes
 
 if TYPE_CHECKING:
@@ -47,8 +47,7 @@ def plan_changes(
         return pods, state
     from kube32_sim.features.preview.strategies import create_rollout
 
-    # `--scheduler-profile` does not change the controllers of a simulator.
-    upstream = not PROFILES[state.server_profile if profile == state.server_scheduler else profile].models_boards
+    upstream = has_upstream_controllers(state, profile)
     by_source: dict[str, list[CandidatePod]] = {}
     for pod in pods:
         by_source.setdefault(pod.source, []).append(pod)

@@ -41,6 +41,7 @@ from kube32_sim.features.preview.objects import (
 )
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, get_object_key
 from kube32_sim.features.preview.pod_templates import TEMPLATE_LABEL, PodFactory, create_pod_factory
+from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES, has_upstream_controllers
 from kube32_sim.features.preview.updates import find_update
 from kube32_sim.features.preview.volumes import CLAIM, STORAGE_CLASS, VOLUME, generate_claims, with_claims
 
@@ -77,20 +78,14 @@ class _Workload(NamedTuple):
 
 
 def expand_manifests(
-    manifests: Sequence[Manifest],
-    state: ClusterState,
-    *,
-    upstream: bool = False,
-    lenient: bool = True,
-    max_pods: int = MAX_PODS,
+    manifests: Sequence[Manifest], state: ClusterState, profile: str = DEFAULT_PROFILE, *, max_pods: int = MAX_PODS
 ) -> tuple[list[CandidatePod], ClusterState]:
     """Expand Pod and workload manifests into candidate pods.
 
     Generated names end in a sequence number. Do not modify the pods, because replicas share data.
 
     Args:
-        upstream: Follow Kubernetes instead of kube32 when decoding manifests and building their pods.
-        lenient: Accept large inline modules, and requests for kube32's resources without limits.
+        profile: The name of the scheduler profile that will place the pods.
 
     Returns:
         The pods and the state to place them on. The state includes warnings and the manifests' other objects that
@@ -99,10 +94,15 @@ def expand_manifests(
     Raises:
         PreviewError: A manifest is invalid, or the result has no pods or more than `max_pods`.
     """
+    upstream, lenient = not PROFILES[profile].models_boards, PROFILES[profile].lenient
+    upstream_controllers = has_upstream_controllers(state, profile)
     collected = _collect_manifests(manifests, with_system_priority_classes(state), upstream, lenient)
     state, workloads, skipped = collected.state, collected.workloads, collected.warnings
-    state, replaced = _remove_replaced_pods(state, workloads, upstream)
-    factories = [create_pod_factory(workload.obj, state.nodes, upstream=upstream) for workload in workloads]
+    state, replaced = _remove_replaced_pods(state, workloads, upstream_controllers)
+    factories = [
+        create_pod_factory(workload.obj, state.nodes, upstream=upstream_controllers, bind_daemon_pods=not upstream)
+        for workload in workloads
+    ]
     _check_pod_count(workloads, factories, max_pods)
     empty = [
         f"{workload.manifest.display_name}: creates no pods: {factory.empty_reason}"

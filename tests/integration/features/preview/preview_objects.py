@@ -58,7 +58,7 @@ def limit_range(namespace="default", **limit):
 
 
 def expand(*manifests, upstream=False, **state_args):
-    return expand_manifests(manifests, state(**state_args), upstream=upstream)
+    return expand_manifests(manifests, state(**state_args), "kestrel" if upstream else "kube32")
 
 
 def names(*manifests, **state_args):

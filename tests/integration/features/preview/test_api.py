@@ -78,9 +78,7 @@ async def cli_preview(cluster: Cluster, pods: list[JsonObject], profile: str, li
     from kube32_sim.client.manifests import parse_manifests
 
     values = [({"apiVersion": "v1", "kind": "Pod", **item}, f"spec.pods[{index}]") for index, item in enumerate(pods)]
-    candidates, state = expand_manifests(
-        parse_manifests(values), await read_cluster(cluster.access), upstream=profile == "kestrel"
-    )
+    candidates, state = expand_manifests(parse_manifests(values), await read_cluster(cluster.access), profile)
     candidates, state = plan_changes(candidates, state, profile)
     placer = create_placer(profile, state, candidates)
     return build_document(place_all(placer, candidates, details=True, limit=limit), profile, state.outcomes)["status"]

@@ -129,7 +129,7 @@ async def compare_with_controllers(profile, old, new, limit):
     assert Counter(bool(item["node"]) for item in created) == Counter(
         after[uid]["status"]["phase"] == "Running" for uid in after.keys() - before
     )
-    pods, state = plan_changes(*expand_manifests([Manifest(new, "", "default")], state, upstream=upstream), profile)
+    pods, state = plan_changes(*expand_manifests([Manifest(new, "", "default")], state, profile), profile)
     placements = place_all(create_placer(profile, state, pods), pods, details=False)
     assert [placement.node or None for placement in placements] == nodes_of(status)
     assert await find_mismatches(placements, state, profile) == []

@@ -41,7 +41,7 @@ def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> No
     state = read_file(write_state(tmp_path, node(status={"allocatable": {"memory": "1Mb"}})))
     assert state.nodes[0]["status"]["allocatable"] == {"memory": "0"}
     with pytest.raises(PreviewError, match=r'document 1 .*status\.allocatable\.memory: quantity "1Mb"'):
-        expand_manifests([], state, upstream=True)
+        expand_manifests([], state, "kestrel")
 
 
 @pytest.mark.parametrize(

@@ -75,7 +75,7 @@ def test_upstream_daemon_set_uses_node_affinity_and_respects_taints():
         "spec": {"taints": [{"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}]},
     }
     nodes = [node("plain"), tainted, cordoned, pressured]
-    actual = expand_manifests([workload("DaemonSet")], state(nodes=nodes), upstream=True)[0]
+    actual = expand_manifests([workload("DaemonSet")], state(nodes=nodes), "kestrel")[0]
     terms = [
         item.obj["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
         for item in actual
@@ -83,14 +83,14 @@ def test_upstream_daemon_set_uses_node_affinity_and_respects_taints():
     fields = [term["nodeSelectorTerms"][0]["matchFields"] for term in terms]
     assert [field[0]["values"] for field in fields] == [["cordoned"], ["plain"], ["sick"]]
     everywhere = workload("DaemonSet", pod={"tolerations": [{"operator": "Exists"}]})
-    assert len(expand_manifests([everywhere], state(nodes=nodes), upstream=True)[0]) == 4
+    assert len(expand_manifests([everywhere], state(nodes=nodes), "kestrel")[0]) == 4
     assert len(expand_manifests([everywhere], state(nodes=nodes))[0]) == 4
 
 
 def test_upstream_job_without_completions_runs_parallelism_pods():
     queue = workload("Job", parallelism=3)
-    assert len(expand_manifests([queue], state(), upstream=True)[0]) == 3
-    assert len(expand_manifests([workload("Job", parallelism=3, completions=2)], state(), upstream=True)[0]) == 2
+    assert len(expand_manifests([queue], state(), "kestrel")[0]) == 3
+    assert len(expand_manifests([workload("Job", parallelism=3, completions=2)], state(), "kestrel")[0]) == 2
     assert len(expand_manifests([queue], state())[0]) == 1
 
 
