@@ -31,6 +31,7 @@ from kube32_sim.features.snapshot.importer.transaction import (
     ImportTransaction,
 )
 from kube32_sim.features.snapshot.importer.validation import (
+    COMPUTED_REASON,
     ImportValidator,
     InvalidObjectError,
     SkippedObjectError,
@@ -194,7 +195,8 @@ class SnapshotResource:
         self._drop_session(name)
         if session.failed:
             raise errors.conflict(GROUP, PLURAL, name, "an earlier part was invalid; nothing was loaded")
-        if spec.get("strict") and (session.skipped or session.validator.unknown_fields):
+        unsupported = any(reason != COMPUTED_REASON for _, reason in session.skipped)
+        if spec.get("strict") and (unsupported or session.validator.unknown_fields):
             raise _build_invalid_error(
                 [FieldError("FieldValueNotSupported", "spec.strict", note) for note in session.build_notes()]
             )

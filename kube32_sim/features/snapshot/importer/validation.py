@@ -75,6 +75,9 @@ class InvalidObjectError(Exception):
         self.field_errors = field_errors
 
 
+COMPUTED_REASON = "this type is computed from Services and Pods"
+
+
 class SkippedObjectError(Exception):
     """An object's type cannot be imported. The import continues and reports a count for each kind."""
 
@@ -187,7 +190,7 @@ class ImportValidator:
         if not resource_type.is_stored:
             raise SkippedObjectError(f"{kind} ({api_version})", "objects of this type are not persisted")
         if resource_type.group_resource in self.computed:
-            raise SkippedObjectError(f"{kind} ({api_version})", "this type is computed from Services and Pods")
+            raise SkippedObjectError(f"{kind} ({api_version})", COMPUTED_REASON)
         return resource_type
 
     def _decode(self, value: JsonObject, kind: str, resource_type: ResourceType) -> JsonObject:

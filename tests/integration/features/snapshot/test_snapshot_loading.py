@@ -197,6 +197,13 @@ async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Clust
     assert await find_config_map(cluster, "a") is not None
 
 
+async def test_strict_load_accepts_computed_endpoints(cluster: Cluster) -> None:
+    endpoints = {"apiVersion": "v1", "kind": "Endpoints", "metadata": {"name": "web"}}
+    result = await load_objects(cluster, [endpoints, config_map("a")], strict=True)
+    assert result.notes == ["Endpoints (v1): skipped 1 object because this type is computed from Services and Pods"]
+    assert await find_config_map(cluster, "a") is not None
+
+
 async def test_dry_run_loads_nothing(cluster: Cluster) -> None:
     revision = cluster.store.revision
     result = await load_objects(cluster, [config_map("a", "elsewhere")], {"time": "2027-01-01T00:00:00Z"}, dry_run=True)
