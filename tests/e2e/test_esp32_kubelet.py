@@ -23,8 +23,8 @@ def test_pod_is_rescheduled_when_example_kubelet_is_killed(start_server, tmp_pat
         with subprocess.Popen([*command, "--name", "desk", "--interval", "0.05"]) as process:
             try:
                 until(lambda: http.request("GET", "/apis/metrics.k8s.io/v1beta1/nodes/desk")[0] == 200, "it joins")
-                for name in ("echo", "deleted"):
-                    http.post(PODS, pod(name, spec={"containers": [{"name": "c", "image": "wasm://embedded/echo"}]}))
+                kubectl("apply", "-f", str(CLONE / "examples/echo-pod.yaml"))
+                http.post(PODS, pod("deleted", spec={"containers": [{"name": "c", "image": "wasm://embedded/echo"}]}))
                 http("DELETE", f"{PODS}/deleted")
                 until(lambda: http.request("GET", f"{PODS}/deleted")[0] == 404, "it finishes the deletion")
                 until(lambda: http.get("/apis/metrics.k8s.io/v1beta1/pods")["items"], "it reports usage")
