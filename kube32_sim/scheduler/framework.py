@@ -52,10 +52,10 @@ class PluginSet:
     Attributes:
         scores: Score plugins with their weights.
         reclaims_pods: Unbind the pods of missing nodes, and discard a pod's earlier conditions when binding it.
-        post_filters: Factories, called once per framework.
+        post_filters: Functions that create the post-filter plugins. Each is called once per `Framework`.
         vectorized: Select nodes with Kestrel's vectorized, incremental evaluator. Set this only if the filters and
             scores are exactly equivalent to `model.policy`. Per-node results always come from the plugins.
-        framework: A subclass that runs plugins of its own instead of `filters` and `scores`.
+        framework: Optional subclass of `Framework` that runs its own plugins instead of `filters` and `scores`.
         event_driven: Bind pods after their creation, and retry them when the cluster changes instead of periodically.
     """
 

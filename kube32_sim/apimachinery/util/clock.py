@@ -174,7 +174,7 @@ class ActiveTaskCounter:
         return self._busy > 0
 
     async def wait_until_settled(self) -> None:
-        """Wait until no task is busy, including tasks that are waiting for an external program."""
+        """Wait until every task is idle. Unlike `wait_until_idle`, also wait for calls to external programs."""
         while self._busy > 0:
             await _wait_until_woken(self._settle_waiters)
 

@@ -159,7 +159,10 @@ class CustomResourceStrategy(Strategy):
         return {key: value for key, value in self._version.from_storage(obj).items() if key not in excluded}
 
     def canonicalize(self, obj: JsonObject) -> None:
-        """Convert the validated object to the storage version in place."""
+        """Convert the validated object to the storage version in place.
+
+        If the CRD has a conversion webhook, the object is left unchanged, and the registry converts it.
+        """
         stored = self._version.to_storage(obj)
         if stored is not obj:
             obj.clear()

@@ -38,7 +38,11 @@ def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterStat
 def copy_nodes_without_pods(
     nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0
 ) -> list[JsonObject]:
-    """Return the nodes, with each board that runs one of `pods` replaced by a copy at `revision` that frees them."""
+    """Return the nodes as they would be if `pods` were not running.
+
+    Each board that runs any of `pods` is copied at `revision`, and the pods' requests are added back to the copy's
+    allocatable. Other nodes are returned unchanged.
+    """
     freed = group_reported_pods_by_node(pods)
     return [
         copy_node_without_pods(node, freed[name], revision)

@@ -55,7 +55,10 @@ class WorkloadConverter:
         self.reparented_pods = 0
 
     def observe(self, resource_type: ResourceType, obj: JsonObject) -> None:
-        """Record the template hash of a Deployment, ReplicaSet, DaemonSet or ControllerRevision."""
+        """Record the template hash of a Deployment, ReplicaSet, DaemonSet or ControllerRevision for `convert`.
+
+        With `keep_replica_sets`, only the UID of a ReplicaSet is recorded. Other kinds are ignored.
+        """
         metadata = obj["metadata"]
         uid = metadata.get("uid", "")
         if resource_type.group_resource == DEPLOYMENTS:
