@@ -40,7 +40,7 @@ class FieldSelector:
         """Return the value that the selector requires `path` to equal, if any."""
         return next((r.value for r in self.requirements if r.path == path and r.op == "="), None)
 
-    def drop_requirement(self, path: str) -> FieldSelector:
+    def without_requirement(self, path: str) -> FieldSelector:
         """Return a copy without the requirement that `path` equals `get_required_value(path)`.
 
         Use this after an index lookup has already satisfied that requirement.

@@ -43,10 +43,10 @@ def build_selection(
         equalities = _find_exact_match_fields(fields)
         name = equalities.get("metadata.name", "")
         if name:
-            fields = fields.drop_requirement("metadata.name")
+            fields = fields.without_requirement("metadata.name")
         for path in resource_type.indexed_fields:
             if path in equalities:
-                exact, fields = (path, equalities[path]), fields.drop_requirement(path)
+                exact, fields = (path, equalities[path]), fields.without_requirement(path)
                 break
     fields = None if fields is None or fields.matches_all else fields
     converts = resource_type.converter is not None

@@ -156,9 +156,9 @@ def test_field_selector_parses_and_matches_requirements() -> None:
     assert not selector.matches({"metadata.name": "x", "spec.nodeName": "n1", "status.phase": "Running"})
     assert selector.get_required_value("spec.nodeName") == "n1"
     assert selector.get_required_value("status.phase") is None
-    assert selector.drop_requirement("spec.nodeName").text == "metadata.name=x,status.phase!=Running"
+    assert selector.without_requirement("spec.nodeName").text == "metadata.name=x,status.phase!=Running"
     contradiction = parse_field_selector("metadata.name=p1,metadata.name=p2")
-    assert contradiction.drop_requirement("metadata.name").text == "metadata.name=p2"
+    assert contradiction.without_requirement("metadata.name").text == "metadata.name=p2"
     assert parse_field_selector("spec.nodeName=").matches({})
     assert parse_field_selector("").matches_all
 
