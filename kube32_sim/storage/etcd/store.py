@@ -320,7 +320,7 @@ class EtcdStore(WatchCache):
         Nothing is sent while the watch is down, because etcd might commit the write long after we reported a failure.
         """
         if self.connection_error and not await self._watcher.wait_for_reconnect(RECONNECT_TIMEOUT):
-            raise StoreUnavailableError(f"{self.connection_error}; nothing was written")
+            raise StoreUnavailableError(f"nothing was written: {self.connection_error}")
         before, scope, term = self.revision, get_current_scope(), CURRENT_TERM.get()
         txn.require_mod_revision(name, current.revision if current is not None else 0)
         guards = scope.revisions if scope is not None else {}
@@ -340,7 +340,7 @@ class EtcdStore(WatchCache):
             return 0
         revision = int(response.header.revision)
         if revision <= before:
-            raise StoreUnavailableError(f"{self._format_data_loss_message()} (this write was stored)")
+            raise StoreUnavailableError(self._format_data_loss_message("this write was stored"))
         if scope is not None:
             scope.record_write(revision)
         if write is not None:
@@ -368,7 +368,7 @@ class EtcdStore(WatchCache):
             raise StoreUnavailableError(f"{error.message}; nothing was written") from None
         origin, leader = requests.get_key_value(response, 0), requests.get_key_value(response, 1)
         if origin is None or origin.value != self._watcher.origin:
-            raise StoreUnavailableError(f"{self._format_data_loss_message()}; nothing was written")
+            raise StoreUnavailableError(self._format_data_loss_message("nothing was written"))
         if term and (leader is None or leader.value != term.encode()):
             raise LeadershipLostError(term)
         cached, actual = current.revision if current is not None else 0, requests.get_mod_revision(response, 2)
@@ -419,8 +419,8 @@ class EtcdStore(WatchCache):
         if not await (self.wait_until_synced(actual, timeout) if actual else self.wait_until(is_deleted, timeout)):
             raise self._build_stale_cache_error()
 
-    def _format_data_loss_message(self) -> str:
-        return f"etcd at {self._etcd.name} has lost data that this server read earlier; restart kube32-sim"
+    def _format_data_loss_message(self, outcome: str) -> str:
+        return f"etcd at {self._etcd.name} has lost data that this server read earlier ({outcome}); restart kube32-sim"
 
     def _build_stale_cache_error(self) -> StoreUnavailableError:
         reason = f": {self.connection_error}" if self.connection_error else ""

@@ -44,8 +44,8 @@ def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
     wal = path.with_name(f"{path.name}-wal")
     if _is_nonempty(wal) and not _is_nonempty(path):
         raise StoreError(
-            f"--store: {path} is missing or empty, but {wal} contains acknowledged writes; nothing was "
-            "changed: restore the database file, or delete the WAL file to start with an empty store"
+            f"--store: {path} is missing or empty, but {wal} contains acknowledged writes (nothing was "
+            "changed); restore the database file, or delete the WAL file to start with an empty store"
         )
     created = _create_file(path)
     info = path.stat()
@@ -286,4 +286,4 @@ def _check_file_intact(path: str, identity: FileId, size: int) -> None:
 
 
 def format_corruption_error(path: Path, text: str) -> str:
-    return f"--store: {path} is corrupt ({text}); nothing was changed: restore a backup, or use another file"
+    return f"--store: {path} is corrupt ({text}) and was left unchanged; restore a backup, or use another file"

@@ -177,7 +177,7 @@ async def test_write_to_etcd_with_other_origin_reports_data_loss(
     for with_race in (False, True):
         if with_race:
             before_conflict_read(store, monkeypatch, delete_origin)
-        with pytest.raises(StoreUnavailableError, match=r"has lost data .*; restart kube32-sim; nothing was written$"):
+        with pytest.raises(StoreUnavailableError, match=r"has lost data .*\(nothing was written\); restart"):
             await store.create(MAPS, "a/x", config_map("x"))
     assert not store.count(MAPS)
 

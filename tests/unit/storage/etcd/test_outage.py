@@ -81,7 +81,7 @@ async def test_writes_are_not_sent_to_unresponsive_etcd(
     own_etcd.pause()
     try:
         await eventually(lambda: store.connection_error, "the hang is detected")
-        with pytest.raises(StoreUnavailableError, match=r"; nothing was written$"):
+        with pytest.raises(StoreUnavailableError, match=r"^nothing was written: "):
             await store.create(MAPS, "a/refused", config_map("refused"))
         monkeypatch.setattr("kube32_sim.storage.etcd.store.RECONNECT_TIMEOUT", WAIT_TIMEOUT)
         pending = asyncio.create_task(store.create(MAPS, "a/waited", config_map("waited")))
@@ -249,14 +249,15 @@ async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, own_etcd
             await store.create(MAPS, "a/new", config_map("new"))
         return caught.value.message
 
-    message = "has lost data that this server read earlier; restart kube32-sim"
+    message = "has lost data that this server read earlier (nothing was written); restart kube32-sim"
     assert message in await write_error()
     fresh = await stores.open()
     assert fresh.count(MAPS) == 0
     for number in range(store.revision):  # Advance etcd beyond its previous revision.
         await fresh.create(MAPS, f"b/{number}", config_map(str(number)))
-    assert f"{message}; nothing was written" in await write_error()
+    assert message in await write_error()
     store._watcher.start()
     await eventually(lambda: "cluster is missing or changed" in store.health_error, "data loss is detected")
-    assert (await write_error()).endswith("is missing or changed; restart kube32-sim; nothing was written")
+    assert await write_error() == f"nothing was written: {store.health_error}"
+    assert store.health_error.endswith("is missing or changed; restart kube32-sim")
     assert {stored.namespace for stored in store.list(MAPS)} == {"a"}, "the new data is not synced"

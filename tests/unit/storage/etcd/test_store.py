@@ -445,7 +445,7 @@ async def test_deleting_prefix_makes_store_unavailable(stores: Stores, caplog) -
     await store._etcd.run_txn(rpc.TxnRequest(success=[everything]))
     await eventually(lambda: store.health_error.endswith("restart kube32-sim"), "the deletion is detected")
     assert f"etcd data was deleted under prefix {stores.prefix}/; restart kube32-sim" in caplog.text
-    with pytest.raises(StoreUnavailableError, match="restart kube32-sim; nothing was written"):
+    with pytest.raises(StoreUnavailableError, match=r"^nothing was written: .*restart kube32-sim$"):
         await store.create(MAPS, "a/y", config_map("y"))
 
 
