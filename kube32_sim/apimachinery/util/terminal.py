@@ -31,6 +31,11 @@ def format_names(names: Collection[str], limit: int = 5) -> str:
     return f"{listed} and {len(names) - limit} more" if len(names) > limit else listed
 
 
+def format_noun_and_names(noun: str, names: Collection[str]) -> str:
+    """Format names after a regular noun, as in `node a` or `nodes a, b`."""
+    return f"{noun}{'' if len(names) == 1 else 's'} {format_names(names)}"
+
+
 def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
     """Return one line per row in kubectl's layout, with unprintable characters escaped."""
     cells = [[escape_unprintable(cell) for cell in row] for row in rows]

@@ -345,9 +345,7 @@ def _find_pod_index(text: str, pods: Sequence[CandidatePod], namespace: str) -> 
         qualified = [f"{pods[index].namespace}/{name}" for index in matches]
         raise PreviewError(f"--explain: multiple pods are named {name}: {', '.join(qualified)}")
     names = [f"{pod.namespace}/{pod.name}" for pod in pods]
-    raise PreviewError(
-        f"--explain: no pod {text} in the manifests, which define: {format_names(names) or 'no new pods'}"
-    )
+    raise PreviewError(f"--explain: no pod {text} in the manifests (new pods: {format_names(names) or 'none'})")
 
 
 def _find_pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[ClusterState, CandidatePod]:
@@ -361,8 +359,10 @@ def _find_pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[C
     pod = pods.get((pod_namespace, name))
     if pod is None:
         pending = [f"{ns}/{pod_name}" for (ns, pod_name), other in pods.items() if _is_pending(other)]
-        hint = f"Pending pods: {format_names(pending)}" if pending else "no pod is Pending"
-        raise PreviewError(f"--explain: no pod {pod_namespace}/{name} in the cluster; {hint}; use -f for manifests")
+        raise PreviewError(
+            f"--explain: no pod {pod_namespace}/{name} in the cluster "
+            f"(Pending pods: {format_names(pending) or 'none'}); to explain a pod from a manifest, add -f FILE"
+        )
     if is_finished(pod):
         raise PreviewError(f"--explain: pod {pod_namespace}/{name} has finished, so it will not be scheduled")
     if not _is_pending(pod):

@@ -13,6 +13,7 @@ from math import gcd
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.features.preview.admission import QuotaLedger
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import create_simulation
@@ -290,9 +291,9 @@ class CapacityPlanner:
         ]
         if not exceeded:
             return []
-        names = exceeded[0] if len(exceeded) == 1 else f"{exceeded[0]} and {len(exceeded) - 1} more"
+        subject = f"{format_noun_and_names('node', exceeded)} would exceed {'its' if len(exceeded) == 1 else 'their'}"
         profile = self.simulation.policy.name
-        return [f"node {names} would exceed its pod limit, which the {profile} profile does not enforce"]
+        return [f"{subject} pod limit, which the {profile} profile does not enforce"]
 
 
 def _compute_free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[int, ...]]:

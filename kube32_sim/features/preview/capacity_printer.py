@@ -165,7 +165,7 @@ def _format_worst_case(failure: DomainFailure, analysis: FailureAnalysis) -> str
         )
     prefix = "With more pods, the worst case is" if analysis.is_survivable else "The worst case is"
     stranded = f"{len(failure.stranded)} of its {pluralize(failure.moved, 'pod')} would have no node"
-    return f"{prefix} {analysis.domain_type} {failure.domain}: {stranded}: {format_names(failure.stranded)}."
+    return f"{prefix} {analysis.domain_type} {failure.domain}: {stranded} ({format_names(failure.stranded)})."
 
 
 def build_document(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None) -> JsonObject:

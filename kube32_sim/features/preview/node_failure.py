@@ -15,7 +15,7 @@ from dataclasses import dataclass
 
 from kube32_controllers.util.pod_control import get_controller_ref
 
-from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
 from kube32_sim.features.preview.capacity import CapacityPlanner
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import create_simulation
@@ -240,7 +240,7 @@ class NodeFailureAnalyzer:
             for problem in map(str, bound_pod.ignored):
                 by_problem.setdefault(problem, []).append(format_namespaced_name(bound_pod.obj))
         for problem, names in by_problem.items():
-            yield f"rescheduling pod {format_names(names)} ignores {problem}"
+            yield f"rescheduling {format_noun_and_names('pod', names)} ignores {problem}"
 
 
 class CapacityPrecheck:

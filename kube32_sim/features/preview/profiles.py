@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.features.preview.boards import KubeletAdmission, get_revision, release_pods
@@ -261,7 +261,8 @@ def _validate_topology(nodes: Sequence[JsonObject], users: Mapping[str, str]) ->
     """Yield an error if affinity terms rely on zone labels that are missing or hostnames that are duplicated."""
     zoneless = _find_nodes_without_label(nodes, ZONE_LABEL)
     if ZONE in users and zoneless:
-        yield f"no label {ZONE_LABEL} on node {format_names(zoneless)}, but {users[ZONE]} has zone affinity terms"
+        location = format_noun_and_names("node", zoneless)
+        yield f"no label {ZONE_LABEL} on {location}, but {users[ZONE]} has zone affinity terms"
     if NODE in users:
         for label, names in _group_by_hostname(nodes).items():
             if len(names) > 1:
@@ -288,7 +289,9 @@ def _assume_bound_pods(
         ignored_constraints = [*pod.translation.placement_problems, *pod.translation.notes]
         if zoneless and any(term.topology == ZONE for term in pod.translation.terms):
             ignored_constraints.append(
-                FieldProblem("spec.affinity", f"has zone terms, but node {format_names(zoneless)} has no zone")
+                FieldProblem(
+                    "spec.affinity", f"has zone terms, but no zone is set on {format_noun_and_names('node', zoneless)}"
+                )
             )
         entry = cache.new_pod(get_effective_spec(pod.translation.spec, node))
         cache.assume(entry, node.name)
@@ -312,22 +315,23 @@ def _collect_node_warnings(
     objects: Sequence[JsonObject], nodes: Collection[Node], uses_hostnames: bool
 ) -> Iterator[str]:
     for taint, names in _group_by_soft_taint(objects).items():
-        yield f"taint {taint} of node {format_names(names)} is ignored: Kestrel does not support soft taints"
+        location = format_noun_and_names("node", names)
+        yield f"taint {taint} of {location} is ignored: Kestrel does not support soft taints"
     for index, resource in enumerate(RESOURCES):
         empty = [node.name for node in nodes if node.free[index] <= 0]
         if empty:
             yield (
-                f"no allocatable {resource} on node {format_names(empty)}: "
+                f"no allocatable {resource} on {format_noun_and_names('node', empty)}: "
                 f"only pods that do not request it can be placed there"
             )
     not_ready = [node["metadata"]["name"] for node in objects if not _is_ready_or_tainted(node)]
     if not_ready:
-        yield (
-            f"node {format_names(not_ready)} is not Ready: Kestrel checks only taints and may still place pods there"
-        )
+        subject = f"{format_noun_and_names('node', not_ready)} {'is' if len(not_ready) == 1 else 'are'}"
+        yield f"{subject} not Ready: Kestrel checks only taints and may still place pods there"
     unlabeled = _find_nodes_without_label(objects, HOSTNAME_LABEL)
     if uses_hostnames and unlabeled:
-        yield f"no label {HOSTNAME_LABEL} on node {format_names(unlabeled)}: affinity terms use the node name instead"
+        location = format_noun_and_names("node", unlabeled)
+        yield f"no label {HOSTNAME_LABEL} on {location}: affinity terms use the node name instead"
 
 
 def _is_ready_or_tainted(node: JsonObject) -> bool:

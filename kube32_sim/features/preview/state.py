@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.sim import PROFILE_LABEL, SCHEDULER_LABEL
 from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
@@ -126,7 +126,7 @@ def assume_pod_limits(state: ClusterState) -> ClusterState:
         if allocatable and "pods" not in allocatable and not reports_free_resources(node):
             nodes[index] = {**node, "status": {**node["status"], "allocatable": {**allocatable, "pods": "110"}}}
             names.append(node["metadata"]["name"])
-    warning = f"no status.allocatable.pods on node {format_names(names)}: assuming 110 pods"
+    warning = f"no status.allocatable.pods on {format_noun_and_names('node', names)}: assuming 110 pods"
     return replace(state, nodes=nodes, warnings=[*state.warnings, warning]) if names else state
 
 

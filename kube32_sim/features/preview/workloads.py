@@ -281,7 +281,9 @@ def _check_pod_count(workloads: Sequence[_Workload], factories: Sequence[PodFact
     if total > max_pods:
         largest = max(range(len(factories)), key=lambda index: factories[index].count)
         number, title = factories[largest].count, workloads[largest].manifest.display_name
-        raise PreviewError(f"{title}: creates {number} of {total} pods; the limit for a preview is {max_pods}")
+        raise PreviewError(
+            f"{title}: would create {number} pods ({total} in all manifests), but a preview is limited to {max_pods}"
+        )
 
 
 class _NameAllocator:

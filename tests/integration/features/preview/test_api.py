@@ -298,7 +298,7 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
         "no match",
     ),
     ({"objects": [deployment(0)]}, "spec.objects[0]", "creates no pods: spec.replicas is 0"),
-    ({"objects": [deployment(2_000_000_000)]}, "spec.objects[0]", "the limit for a preview is 5000"),
+    ({"objects": [deployment(2_000_000_000)]}, "spec.objects[0]", "a preview is limited to 5000"),
     ({"objects": [deployment(1) | {"spec": {}}]}, "spec.objects[0].spec.selector", "Required value"),
     (
         {"profile": "kestrel", "pods": [pod(topologySpreadConstraints=[])], "objects": [deployment(-1)]},
@@ -329,7 +329,7 @@ async def test_node_result_limit_caps_pod_count(cluster: Cluster, monkeypatch: p
 
     monkeypatch.setattr(resource, "MAX_NODE_RESULTS", 6)
     assert len((await preview(cluster, objects=[deployment(3)]))["placements"]) == 3
-    assert "limit for a preview is 3" in (await preview_errors(cluster, objects=[deployment(4)]))["spec.objects[0]"]
+    assert "a preview is limited to 3" in (await preview_errors(cluster, objects=[deployment(4)]))["spec.objects[0]"]
 
 
 async def test_fuzzed_request_causes_no_server_error(cluster: Cluster) -> None:

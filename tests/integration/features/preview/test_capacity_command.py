@@ -160,8 +160,8 @@ def test_explain_reports_when_no_change_helps(files: Path, capsys: pytest.Captur
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["-f", "web.yaml", "--explain", "other"], "no pod other in the manifests, which define: default/web-0, "),
-        (["--explain", "other"], "no pod default/other in the cluster; Pending pods: default/big"),
+        (["-f", "web.yaml", "--explain", "other"], "no pod other in the manifests (new pods: default/web-0, "),
+        (["--explain", "other"], "no pod default/other in the cluster (Pending pods: default/big)"),
         (["--explain", "old"], "pod default/old is already bound to node a"),
         (["--explain", "a/b/c"], "'a/b/c' is not a valid pod name; use NAME or NAMESPACE/NAME"),
         (["-f", "web.yaml", "--how-many", "--count", "cache=3"], "--count: cache: no such workload"),

@@ -295,7 +295,7 @@ def test_hostname_terms_require_unique_hostname_labels():
     assert create_placer("kestrel", twins, [CandidatePod(pod())]).warnings == ()
     unnamed = ClusterState([labeled_node("n1"), labeled_node("n2", hostname="other"), labeled_node("n3")], [])
     assert list(create_placer("kestrel", unnamed, [CandidatePod(ONE_PER_NODE)]).warnings) == [
-        "no label kubernetes.io/hostname on node n1, n3: affinity terms use the node name instead"
+        "no label kubernetes.io/hostname on nodes n1, n3: affinity terms use the node name instead"
     ]
 
 
@@ -329,7 +329,7 @@ def test_soft_taint_warning_lists_nodes():
     assert list(create_placer("kestrel", ClusterState(nodes, []), []).warnings) == [
         "taint k=v:PreferNoSchedule of node n0 is ignored: Kestrel does not support soft taints",
         (
-            "taint k:PreferNoSchedule of node n1, n2, n3, n4, n5 and 1 more is ignored: "
+            "taint k:PreferNoSchedule of nodes n1, n2, n3, n4, n5 and 1 more is ignored: "
             "Kestrel does not support soft taints"
         ),
     ]

@@ -201,7 +201,8 @@ def test_missing_namespace_produces_warning():
 
 def test_pod_count_is_limited():
     assert problems(pod("a"), workload("Deployment", replicas=2_000_000_000)) == [
-        "(Deployment web): creates 2000000000 of 2000000001 pods; the limit for a preview is 50000"
+        "(Deployment web): would create 2000000000 pods (2000000001 in all manifests), "
+        "but a preview is limited to 50000"
     ]
 
 
