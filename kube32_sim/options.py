@@ -85,7 +85,7 @@ class Limits:
         32 << 20, "Maximum unread data for one watcher before it is disconnected.", 1 << 16
     )
     max_total_backlog_bytes: int = _declare_limit_field(
-        512 << 20, "Maximum unread data for all watchers. Those furthest behind are disconnected first.", 1 << 16
+        512 << 20, "Maximum total unread data for all watchers. Those furthest behind are disconnected first.", 1 << 16
     )
     request_timeout: float = _declare_limit_field(
         60.0, "Timeout for requests other than watches. Slower requests get HTTP 504.", 0.1
@@ -328,7 +328,9 @@ def parse_store_url(url: str) -> StoreConfig:
             raise OptionError(format_invalid_value("--store", url, "must name a file, as in sqlite:PATH"))
         if rest == ":memory:":
             raise OptionError(
-                format_invalid_value("--store", url, "use memory, or sqlite:./:memory: for a file of that name")
+                format_invalid_value(
+                    "--store", url, "use --store memory, or sqlite:./:memory: for a file named :memory:"
+                )
             )
         return StoreConfig("sqlite", path=Path(rest).expanduser())
     if scheme == "etcd" and rest.startswith("//"):

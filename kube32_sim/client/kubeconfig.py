@@ -159,8 +159,8 @@ def find_access(
     present = [path for path in paths if path.exists()]
     if not present and not listed:
         raise KubeconfigError(
-            f"no kubeconfig found at {' or '.join(map(str, paths))}: is a simulator running? "
-            "Use --server or --kubeconfig to select another cluster"
+            f"no kubeconfig found at {' or '.join(map(str, paths))}; "
+            "start a simulator, or select a cluster with --server or --kubeconfig"
         )
     return read_access(present or paths[:1], context, server)
 
@@ -261,7 +261,7 @@ def _validate_entries(cluster: JsonObject, user: JsonObject, source: str) -> Non
     """Raise `KubeconfigError` if the cluster has no server, or if either entry uses an unsupported field."""
     for key, used_for in UNSUPPORTED_FIELDS.items():
         if key in user or key in cluster:
-            raise KubeconfigError(f"the kubeconfig {source} uses {key} {used_for}, which is not supported")
+            raise KubeconfigError(f'the kubeconfig {source} uses the unsupported field "{key}" {used_for}')
     if not isinstance(cluster.get("server"), str):
         raise KubeconfigError(f"the kubeconfig {source} has no server for its cluster")
 

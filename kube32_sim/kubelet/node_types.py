@@ -261,13 +261,13 @@ class _BoardParser:
         except quantity.QuantityError:
             size = -1
         if not 0 <= size <= 1 << 40 or size % KIB:
-            self._fail(key, f'{self._table[key]!r} must be a multiple of 1Ki up to 1Ti, such as "256Ki"')
+            self._fail(key, f'must be a multiple of 1Ki up to 1Ti, such as "256Ki", not {self._table[key]!r}')
         return size
 
     def _parse_integer(self, key: str, minimum: int = 0) -> int | None:
         value: int | None = self._table.get(key)
         if value is not None and (type(value) is not int or not minimum <= value <= MAX_PIN):
-            self._fail(key, f"{value!r} must be an integer from {minimum} to {MAX_PIN}")
+            self._fail(key, f"must be an integer from {minimum} to {MAX_PIN}, not {value!r}")
         return value
 
     def _parse_pins(self, key: str, items: Any) -> tuple[int, ...]:
@@ -277,7 +277,9 @@ class _BoardParser:
         for index, item in enumerate(items):
             match = re.fullmatch(r"([0-9]{1,2})(?:-([0-9]{1,2}))?", str(item))
             if not match or not int(match[1]) <= int(match[2] or match[1]) <= MAX_PIN:
-                self._fail(f"{key}[{index}]", f'{item!r} must be a pin from 0 to {MAX_PIN} or a range such as "4-7"')
+                self._fail(
+                    f"{key}[{index}]", f'must be a pin from 0 to {MAX_PIN} or a range such as "4-7", not {item!r}'
+                )
             pins += range(int(match[1]), int(match[2] or match[1]) + 1)
         if len(set(pins)) < len(pins):
             self._fail(key, "must list each pin only once")

@@ -214,8 +214,8 @@ async def _warn_if_virtual_clock(client: Client) -> None:
         return  # The server is not a simulator or is not up yet.
     if clock["status"]["mode"] == VirtualClock.mode:
         log.warning(
-            "the server's clock is virtual: these nodes use real time and become NotReady when it advances by "
-            "more than their lease duration; use `serve --nodes` to run nodes on the virtual clock"
+            "the server's clock is virtual, but these nodes use real time, so advancing the clock by more than their "
+            "lease duration makes them NotReady; use `serve --nodes` to run nodes on the virtual clock"
         )
 
 

@@ -84,7 +84,8 @@ def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str
         ({"clock": "wall"}, 'invalid value "wall" for --clock: must be one of real, virtual'),
         (
             {"store": "sqlite::memory:"},
-            'invalid value "sqlite::memory:" for --store: use memory, or sqlite:./:memory: for a file of that name',
+            'invalid value "sqlite::memory:" for --store: '
+            "use --store memory, or sqlite:./:memory: for a file named :memory:",
         ),
         ({"store": "sqlite:"}, 'invalid value "sqlite:" for --store: must name a file, as in sqlite:PATH'),
         (

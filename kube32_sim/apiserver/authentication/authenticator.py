@@ -105,9 +105,9 @@ def select_kubeconfig_token(tokens: Mapping[bytes, User], options: ServeOptions)
     token, user = next(iter(tokens.items()))
     if options.authorization_mode and "AlwaysAllow" not in options.authorization_modes:
         log.warning(
-            "--token-file %s: no user is in the group system:masters, so with --authorization-mode=%s there is no "
-            "administrator unless a certificate or stored binding provides one; the kubeconfig uses the token of %s",
-            options.token_file, options.authorization_mode, escape_unprintable(user.name),
+            "--token-file %s: no user is in the group system:masters; the kubeconfig uses the token of %s, who may "
+            "lack permissions with --authorization-mode=%s",
+            options.token_file, escape_unprintable(user.name), options.authorization_mode,
         )  # fmt: skip
     return token
 

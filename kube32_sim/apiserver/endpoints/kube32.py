@@ -114,7 +114,9 @@ class Kube32Handler:
                 f"size must be between 1 and {SLOT_BYTES} bytes, the size of a firmware slot"
             )
         if offset + len(data) > size:
-            raise errors.bad_request(f"offset {offset} plus {len(data)} bytes of data exceeds size {size}")
+            raise errors.bad_request(
+                f"{len(data)} bytes at offset {offset} would exceed the image size of {size} bytes"
+            )
         status: JsonObject = {"phase": "Receiving", "sha256": digest, "size": size}
         current = self._get_firmware_status()
         expected = current["received"] if status.items() <= current.items() else 0

@@ -119,7 +119,7 @@ class InlineImageExtractor:
             raise errors.invalid(request.resource_type.group, request.resource_type.kind, request.name, [error])
         if len(module) > self._max_bytes:
             option = format_flag_name("max_object_bytes")
-            reason = f"the module in {field} has {len(module)} bytes, limit is {self._max_bytes} ({option})"
+            reason = f"the module in {field} is {len(module)} bytes, but the limit is {self._max_bytes} ({option})"
             raise errors.request_entity_too_large(f"Request entity too large: {reason}", option)
         return module
 

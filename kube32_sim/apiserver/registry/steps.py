@@ -212,7 +212,7 @@ class WritePipeline:
         size, maximum = len(orjson.dumps(obj)), self._config.max_object_bytes
         if size > maximum and (old is None or size > len(orjson.dumps(old))):
             option = format_flag_name("max_object_bytes")
-            reason = f"Request entity too large: the object has {size} bytes, limit is {maximum} ({option})"
+            reason = f"Request entity too large: the object is {size} bytes, but the limit is {maximum} ({option})"
             raise errors.request_entity_too_large(reason, option)
 
     def _conform_to_current_type(self, request: WriteRequest, obj: JsonObject) -> None:

@@ -37,7 +37,7 @@ def add_heartbeat_options(group: argparse._ActionsContainer) -> None:
         type=int,
         metavar="N",
         help="Duration of a node's Lease in seconds. "
-        "(default: three renewal intervals and at least 15, or 40 with --profile kubernetes)",
+        "(default: three renewal intervals but at least 15, or 40 with --profile kubernetes)",
     )
     group.add_argument(
         "--node-status-update-frequency",

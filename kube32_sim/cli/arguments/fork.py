@@ -47,8 +47,8 @@ def add_parser(commands: Commands) -> None:
         "--kubeconfig",
         default="",
         metavar="FILE",
-        help="Path to write the fork's kubeconfig to. With --list or --delete, the kubeconfig of the original "
-        "simulator instead. (default: ~/.kube/kube32-sim-NAME)",
+        help="Path to write the fork's kubeconfig to. With --list or --delete, this option selects the "
+        "original simulator instead. (default: ~/.kube/kube32-sim-NAME)",
     )
     add_context_option(parser)
     add_output_option(parser)

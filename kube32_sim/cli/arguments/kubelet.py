@@ -35,7 +35,8 @@ def add_parser(commands: Commands) -> None:
         choices=PROFILES,
         default=DEFAULT_PROFILE,
         metavar="NAME",
-        help="Kubelet behavior to simulate: kube32 or kubernetes. Use the server's profile. (default: %(default)s)",
+        help="Kubelet behavior to simulate: kube32 or kubernetes. Should match the server's --profile. "
+        "(default: %(default)s)",
     )
     add_board_option(parser)
     add_heartbeat_options(parser)

@@ -17,7 +17,7 @@ def add_parser(commands: Commands) -> None:
         details=[
             "Supports Pods, Deployments, ReplicaSets, ReplicationControllers, StatefulSets, DaemonSets and Jobs.",
             SERVER_LOOKUP_HELP,
-            "To work offline, pass --nodes a file with the output of this command:",
+            "To work offline, save the output of this command to a file and pass the file to --nodes:",
             "`kubectl get all,nodes,ns,limits,quota,pc,pdb,pv,pvc,sc -A -o yaml`",
         ],
         examples={
@@ -63,7 +63,7 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         choices=("kube32", "kestrel", "kubernetes"),
         metavar="NAME",
         help="Scheduler profile: kube32 (memory and pins), kubernetes (kube-scheduler's default plugins) or kestrel. "
-        "(default: the simulator's scheduler; otherwise kube32 for boards and kubernetes for other nodes)",
+        "(default: the simulator's scheduler; for other clusters, kube32 if they have boards, else kubernetes)",
     )
     parser.add_argument(
         "-o",

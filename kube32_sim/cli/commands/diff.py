@@ -54,7 +54,7 @@ def _load_state(name: str, parsed: argparse.Namespace) -> ClusterSnapshot:
     try:
         access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     except CommandError as error:
-        raise CommandError(f"{name}: no such file, and cannot look up a fork with this name: {error}") from error
+        raise CommandError(f"{name}: no such file, and the lookup of a fork with this name failed: {error}") from error
     return asyncio.run(_load_fork_state(name, access))
 
 
@@ -63,11 +63,13 @@ async def _load_fork_state(name: str, access: Access) -> ClusterSnapshot:
         try:
             fork = await client.get(FORKS, "", name)
         except UnreachableError as error:
-            raise CommandError(f"{name}: no such file, and cannot look up a fork with this name: {error}") from error
+            raise CommandError(
+                f"{name}: no such file, and the lookup of a fork with this name failed: {error}"
+            ) from error
         except ApiError as error:
             if error.code != 404:
                 raise CommandError(f"{name}: {access.server}: {error.message}") from error
-            raise CommandError(f"{name}: no such file, and no such fork of {access.server}") from error
+            raise CommandError(f"{name}: no such file, and {access.server} has no fork with this name") from error
     state = await _load_server_state(name, build_fork_access(access, fork))
     state.forked_at = parse_time(fork["status"]["forkedAt"])
     return state

@@ -34,7 +34,7 @@ def run(parsed: argparse.Namespace) -> int:
     """Create, list or delete a fork, and return the exit code."""
     creating = not (parsed.list or parsed.delete)
     if parsed.name and not creating:
-        parsed.error(f"NAME {parsed.name!r} cannot be used with {'--list' if parsed.list else '--delete'}")
+        parsed.error(f"a new fork name ({parsed.name!r}) cannot be used with {'--list' if parsed.list else '--delete'}")
     access = find_access(parsed.server, "" if creating or parsed.server else parsed.kubeconfig, context=parsed.context)
     if parsed.list:
         forks = _request(access, _list_forks)

@@ -61,7 +61,8 @@ async def _record(access: Access, file: str, duration: float | None) -> Recordin
             await recorder.start()
             for warning in recorder.stats.warnings:
                 print_stderr(f"kube32-sim: {warning}")
-            print_stderr(f"recording {access.server}, {recorder.stats.objects} initial objects; press Ctrl-C to stop")
+            objects = pluralize(recorder.stats.objects, "initial object")
+            print_stderr(f"recording {access.server} ({objects}); press Ctrl-C to stop")
             await recorder.poll_until(should_stop)
             await recorder.finish()
     return recorder.stats

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table, pluralize
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
@@ -88,5 +88,5 @@ def _format_node_reasons(status: JsonObject) -> list[str]:
     if len(nodes) <= MAX_NODES and not status.get("nodesLeftOut"):
         return lines + [f"     {line}" for line in format_table([(node["name"], node["reason"]) for node in nodes])]
     counts = Counter(node["reason"] for node in nodes).most_common()
-    lines += [f"     {count} nodes: {reason}" for reason, count in counts]
+    lines += [f"     {pluralize(count, 'node')}: {reason}" for reason, count in counts]
     return lines + ([f"     and {status['nodesLeftOut']} more"] if status.get("nodesLeftOut") else [])

@@ -227,13 +227,13 @@ class _ScenarioParser:
         starts_at = self.parse_duration(f"{path}.match.from", match.get("from")) or 0.0
         ends_at = self.parse_duration(f"{path}.match.until", match.get("until"))
         if ends_at is not None and ends_at <= starts_at:
-            reason = "must be later than match.from"
+            reason = "must be later than `match.from`"
             self.errors.append(errors.invalid_value(f"{path}.match.until", match["until"], reason))
         every, probability = self.check_minimum(f"{path}.every", rule.get("every"), 1), rule.get("probability")
         if probability is not None and not 0 <= probability <= 1:
             self.errors.append(errors.invalid_value(f"{path}.probability", probability, "must be between 0 and 1"))
         if probability is not None and every is not None:
-            self.forbid(f"{path}.every", "cannot be combined with probability")
+            self.forbid(f"{path}.every", "cannot be combined with `probability`")
         return Rule(
             name,
             effect,
@@ -290,39 +290,40 @@ class _ScenarioParser:
         latency = self.parse_latency(path, effect)
         watch_fault = None if watch is None else self.parse_watch_fault(f"{path}.watch", watch)
         if not (status or reset or latency[1] or watch is not None):
-            self.errors.append(errors.required(path, "must specify status, reset, latency or watch"))
+            self.errors.append(errors.required(path, "must specify `status`, `reset`, `latency` or `watch`"))
         if status and reset:
-            self.forbid(f"{path}.reset", "cannot be combined with status")
+            self.forbid(f"{path}.reset", "cannot be combined with `status`")
         if watch is not None and (status or reset):
-            self.forbid(f"{path}.watch", f"cannot be combined with {'status' if status else 'reset'}")
+            self.forbid(f"{path}.watch", f"cannot be combined with `{'status' if status else 'reset'}`")
         if after:
             self.validate_post_write_effect(path, status, watch)
         retry_after = self.check_minimum(f"{path}.retryAfter", effect.get("retryAfter"), 0)
         if retry_after is not None and status not in RETRY_AFTER_STATUSES:
-            self.forbid(f"{path}.retryAfter", f"requires status {' or '.join(map(str, RETRY_AFTER_STATUSES))}")
+            self.forbid(f"{path}.retryAfter", f"requires `status` to be {' or '.join(map(str, RETRY_AFTER_STATUSES))}")
         return FaultEffect(status or 0, retry_after, reset, after, latency, watch_fault)
 
     def validate_post_write_effect(self, path: str, status: int | None, watch: JsonObject | None) -> None:
         if status in STATUSES and status not in POST_WRITE_STATUSES:
             allowed = ", ".join(map(str, POST_WRITE_STATUSES))
             self.forbid(
-                f"{path}.when", f"After requires status {allowed} or reset; {status} implies that nothing was written"
+                f"{path}.when",
+                f"'After' requires `reset` or a `status` in ({allowed}); {status} implies that nothing was written",
             )
         if watch is not None:
-            self.forbid(f"{path}.when", "After cannot be combined with watch")
+            self.forbid(f"{path}.when", "'After' cannot be combined with `watch`")
 
     def parse_latency(self, path: str, effect: JsonObject) -> tuple[float, float]:
         minimum = self.parse_duration(f"{path}.latency", effect.get("latency"))
         maximum = self.parse_duration(f"{path}.latencyMost", effect.get("latencyMost"))
         if "latencyMost" in effect and effect.get("latency") is None:
-            self.errors.append(errors.required(f"{path}.latency", "must be set if latencyMost is set"))
+            self.errors.append(errors.required(f"{path}.latency", "must be set if `latencyMost` is set"))
         for name, seconds in (("latency", minimum), ("latencyMost", maximum)):
             if seconds is not None and seconds > MAX_LATENCY:
                 reason = f"must be no longer than {MAX_LATENCY:g}s"
                 self.errors.append(errors.invalid_value(f"{path}.{name}", effect[name], reason))
         if minimum is not None and maximum is not None and maximum < minimum:
             self.errors.append(
-                errors.invalid_value(f"{path}.latencyMost", effect["latencyMost"], "must not be less than latency")
+                errors.invalid_value(f"{path}.latencyMost", effect["latencyMost"], "must not be less than `latency`")
             )
         minimum = minimum or 0.0
         return (minimum, minimum if maximum is None else maximum)
@@ -334,9 +335,11 @@ class _ScenarioParser:
         self.check_supported(f"{path}.ending", ending, WATCH_ENDINGS)
         has_limit = watch.get("afterEvents") is not None or watch.get("after") is not None
         if ending is not None and not has_limit:
-            self.errors.append(errors.required(f"{path}.after", "must specify after or afterEvents if ending is set"))
+            self.errors.append(
+                errors.required(f"{path}.after", "must specify `after` or `afterEvents` if `ending` is set")
+            )
         elif not has_limit and not drop_bookmarks:
-            self.errors.append(errors.required(path, "must specify afterEvents, after or dropBookmarks"))
+            self.errors.append(errors.required(path, "must specify `afterEvents`, `after` or `dropBookmarks`"))
         return WatchFault(events, seconds, ending or "Close", drop_bookmarks)
 
 

@@ -215,7 +215,7 @@ class ExplanationResource:
         error = errors.not_found("", "pods", target.name)
         error.message += f" in namespace {target.namespace} or in the recorded history"
         if target.uid:
-            error.message += f" with UID {target.uid}"
+            error.message += f" (UID {target.uid})"
         elif namespaces:
             error.message += f"; a pod with this name exists in namespace {namespaces[0]}"
         elif similar:

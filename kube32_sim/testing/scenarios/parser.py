@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -134,6 +134,10 @@ def _to_camel_case(name: str) -> str:
     return re.sub(r"_([a-z])", lambda match: match[1].upper(), name)
 
 
+def _quote_fields(names: Iterable[str]) -> str:
+    return ", ".join(f'"{name}"' for name in names)
+
+
 def _format_unknown_field_message(name: str, allowed: Sequence[str]) -> str:
     suggestions = difflib.get_close_matches(name, allowed, 1)
     return "unknown field" + (
@@ -219,9 +223,9 @@ class _StepParser:
         fields = _FieldReader(value, location, ("at", "name", "namespace", *self._actions))
         actions = [name for name in self._actions if name in fields.value]
         if len(actions) != 1:
-            words = " and ".join(actions) or "none"
+            words = _quote_fields(actions) or "none"
             raise ScenarioValidationError(
-                f"{location}: must have exactly one of {', '.join(self._actions)}; found {words}"
+                f"{location}: must have exactly one of the fields {_quote_fields(self._actions)}; found {words}"
             )
         at = _parse_duration_field(fields.value["at"], f"{location}.at") if "at" in fields.value else None
         namespace = fields.get_string("namespace") or DEFAULT_NAMESPACE
@@ -325,12 +329,12 @@ def _parse_check(value: Any, location: str) -> Check:
     fields = _FieldReader(value, location, names)
     kinds = [name for name in _CHECK_FIELDS if name in fields.value]
     if len(kinds) != 1:
-        raise ScenarioValidationError(f"{location}: must have exactly one of object, absent, pods, objects, event")
+        raise ScenarioValidationError(f"{location}: must have exactly one of the fields {_quote_fields(_CHECK_FIELDS)}")
     (kind,) = kinds
     allowed = _CHECK_FIELDS[kind]
     for name in fields.value:
         if name != kind and name not in allowed:
-            raise ScenarioValidationError(f"{fields.format_path(name)}: cannot be combined with {kind}")
+            raise ScenarioValidationError(f'{fields.format_path(name)}: cannot be combined with "{kind}"')
         if fields.value[name] in (None, []):  # The criterion would be skipped, so the check could not fail.
             raise ScenarioValidationError(f"{fields.format_path(name)}: must not be empty")
     if kind == "object":
@@ -348,7 +352,9 @@ def _parse_check(value: Any, location: str) -> Check:
     target = fields.get_string(kind)
     labels = target if kind == "pods" else fields.get_string("labels")
     if len(fields.value) == 1:
-        raise ScenarioValidationError(f"{location}: nothing to check; add at least one of {', '.join(allowed)}")
+        raise ScenarioValidationError(
+            f"{location}: nothing to check; add at least one of the fields {_quote_fields(allowed)}"
+        )
     return steps.ListCheck(
         "pods" if kind == "pods" else target,
         "" if labels in ("*", "all") else labels,

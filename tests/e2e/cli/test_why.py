@@ -101,7 +101,7 @@ def test_unreachable_server_is_reported(why: Callable[..., CommandResult]) -> No
 def test_reasons_are_aggregated_for_many_nodes() -> None:
     nodes = [{"name": f"n{number}", "reason": "full" if number else "odd"} for number in range(MAX_NODES + 1)]
     *_, first, second, more = _format_node_reasons({"nodes": nodes, "nodesLeftOut": 5})
-    assert (first.split(), second.split()) == (["10", "nodes:", "full"], ["1", "nodes:", "odd"])
+    assert (first.split(), second.split()) == (["10", "nodes:", "full"], ["1", "node:", "odd"])
     assert more.strip() == "and 5 more"
 
 

@@ -29,7 +29,7 @@ VALID = '[b]\nmemory = "64Ki"\n'
         ("[My_Board]", "type name 'My_Board' must be at most 50 lowercase"),
         ('memory = "1Ki"', "memory: must be a table"),
         ("[b]", "b.memory: must be set"),
-        ('[b]\nmemory = "64KB"', "b.memory: '64KB' must be a multiple of 1Ki"),
+        ('[b]\nmemory = "64KB"', "b.memory: must be a multiple of 1Ki up to 1Ti, such as \"256Ki\", not '64KB'"),
         (VALID + "gpio = 3", "b.gpio: unknown field"),
         (VALID + 'reserved = "64Ki"', "b.reserved: must leave memory"),
         (VALID + 'psram = "-1Mi"', "b.psram: "),

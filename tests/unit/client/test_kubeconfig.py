@@ -156,10 +156,10 @@ def test_relative_paths_resolve_against_kubeconfig_directory(tmp_path: Path) -> 
             "exec.apiVersion must be a non-empty string",
         ),
         ({"users": [{"name": "c", "user": {"tokenFile": "missing"}}]}, "cannot read tokenFile"),
-        ({"users": [{"name": "c", "user": {"as": "somebody"}}]}, "uses as for impersonation"),
+        ({"users": [{"name": "c", "user": {"as": "somebody"}}]}, 'unsupported field "as" for impersonation'),
         ({"users": [{"name": "c", "user": {"token": [1]}}]}, "token must be a string"),
         ({"users": [{"name": "c", "user": {"username": "a:b", "password": "x"}}]}, "username must not contain a colon"),
-        ({"clusters": [{"name": "c", "cluster": {"server": "http://x", "proxy-url": "y"}}]}, "uses proxy-url"),
+        ({"clusters": [{"name": "c", "cluster": {"server": "http://x", "proxy-url": "y"}}]}, 'field "proxy-url"'),
         (
             {"clusters": [{"name": "c", "cluster": {"server": "https://x", "insecure-skip-tls-verify": "false"}}]},
             "insecure-skip-tls-verify must be true or false",

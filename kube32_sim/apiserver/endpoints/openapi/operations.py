@@ -103,7 +103,7 @@ def _build_query_parameters(*specs: tuple[str, str, str]) -> tuple[Parameter, ..
 
 
 PRETTY = Parameter("pretty", "string", "If 'true', the output is indented. Defaults to 'false'.")
-_DRY_RUN = Parameter("dryRun", "string", "When present, nothing is persisted; the only value is All.")
+_DRY_RUN = Parameter("dryRun", "string", "If set, nothing is persisted. The only valid value is All.")
 _WRITE_PARAMETERS = (
     _DRY_RUN,
     *_build_query_parameters(
@@ -169,7 +169,9 @@ _PARAMETERS_BY_SUBRESOURCE: dict[str, tuple[Parameter, ...]] = {
     ),
     "attach": _build_query_parameters(_CONTAINER, *_STREAM_PARAMETERS),
     "portforward": _build_query_parameters(("ports", "integer", "The ports to forward.")),
-    "proxy": _build_query_parameters(("path", "string", "The path, query included, for the proxied request.")),
+    "proxy": _build_query_parameters(
+        ("path", "string", "The path of the proxied request, including its query string.")
+    ),
 }
 
 _PATH_DESCRIPTIONS = {

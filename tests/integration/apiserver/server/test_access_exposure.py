@@ -58,9 +58,10 @@ def test_rbac_token_file_without_admin_logs_warning(tmp_path: Path, caplog: pyte
         caplog.clear()
         token = select_kubeconfig_token(read_tokens(path), ServeOptions(token_file=path, authorization_mode=mode))
         assert token == (b"u" if "masters" in tokens else b"t")
-        expected = f"--token-file {path}: no user is in the group system:masters, so with --authorization-mode=RBAC"
+        expected = f"--token-file {path}: no user is in the group system:masters; the kubeconfig uses the token of"
         assert [message.startswith(expected) for message in caplog.messages] == [True] * warns
-        assert all(message.endswith("the kubeconfig uses the token of ann") for message in caplog.messages)
+        ending = f"the token of ann, who may lack permissions with --authorization-mode={mode}"
+        assert all(message.endswith(ending) for message in caplog.messages)
 
 
 def test_kubeconfig_is_rewritten_with_owner_only_permissions(tmp_path: Path) -> None:

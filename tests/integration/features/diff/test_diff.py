@@ -235,7 +235,7 @@ def test_exit_code_is_0_if_equal_and_1_if_different(diff: Callable[..., CommandR
     [
         ("nobody", "nobody: no such file"),
         ("http://127.0.0.1:1", "cannot reach the server"),
-        (".", "is a simulator running?"),
+        (".", "start a simulator, or select a cluster"),
         ("{empty}", "the file contains no objects"),
         ("{broken}", "invalid JSON"),
         ("{config}", "no current-context"),

@@ -133,7 +133,7 @@ async def test_unknown_pod_returns_404_with_suggestions(cluster: Cluster, wire: 
     )
     assert unrelated.json()["message"] == f'pods "zzz" {not_found}'
     other = await post(wire, {"pod": {"name": "sensor-one", "uid": "no"}})
-    assert other.json()["message"] == f'pods "sensor-one" {not_found} with UID no'
+    assert other.json()["message"] == f'pods "sensor-one" {not_found} (UID no)'
 
 
 @pytest.mark.parametrize("spec", [{}, None, {"pod": {}}, {"pod": None}, {"pod": {"name": ""}}])
