@@ -96,7 +96,10 @@ class WebhookConverter(Protocol):
     """The conversion webhook of a CRD, for one of its versions. Failures raise ApiError."""
 
     async def convert(self, obj: JsonObject, source: str = "") -> JsonObject:
-        """Return a copy of an object in this version. `source` is its apiVersion, or "" for a stored object."""
+        """Convert `obj` to this version and return the result as a new object.
+
+        `source` is the current apiVersion of `obj`, or "" if `obj` was read from storage.
+        """
 
     async def to_storage(self, obj: JsonObject) -> JsonObject:
         """Convert an object from this version to its stored form."""

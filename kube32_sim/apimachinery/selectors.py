@@ -287,5 +287,5 @@ def compile_label_selector(selector: JsonObject | None) -> LabelSelector:
 
 
 def compile_map_selector(labels: Labels | None) -> LabelSelector:
-    """Compile a map selector, such as a Service's. As upstream, None or `{}` selects everything."""
+    """Compile a map selector, such as a Service's. As in upstream, None or `{}` selects everything."""
     return LabelSelector(Requirement(key, "=", (value,)) for key, value in (labels or {}).items())

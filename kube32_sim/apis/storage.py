@@ -51,7 +51,7 @@ def _validate_parameters(parameters: JsonObject, path: str = "parameters") -> li
 
 def _validate_topologies(terms: Sequence[JsonObject]) -> list[FieldError]:
     errors: list[FieldError] = []
-    seen: list[dict[str, set[str]]] = [{}] * len(terms)  # As upstream, an empty term always counts as a duplicate.
+    seen: list[dict[str, set[str]]] = [{}] * len(terms)  # As in upstream, an empty term always counts as a duplicate.
     for index, term in enumerate(terms):
         path, values = f"allowedTopologies[{index}].matchLabelExpressions", {}
         for position, expression in enumerate(term.get("matchLabelExpressions") or ()):

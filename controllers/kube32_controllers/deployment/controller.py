@@ -86,7 +86,7 @@ class _DeploymentSync:
             return self._build_result([])
         if new and (update := self._build_new_replica_set_patch(new)):
             return ReconcileResult((update,))
-        status.observe_pause()
+        status.sync_paused_condition()
         if new and status.progressing_reason is None:
             status.set_progressing("True", "FoundNewReplicaSet", f'Found new replica set "{get_name(new)}"')
         paused = deployment["spec"].get("paused")

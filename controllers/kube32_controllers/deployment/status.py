@@ -64,7 +64,7 @@ class StatusBuilder:
         if self._deadline != NO_DEADLINE:
             self._set_condition(PROGRESSING, value, reason, message, refresh=refresh)
 
-    def observe_pause(self) -> None:
+    def sync_paused_condition(self) -> None:
         """Record in the Progressing condition that the Deployment has been paused or resumed."""
         paused = self._deployment["spec"].get("paused")
         if paused and self.progressing_reason != TIMED_OUT:

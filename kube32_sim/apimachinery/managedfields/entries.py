@@ -1,6 +1,6 @@
 """Decode and encode `metadata.managedFields`.
 
-As upstream, the API version is part of a manager's identity for Update operations but not for Apply.
+As in upstream, the API version is part of a manager's identity for Update operations but not for Apply.
 """
 
 from __future__ import annotations

@@ -264,7 +264,7 @@ def _format_value(value: Any) -> str:
 def parse_fields_v1(value: Any) -> FieldSet | None:
     """Parse and normalize a FieldsV1 value from a client. Return None if it is invalid.
 
-    As upstream, unknown element types are dropped for forward compatibility.
+    As in upstream, unknown element types are dropped for forward compatibility.
     """
     try:
         result = _parse_node(value)

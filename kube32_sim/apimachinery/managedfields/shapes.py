@@ -117,7 +117,7 @@ def get_definition_shape(key: str) -> Shape:
 
 def _build_inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape:
     if field_schema.get("x-kubernetes-int-or-string"):
-        return ANY_LEAF  # As upstream, leave it to schema validation to reject other types.
+        return ANY_LEAF  # As in upstream, leave it to schema validation to reject other types.
     kind = schema.get_json_type(field_schema)
     if kind in _LEAF_TYPES:
         return _LEAVES[_LEAF_TYPES[kind]]

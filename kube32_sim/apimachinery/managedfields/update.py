@@ -125,8 +125,8 @@ def _build_filter(subresource: str, endpoint: tuple[tuple[str, str], str] | None
 def reconcile_with_schema(shape: Shape, fields: FieldSet) -> FieldSet:
     """Adapt a field set to the current schema, returning the same object if nothing changes.
 
-    If a granular field became atomic, a manager that owned any part of it now owns all of it. As upstream, the reverse
-    change needs no adjustment.
+    If a granular field became atomic, a manager that owned any part of it now owns all of it. As in upstream, the
+    reverse change needs no adjustment.
     """
     if shape.kind == FREE or (shape.kind == MAP and shape.item is FREE_SHAPE and not shape.fields):
         return fields

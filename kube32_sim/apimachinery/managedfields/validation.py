@@ -21,7 +21,7 @@ _SCALARS: dict[str, tuple[type, ...]] = {
 def validate_value(shape: Shape, value: Any, path: str = "") -> list[str]:
     """Return error messages for undeclared fields, wrong types and duplicate list items.
 
-    As upstream, validation of a map stops at its first unknown field, and of a list at its first item without keys.
+    As in upstream, validation of a map stops at its first unknown field, and of a list at its first item without keys.
     """
     if value is None:
         return []

@@ -23,7 +23,7 @@ MAX_COPY_BYTES = 3 * 2**20
 class PatchNotApplicableError(ApiError):
     """A 422 for a patch that cannot be applied.
 
-    As upstream, the message is generic. The specific reason is in `detail`, which is not part of the Status.
+    As in upstream, the message is generic. The specific reason is in `detail`, which is not part of the Status.
     """
 
     def __init__(self, reason: str = "") -> None:

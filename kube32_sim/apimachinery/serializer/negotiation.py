@@ -1,6 +1,6 @@
 """Negotiate request and response media types as kube-apiserver does.
 
-As upstream, the Accept header is checked twice: coarsely by the route, then by the handler. Unlike upstream, JSON is
+As in upstream, the Accept header is checked twice: coarsely by the route, then by the handler. Unlike upstream, JSON is
 chosen over protobuf if the client accepts both, because stored objects are already encoded as JSON.
 """
 
@@ -81,7 +81,7 @@ def _parse_quality(text: str) -> float:
 def _precedes(clause: _AcceptClause, other: _AcceptClause) -> bool:
     """Return whether `clause` has a higher quality than `other`, or names a type or subtype for which `other` has `*`.
 
-    As upstream, this is not a strict ordering, so the final order depends on the sort algorithm.
+    As in upstream, this is not a strict ordering, so the final order depends on the sort algorithm.
     """
     if clause.quality > other.quality or (clause.type != "*" and other.type == "*"):
         return True
@@ -112,7 +112,7 @@ def _matches(clause: _AcceptClause, media: str) -> bool:
 def _accepts_any_media_type(accept: str, produced: tuple[str, ...]) -> bool:
     """Return whether an Accept header allows any of the media types that a route produces.
 
-    As upstream, this check understands `*/*` and exact types, but not `application/*`.
+    As in upstream, this check understands `*/*` and exact types, but not `application/*`.
     """
     media_types = {part.split(";", 1)[0].strip() for part in accept.split(",")}
     return "*/*" in media_types or not media_types.isdisjoint(produced)

@@ -144,7 +144,7 @@ def _validate_labels_annotations_and_owners(metadata: JsonObject, path: str) -> 
 
 
 def validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
-    """Validate label keys and values. As upstream, errors refer to the path of the whole map."""
+    """Validate label keys and values. As in upstream, errors refer to the path of the whole map."""
     for key, value in labels.items():
         if len(key) + len(value) > _MAX_CACHED_LENGTH or not _is_valid_label(key, value):
             return _collect_label_errors(labels, path)
@@ -236,7 +236,7 @@ def validate_finalizers(finalizers: Sequence[str], path: str) -> list[FieldError
 def validate_finalizer_names(finalizers: Sequence[str], resource_type: ResourceInfo, path: str) -> list[FieldError]:
     """Return an error for each finalizer that is neither a standard name nor domain-qualified.
 
-    As upstream, custom resources, core Events and the groups in `_ANY_FINALIZER_GROUPS` are exempt.
+    As in upstream, custom resources, core Events and the groups in `_ANY_FINALIZER_GROUPS` are exempt.
     """
     if (
         resource_type.custom is not None

@@ -98,7 +98,7 @@ def _validate_common_policy_fields(
 
 
 def _validate_operations(match: JsonObject, path: str, supported: Sequence[str]) -> list[FieldError]:
-    """Reject operations that the policy kind does not support. As upstream, the error path has no indexes."""
+    """Reject operations that the policy kind does not support. As in upstream, the error path has no indexes."""
     if supported is OPERATIONS:
         return []
     return [

@@ -127,7 +127,7 @@ def _validate_url(url: str, path: str) -> list[FieldError]:
 
 
 def _validate_service(service: JsonObject, path: str) -> list[FieldError]:
-    """Validate a service reference. As upstream, the errors for a missing name and namespace are swapped."""
+    """Validate a service reference. As in upstream, the errors for a missing name and namespace are swapped."""
     errors: list[FieldError] = []
     if not service.get("namespace"):
         errors.append(required(f"{path}.name"))

@@ -15,7 +15,7 @@ from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 
 
 class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
-    """Strategy for CRDs. As upstream, a write to the status subresource can also change metadata."""
+    """Strategy for CRDs. As in upstream, a write to the status subresource can also change metadata."""
 
     returns_deleted_object = True
     uses_cel = True

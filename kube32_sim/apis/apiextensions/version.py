@@ -113,7 +113,7 @@ class CustomVersion:
         return stored if self.matches_storage_schema else self.coerce(stored)
 
     def to_storage(self, obj: JsonObject) -> JsonObject:
-        """Convert a defaulted object to the storage version. As upstream, fields unknown to that version are lost.
+        """Convert a defaulted object to the storage version. As in upstream, fields unknown to that version are lost.
 
         The storage version's defaults are applied here, whereas upstream applies them on every read. If the CRD has a
         conversion webhook, `obj` is returned unchanged, and the registry converts it.

@@ -137,7 +137,7 @@ class ReplicationControllerStrategy(WorkloadStrategy):
         return validation.validate_replication_controller(obj["spec"])
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        """Return the name and pod template warnings. As upstream, an update checks the old template, not the new."""
+        """Return the name and pod template warnings. As in upstream, an update checks the old template, not the new."""
         return super().get_warnings(obj, None, context) if old is None else super().get_warnings(old, obj, context)
 
 

@@ -1,6 +1,6 @@
 """Convert HorizontalPodAutoscalers between autoscaling/v2 (the storage version) and autoscaling/v1.
 
-The only metric in v1 is average CPU utilization. As upstream, all other v2 fields are stored in annotations, so that
+The only metric in v1 is average CPU utilization. As in upstream, all other v2 fields are stored in annotations, so that
 they survive a round trip through a v1 client.
 """
 

@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.apps.validation import build_selector_mismatch_error, get_template_labels
 from kube32_sim.apis.batch.cron import validate_schedule, validate_time_zone
-from kube32_sim.apis.core.pod.validation.formatting import format_struct
+from kube32_sim.apis.core.pod.validation.formatting import to_go_struct
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.validation import (
     format_selector,
@@ -121,7 +121,7 @@ def validate_success_policy(policy: JsonObject, spec: JsonObject, path: str) -> 
 def _format_success_policy(policy: JsonObject) -> JsonObject:
     """Convert a success policy to the Go struct that upstream prints in error messages."""
     rules = policy.get("rules")
-    return {"Rules": rules and [format_struct(rule, "", "SucceededIndexes SucceededCount") for rule in rules]}
+    return {"Rules": rules and [to_go_struct(rule, "", "SucceededIndexes SucceededCount") for rule in rules]}
 
 
 def _format_failure_policy(policy: JsonObject) -> JsonObject:
@@ -129,8 +129,8 @@ def _format_failure_policy(policy: JsonObject) -> JsonObject:
     rules = [
         {
             "Action": rule.get("action", ""),
-            "OnExitCodes": format_struct(rule.get("onExitCodes"), "", "ContainerName Operator Values"),
-            "OnPodConditions": [format_struct(item, "Type Status") for item in rule.get("onPodConditions") or ()]
+            "OnExitCodes": to_go_struct(rule.get("onExitCodes"), "", "ContainerName Operator Values"),
+            "OnPodConditions": [to_go_struct(item, "Type Status") for item in rule.get("onPodConditions") or ()]
             or None,
         }
         for rule in policy.get("rules") or ()
@@ -381,7 +381,7 @@ def _validate_replacement_policy(spec: JsonObject, path: str) -> list[FieldError
 
 
 def validate_job_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Validate a Job update. As upstream, the spec is validated twice, so its errors appear twice."""
+    """Validate a Job update. As in upstream, the spec is validated twice, so its errors appear twice."""
     return validate_job(new) + _validate_spec_and_selector(new["spec"], "spec") + validate_job_spec_update(new, old)
 
 

@@ -299,7 +299,7 @@ def _compile_logical(operands: list[Evaluator], *, decisive: bool) -> Evaluator:
 
 
 def _compile_conditional(condition: Evaluator, *branches: Evaluator, discounted: list[bool]) -> Evaluator:
-    """Compile `a ? b : c`. As upstream, a `discounted` branch, which is a variable or field, costs one unit less."""
+    """Compile `a ? b : c`. As in upstream, a `discounted` branch, which is a variable or field, costs one unit less."""
 
     def choose(frame: _Frame) -> Any:
         value = condition(frame)

@@ -134,7 +134,7 @@ def _build_child(validations: Any, schema: Any) -> RuleNode | None:
 
 
 def _build_property_nodes(validations: JsonObject, schema: JsonObject) -> dict[str, RuleNode]:
-    """Build the rule nodes of an object's properties. As upstream, properties without a CEL type are skipped."""
+    """Build the rule nodes of an object's properties. As in upstream, properties without a CEL type are skipped."""
     declared, nodes = schema.get("properties") or {}, {}
     for name, inner in (validations.get("properties") or {}).items():
         node = _build_child(inner, declared.get(name))

@@ -44,7 +44,7 @@ def validate_node_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     for index, address in enumerate(status.get("addresses") or ()):
         key = (address.get("type", ""), address.get("address", ""))
         if key in seen:
-            errors.append(duplicate(f"status.addresses[{index}]", formatting.format_node_address(address)))
+            errors.append(duplicate(f"status.addresses[{index}]", formatting.to_go_node_address(address)))
         seen.add(key)
     errors += _validate_pod_cidrs_update(spec.get("podCIDRs") or [], old_spec.get("podCIDRs") or [])
     if old_spec.get("providerID") and spec.get("providerID", "") != old_spec["providerID"]:
@@ -119,7 +119,7 @@ def _validate_taints(taints: Sequence[JsonObject], path: str) -> list[FieldError
             errors.append(invalid_value(f"{item_path}.value", value, ";".join(reasons)))
         errors += validate_one_of(taint, item_path, "effect", TAINT_EFFECTS)
         if (key, effect) in seen:
-            error = duplicate(item_path, formatting.format_taint(taint))
+            error = duplicate(item_path, formatting.to_go_taint(taint))
             text = f"{error.message}: taints must be unique by key and effect pair"
             errors.append(FieldError(error.reason, item_path, text))
         seen.add((key, effect))

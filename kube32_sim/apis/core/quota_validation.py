@@ -190,7 +190,7 @@ _ONLY_EXISTS_MSG = (
 
 
 def _validate_scope_selector(selector: JsonObject, scopes: list[str], hard: JsonObject) -> list[FieldError]:
-    """Validate `spec.scopeSelector`. As upstream, error paths omit the index of the expression."""
+    """Validate `spec.scopeSelector`. As in upstream, error paths omit the index of the expression."""
     path, expressions = "spec.scopeSelector.matchExpressions", selector.get("matchExpressions") or []
     reported = {
         "MatchExpressions": [
@@ -244,7 +244,7 @@ def _validate_quantities(values: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_quota_name(name: str, path: str) -> list[FieldError]:
-    """Validate a quota resource name. As upstream, an unknown name produces two errors."""
+    """Validate a quota resource name. As in upstream, an unknown name produces two errors."""
     errors = validate_resource_name(name, path)
     if "/" not in name and name not in _QUOTA_RESOURCES and not name.startswith(("hugepages-", "requests.hugepages-")):
         errors.append(invalid_value(path, name, "must be a standard resource for quota"))

@@ -33,7 +33,7 @@ def validate_endpoints(endpoints: JsonObject) -> list[FieldError]:
 
 
 def _validate_endpoint_address(address: JsonObject, path: str) -> list[FieldError]:
-    """Validate an Endpoints address. As upstream, a malformed IP produces two errors."""
+    """Validate an Endpoints address. As in upstream, a malformed IP produces two errors."""
     ip, hostname, node = address.get("ip", ""), address.get("hostname", ""), address.get("nodeName")
     errors = validate_ip(ip, f"{path}.ip")
     if hostname:
@@ -145,7 +145,7 @@ def _validate_hints(hints: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_slice_port(port: JsonObject, seen: set[str], path: str) -> list[FieldError]:
-    """Validate an EndpointSlice port. As upstream, the port number is not range-checked."""
+    """Validate an EndpointSlice port. As in upstream, the port number is not range-checked."""
     name = port.get("name") or ""
     errors = validate_format(name, names.validate_dns1123_label, f"{path}.name") if name else []
     if name in seen:

@@ -99,7 +99,7 @@ def _format_hosts(rules: Sequence[JsonObject]) -> str:
     hosts: list[str] = []
     for rule in rules:
         if len(hosts) == 3:
-            # As upstream, count rules without a host as omitted too.
+            # As in upstream, count rules without a host as omitted too.
             return f"{','.join(hosts)} + {len(rules) - 3} more..."
         if host := rule.get("host"):
             hosts.append(host)
@@ -141,7 +141,7 @@ def _build_service_cidr_cells(obj: JsonObject) -> Sequence[Cell]:
 def _build_ip_address_cells(obj: JsonObject) -> Sequence[Cell]:
     """Return the name, parent reference and age of an IPAddress.
 
-    As upstream, the age is included although the table defines no column for it.
+    As in upstream, the age is included although the table defines no column for it.
     """
     parent = get_nested_map(obj, "spec").get("parentRef")
     if parent is None:

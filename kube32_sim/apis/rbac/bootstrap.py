@@ -87,7 +87,7 @@ def _build_aggregated_role(name: str, aggregate_to: str, roles: list[JsonObject]
 
 
 def _parse_rule(line: str) -> JsonObject:
-    """Parse a rule line from `bootstrap_roles.toml` into a PolicyRule. As upstream, the rule's lists are sorted."""
+    """Parse a rule line from `bootstrap_roles.toml` into a PolicyRule. As in upstream, the rule's lists are sorted."""
     words = (_EVENTS_RULE if line == "events" else line).split()
     verbs = sorted({verb for word in words[0].split(",") for verb in _VERB_ALIASES.get(word, (word,))})
     if words[1] == "urls":

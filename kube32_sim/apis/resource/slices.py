@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.errors import (
 from kube32_sim.apimachinery.quantity import canonicalize, parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.core.pod.validation.formatting import format_node_selector_term
+from kube32_sim.apis.core.pod.validation.formatting import to_go_node_selector_term
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.quota_validation import to_nanos
 from kube32_sim.apis.core.volume.sources import validate_driver_name
@@ -90,7 +90,7 @@ def _validate_node_selection(parent: JsonObject, path: str, *, is_device: bool) 
         errors.append(invalid_value(f"{path}.nodeName", "", reason))
     if (selector := parent.get("nodeSelector")) is not None:
         errors += validate_node_selector(selector, f"{path}.nodeSelector")
-        terms = [format_node_selector_term(term) for term in selector.get("nodeSelectorTerms") or ()]
+        terms = [to_go_node_selector_term(term) for term in selector.get("nodeSelectorTerms") or ()]
         if len(terms) != 1 and not is_device:
             reason = "must have exactly one node selector term"
             errors.append(invalid_value(f"{path}.nodeSelector.nodeSelectorTerms", terms or None, reason))

@@ -78,7 +78,7 @@ def validate_pool_name(name: str, path: str) -> list[FieldError]:
 
 
 def validate_attribute_name(name: str, path: str) -> list[FieldError]:
-    """Validate `identifier` or `domain/identifier`. As upstream, a name with more slashes is accepted."""
+    """Validate `identifier` or `domain/identifier`. As in upstream, a name with more slashes is accepted."""
     domain, slash, identifier = name.rpartition("/")
     if "/" in domain:
         return []

@@ -159,7 +159,7 @@ class TableVersionConverter:
         if version == self._resource_type.api_version:
             return self._resource_type
         group, _, name = version.rpartition("/")
-        if group != self._resource_type.group:  # As upstream, a write to an Event drops the other group's managers.
+        if group != self._resource_type.group:  # As in upstream, a write to an Event drops the other group's managers.
             return None
         other = self._table.get_by_kind(group, name, self._resource_type.kind)
         return other if other is not None and other.group_resource == self._resource_type.group_resource else None
@@ -383,7 +383,7 @@ class FieldManager:
         new = conversion.from_storage_version(resource_type, obj)
         try:
             _set_managed_fields(obj, track_update(self._build_write(writer), owners, before, new))
-        except conversion.ConversionFailedError:  # As upstream, the update succeeds without a change of ownership.
+        except conversion.ConversionFailedError:  # As in upstream, the update succeeds without a change of ownership.
             _set_managed_fields(obj, owners)
 
     def apply(self, writer: ManagerInfo, config: JsonObject, old: JsonObject | None, *, force: bool) -> JsonObject:

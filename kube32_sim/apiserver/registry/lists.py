@@ -275,7 +275,7 @@ def list_page(
     if limit <= 0:
         return Page(list(matching), list_revision)
     items = list(islice(matching, limit))
-    # As upstream, return a continue token if any object remains, even one that does not match.
+    # As in upstream, return a continue token if any object remains, even one that does not match.
     next_item = next(candidates, None) if len(items) == limit else None
     if next_item is None:
         return Page(items, list_revision)

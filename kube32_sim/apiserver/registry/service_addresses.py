@@ -1,6 +1,6 @@
 """Maintain an IPAddress object for each cluster IP of a Service.
 
-As upstream, the IPAddress is created before its Service and deleted after it.
+As in upstream, the IPAddress is created before its Service and deleted after it.
 """
 
 from __future__ import annotations

@@ -226,7 +226,7 @@ class ApiHandler:
             )
             raise
         if (warnings or context.stale_reason) and not response.prepared:
-            later = response.headers.popall("Warning", ())  # As upstream, the deprecation warning comes first.
+            later = response.headers.popall("Warning", ())  # As in upstream, the deprecation warning comes first.
             for text in filter(None, (*warnings, context.stale_reason)):
                 response.headers.add(*build_warning_header(text))
             response.headers.extend([("Warning", value) for value in later])

@@ -55,7 +55,7 @@ class FlashUsage:
         key = stored.group_resource, stored.key
         self._sizes[key] = surface.estimate_stored_size(stored.get_object())
         self._used += self._sizes[key]
-        if module := _find_module(stored.get_object()):
+        if module := _get_wasm_module_info(stored.get_object()):
             self._modules[key] = module
 
     def check(self, request: WriteRequest, obj: JsonObject) -> None:
@@ -70,7 +70,7 @@ class FlashUsage:
         if group_resource not in surface.PERSISTED_RESOURCES or not (request.strict or from_controller):
             return
         size = surface.estimate_stored_size(obj)
-        modules, module = dict(self._modules.values()), _find_module(obj)
+        modules, module = dict(self._modules.values()), _get_wasm_module_info(obj)
         needed = size - old_size + (module[1] if module and module[0] not in modules else 0)
         if needed <= 0:
             return
@@ -83,7 +83,7 @@ class FlashUsage:
             raise ApiError(500, "InternalError", f"object store is full: {usage}", details)
 
 
-def _find_module(obj: JsonObject) -> tuple[str, int] | None:
+def _get_wasm_module_info(obj: JsonObject) -> tuple[str, int] | None:
     """Return the digest and size of a pod's or workload's inline module, if it has one."""
     annotations = get_nested(obj, "spec.template.metadata.annotations") or get_annotations(obj)
     size = annotations.get(WASM_SIZE, "")[:10]

@@ -312,7 +312,7 @@ async def test_restart_policy_defaults_to_always_and_cannot_change(env: ClusterE
     with pytest.raises(ApiError) as caught:
         await env.client.patch(DAEMONSETS, env.namespace, "agent", patch)
     assert caught.value.code == 422
-    # As upstream, an update is validated twice, so the cause is repeated.
+    # As in upstream, an update is validated twice, so the cause is repeated.
     assert {cause["field"] for cause in (caught.value.details or {})["causes"]} == {"spec.template.spec.restartPolicy"}
 
 

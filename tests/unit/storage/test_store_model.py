@@ -144,7 +144,7 @@ async def test_listener_exception_does_not_fail_write(make_store, caplog) -> Non
     assert "boom" in caplog.text
 
 
-async def test_large_objects_do_not_stay_decoded(make_store) -> None:
+async def test_decoded_object_cache_is_limited_by_total_size(make_store) -> None:
     store = make_store(history_bytes=1 << 20)
     key = await store.create(MAPS, "x/a", {"metadata": {"name": "a", "namespace": "x", "uid": "u"}})
     states = [key.stored]

@@ -83,7 +83,7 @@ _CARD = (
 _HOSTNAME = re.compile(r"a(?:-?a{0,62})?|(?:a(?:[a-]{0,61}a)?\.)+a(?:-?a){1,62}")
 """Matches a hostname whose letters and digits `_classify_char` has replaced with `a`.
 
-As upstream, a single-label name allows a dash only in second position.
+As in upstream, a single-label name allows a dash only in second position.
 """
 _BASE64 = "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
 _TIME = re.compile("([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})", re.ASCII)

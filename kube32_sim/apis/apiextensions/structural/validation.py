@@ -168,7 +168,7 @@ def has_number_constraints(schema: JsonObject) -> bool:
 def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaViolation]:
     """Check a number against the range of its format and against multipleOf, minimum and maximum.
 
-    As upstream, a constraint that does not fit the schema's type and format is itself reported as a violation.
+    As in upstream, a constraint that does not fit the schema's type and format is itself reported as a violation.
     Otherwise, a fractional constraint is truncated before it is applied to an integer value.
     """
     types, format_name = get_allowed_types(schema), get_known_format(schema)

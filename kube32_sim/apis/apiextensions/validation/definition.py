@@ -303,7 +303,7 @@ def validate_crd_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
 
 
 def validate_crd_status(obj: JsonObject) -> list[FieldError]:
-    """Validate a status update. As upstream, only `acceptedNames` is checked."""
+    """Validate a status update. As in upstream, only `acceptedNames` is checked."""
     return _validate_names((obj.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")
 
 

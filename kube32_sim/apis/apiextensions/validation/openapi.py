@@ -77,7 +77,7 @@ def is_non_atomic_set(schema: JsonObject) -> bool:
 def _validate_atomic_items(items: JsonObject, path: str) -> list[FieldError]:
     """Return the field error for a set whose items are not atomic.
 
-    As upstream, the reported value is the items' `x-kubernetes-list-type`, even if the error's path ends in
+    As in upstream, the reported value is the items' `x-kubernetes-list-type`, even if the error's path ends in
     `x-kubernetes-map-type`.
     """
     key = LIST_TYPE if items["type"] == "array" else MAP_TYPE
@@ -226,7 +226,7 @@ class _SchemaPosition(NamedTuple):
 ROOT = _SchemaPosition(is_root=True)
 
 
-class OpenApiValidator:
+class OpenAPIValidator:
     """Single-use visitor that collects the field errors of a schema.
 
     Attributes:

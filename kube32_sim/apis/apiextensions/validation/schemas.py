@@ -12,7 +12,7 @@ from kube32_sim.apis.apiextensions.structural.default_validation import validate
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.validation.formatting import GO_NAMES, format_schema
 from kube32_sim.apis.apiextensions.validation.nodes import MAX_DEPTH, iter_schemas, walk_schema
-from kube32_sim.apis.apiextensions.validation.openapi import OpenApiValidator, ValidationOptions
+from kube32_sim.apis.apiextensions.validation.openapi import OpenAPIValidator, ValidationOptions
 from kube32_sim.apis.apiextensions.validation.structural import validate_structural
 
 _ROOT_FIELD_NAMES = (
@@ -36,7 +36,7 @@ def validate_schema(
 
     `status` is true if the status subresource is enabled. `old` is the previous schema, if there is one.
     """
-    validator = OpenApiValidator(options)
+    validator = OpenAPIValidator(options)
     validator.visit(schema, path)
     if validator.too_deep:
         return [forbidden_field(validator.too_deep, _TOO_DEEP_MSG)]

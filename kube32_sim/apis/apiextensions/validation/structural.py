@@ -45,7 +45,7 @@ _MUST_BE_UNDEFINED = ("additionalProperties", "default", LIST_TYPE, MAP_TYPE)
 def validate_structural(schema: JsonObject, path: str) -> list[FieldError]:
     """Return the errors that make a root schema non-structural, sorted by their text as upstream does.
 
-    The schema must not use constructs that `OpenApiValidator` reports as unconvertible, such as `$ref`.
+    The schema must not use constructs that `OpenAPIValidator` reports as unconvertible, such as `$ref`.
     """
     errors: list[FieldError] = []
     _validate_invariants(schema, path, _ROOT, errors)
@@ -203,7 +203,7 @@ def _validate_completeness(
 ) -> None:
     """Check that each field used in the combinators of `schema` is also in `declared`.
 
-    As upstream, only the root's combinators and those nested within them are checked.
+    As in upstream, only the root's combinators and those nested within them are checked.
     """
     for key in COMBINATORS:
         for index, child in enumerate(schema.get(key) or ()):

@@ -46,7 +46,7 @@ def _is_sorted(values: list[Any]) -> bool:
 def _sum(values: list[Any], zero: Any = 0) -> Any:
     """Return the sum of numbers or durations of one type. For an empty list, return a zero of the type of `zero`.
 
-    Raise `ValueError` if the types differ or, as upstream, if a partial sum of integers or durations overflows.
+    Raise `ValueError` if the types differ or, as in upstream, if a partial sum of integers or durations overflows.
     """
     kind = type(values[0] if values else zero)
     if kind not in (*NUMBERS, Duration) or any(type(value) is not kind for value in values):

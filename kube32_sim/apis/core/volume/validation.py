@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 from kube32_sim.apis.core.node_labels import get_node_affinity_warnings
-from kube32_sim.apis.core.pod.validation.formatting import format_node_selector_term
+from kube32_sim.apis.core.pod.validation.formatting import to_go_node_selector_term
 from kube32_sim.apis.core.pod.validation.resources import is_native_resource
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.quota_validation import to_nanos
@@ -341,7 +341,7 @@ def validate_inline_volume_spec(spec: JsonObject, path: str) -> list[FieldError]
 def validate_persistent_volume_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Reject changes to a volume's source, mode and existing node affinity, and removal of its attributes class.
 
-    As upstream, the error paths for mode and affinity have no `spec.` prefix.
+    As in upstream, the error paths for mode and affinity have no `spec.` prefix.
     """
     spec, old_spec = new["spec"], old["spec"]
     errors: list[FieldError] = []
@@ -376,7 +376,7 @@ def _format_affinity(affinity: JsonObject | None) -> Any:
     if affinity is None:
         return None
     terms = (affinity.get("required") or {}).get("nodeSelectorTerms")
-    formatted = terms and [format_node_selector_term(term) for term in terms]
+    formatted = terms and [to_go_node_selector_term(term) for term in terms]
     return {"Required": None if "required" not in affinity else {"NodeSelectorTerms": formatted}}
 
 

@@ -11,7 +11,7 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def format_struct(value: Mapping[str, Any] | None, strings: str, nullables: str = "") -> JsonObject | None:
+def to_go_struct(value: Mapping[str, Any] | None, strings: str, nullables: str = "") -> JsonObject | None:
     """Convert a JSON object to a dict with Go field names, or return None if `value` is None.
 
     `strings` and `nullables` are space-separated Go field names, whose values default to "" and None respectively.
@@ -30,11 +30,11 @@ def _get_json_name(name: str) -> str:
 _IRREGULAR_JSON_NAMES = {"IP": "ip", "SELinuxOptions": "seLinuxOptions"}
 
 
-def format_seccomp_profile(profile: Mapping[str, Any] | None) -> JsonObject | None:
-    return format_struct(profile, "Type", "LocalhostProfile")
+def to_go_seccomp_profile(profile: Mapping[str, Any] | None) -> JsonObject | None:
+    return to_go_struct(profile, "Type", "LocalhostProfile")
 
 
-def _format_windows_options(value: Mapping[str, Any] | None) -> JsonObject | None:
+def _to_go_windows_options(value: Mapping[str, Any] | None) -> JsonObject | None:
     if value is None:
         return None
     return {
@@ -45,43 +45,43 @@ def _format_windows_options(value: Mapping[str, Any] | None) -> JsonObject | Non
     }
 
 
-def format_container_security(security: Mapping[str, Any]) -> JsonObject:
+def to_go_security_context(security: Mapping[str, Any]) -> JsonObject:
     return {
-        "Capabilities": format_struct(security.get("capabilities"), "", "Add Drop"),
+        "Capabilities": to_go_struct(security.get("capabilities"), "", "Add Drop"),
         "Privileged": security.get("privileged"),
-        "SELinuxOptions": format_struct(security.get("seLinuxOptions"), "User Role Type Level"),
-        "WindowsOptions": _format_windows_options(security.get("windowsOptions")),
+        "SELinuxOptions": to_go_struct(security.get("seLinuxOptions"), "User Role Type Level"),
+        "WindowsOptions": _to_go_windows_options(security.get("windowsOptions")),
         "RunAsUser": security.get("runAsUser"),
         "RunAsGroup": security.get("runAsGroup"),
         "RunAsNonRoot": security.get("runAsNonRoot"),
         "ReadOnlyRootFilesystem": security.get("readOnlyRootFilesystem"),
         "AllowPrivilegeEscalation": security.get("allowPrivilegeEscalation"),
         "ProcMount": security.get("procMount"),
-        "SeccompProfile": format_seccomp_profile(security.get("seccompProfile")),
-        "AppArmorProfile": format_struct(security.get("appArmorProfile"), "Type", "LocalhostProfile"),
+        "SeccompProfile": to_go_seccomp_profile(security.get("seccompProfile")),
+        "AppArmorProfile": to_go_struct(security.get("appArmorProfile"), "Type", "LocalhostProfile"),
     }
 
 
-def format_resource_claim(claim: Mapping[str, Any]) -> JsonObject | None:
-    return format_struct(claim, "Name", "ResourceClaimName ResourceClaimTemplateName")
+def to_go_resource_claim(claim: Mapping[str, Any]) -> JsonObject | None:
+    return to_go_struct(claim, "Name", "ResourceClaimName ResourceClaimTemplateName")
 
 
-def format_taint(value: Mapping[str, Any]) -> JsonObject | None:
-    return format_struct(value, "Key Value Effect", "TimeAdded")
+def to_go_taint(value: Mapping[str, Any]) -> JsonObject | None:
+    return to_go_struct(value, "Key Value Effect", "TimeAdded")
 
 
-def format_node_address(address: Mapping[str, Any]) -> JsonObject | None:
-    return format_struct(address, "Type Address")
+def to_go_node_address(address: Mapping[str, Any]) -> JsonObject | None:
+    return to_go_struct(address, "Type Address")
 
 
-def format_addresses(values: Iterable[Mapping[str, Any]]) -> list[JsonObject | None]:
+def to_go_node_addresses(values: Iterable[Mapping[str, Any]]) -> list[JsonObject | None]:
     """Format the `podIPs` or `hostIPs` of a pod status."""
-    return [format_struct(value, "IP") for value in values]
+    return [to_go_struct(value, "IP") for value in values]
 
 
-def format_node_selector_term(term: Mapping[str, Any]) -> JsonObject:
+def to_go_node_selector_term(term: Mapping[str, Any]) -> JsonObject:
     return {
-        name: [format_struct(requirement, "Key Operator", "Values") for requirement in term[_get_json_name(name)]]
+        name: [to_go_struct(requirement, "Key Operator", "Values") for requirement in term[_get_json_name(name)]]
         if term.get(_get_json_name(name))
         else None
         for name in ("MatchExpressions", "MatchFields")

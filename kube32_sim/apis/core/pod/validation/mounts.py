@@ -51,7 +51,7 @@ def validate_mounts(
 
 
 def _validate_mount_options(mount: JsonObject, container: JsonObject, item_path: str, path: str) -> list[FieldError]:
-    """Validate the optional fields of a mount. As upstream, most error paths omit the mount's index."""
+    """Validate the optional fields of a mount. As in upstream, most error paths omit the mount's index."""
     errors: list[FieldError] = []
     fields = [field for field in ("subPath", "subPathExpr") if mount.get(field)]
     for field in fields:

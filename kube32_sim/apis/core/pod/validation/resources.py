@@ -79,7 +79,7 @@ def _find_resource_name_errors(name: str) -> list[str]:
 
 
 def validate_container_resource_name(name: str, path: str) -> list[FieldError]:
-    """Validate a container resource name. As upstream, an unknown name produces two errors."""
+    """Validate a container resource name. As in upstream, an unknown name produces two errors."""
     return validate_format(name, _find_container_resource_name_errors, path)
 
 
@@ -214,7 +214,7 @@ def validate_pod_resource_claims(claims: Collection[JsonObject], path: str) -> l
             both_set = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
             none_set = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
             errors.append(
-                invalid_value(subpath, formatting.format_resource_claim(claim), both_set if sources else none_set)
+                invalid_value(subpath, formatting.to_go_resource_claim(claim), both_set if sources else none_set)
             )
         for field in sources:
             errors += validate_format(claim[field], validate_dns1123_subdomain, f"{subpath}.{field}")

@@ -211,12 +211,12 @@ def validate_container_security(security: JsonObject, host_users: bool, path: st
         head = "cannot set `allowPrivilegeEscalation` to false and"
         if security.get("privileged"):
             errors.append(
-                invalid_value(path, formatting.format_container_security(security), f"{head} `privileged` to true")
+                invalid_value(path, formatting.to_go_security_context(security), f"{head} `privileged` to true")
             )
         for capability in (security.get("capabilities") or {}).get("add") or ():
             if capability == "CAP_SYS_ADMIN":
                 reason = f"{head} `capabilities.Add` CAP_SYS_ADMIN"
-                errors.append(invalid_value(path, formatting.format_container_security(security), reason))
+                errors.append(invalid_value(path, formatting.to_go_security_context(security), reason))
     errors += validate_windows_options(security.get("windowsOptions"), f"{path}.windowsOptions")
     return errors + _validate_app_armor(security.get("appArmorProfile"), f"{path}.appArmorProfile")
 
@@ -249,7 +249,7 @@ def _validate_seccomp(profile: JsonObject | None, path: str) -> list[FieldError]
         return errors + validate_descending_path(local, f"{path}.localhostProfile")
     if local is not None:
         reason = "can only be set when seccomp type is Localhost"
-        errors.append(invalid_value(f"{path}.localhostProfile", formatting.format_seccomp_profile(profile), reason))
+        errors.append(invalid_value(f"{path}.localhostProfile", formatting.to_go_seccomp_profile(profile), reason))
     return errors
 
 

@@ -191,7 +191,7 @@ def _validate_addresses(addresses: Sequence[JsonObject], old: Sequence[JsonObjec
             errors += validate_ip(text, f"{path}[{index}]")
     if len(texts) > 2 or (len(texts) == 2 and not is_dual_stack(texts)):
         reason = "may specify no more than one IP for each IP family"
-        errors.append(invalid_value(path, formatting.format_addresses(addresses), reason))
+        errors.append(invalid_value(path, formatting.to_go_node_addresses(addresses), reason))
     return errors
 
 

@@ -204,9 +204,9 @@ def _validate_affinity_only_narrowed(new: JsonObject, old: JsonObject) -> list[F
     before = (old.get(field) or {}).get("nodeSelectorTerms") or []
     if before and len(terms) != len(before):
         reason = "no additions/deletions to non-empty NodeSelectorTerms list are allowed"
-        return [invalid_value(path, [formatting.format_node_selector_term(term) for term in terms] or None, reason)]
+        return [invalid_value(path, [formatting.to_go_node_selector_term(term) for term in terms] or None, reason)]
     return [
-        invalid_value(f"{path}[{index}]", formatting.format_node_selector_term(term), _ONLY_ADDITIONS_MSG)
+        invalid_value(f"{path}[{index}]", formatting.to_go_node_selector_term(term), _ONLY_ADDITIONS_MSG)
         for index, (term, previous) in enumerate(zip(terms, before, strict=bool(before)) if before else ())
         if not _has_only_additions(term, previous)
     ]
@@ -327,7 +327,7 @@ def _validate_resources_not_removed(
 def _validate_only_cpu_memory_changed(new: JsonObject, old: JsonObject, path: str, reason: str) -> list[FieldError]:
     """Reject changes to a container other than to its CPU and memory requests and limits.
 
-    As upstream, an error is also returned whenever the old container has resource claims.
+    As in upstream, an error is also returned whenever the old container has resource claims.
     """
     unchanged = _strip_resizable_resources(new) == _strip_resizable_resources(old)
     return [] if unchanged and "claims" not in old.get("resources", {}) else [forbidden_field(path, reason)]
