@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractContextManager
@@ -45,9 +46,23 @@ def _initialize_hypothesis(_: None) -> None:
     """
 
 
+@pytest.hookimpl(trylast=True)  # After deselection.
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Start the stress tests first. Some take minutes, and would otherwise finish while the other workers are idle."""
-    items.sort(key=lambda item: not item.nodeid.startswith("tests/stress/"))
+    """Give each xdist worker a share of the stress tests, then of the end-to-end tests, and then of the short tests.
+
+    Workers start with equal, consecutive parts of the list, and an idle worker steals from the end of another's part.
+    A long test that started late would finish while the other workers are idle.
+    """
+    workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    groups: dict[str, list[pytest.Item]] = {"tests/stress/": [], "tests/e2e/": [], "": []}
+    for item in items:
+        groups[next(filter(item.nodeid.startswith, groups))].append(item)
+    items[:] = [
+        item
+        for worker in range(workers)
+        for group in groups.values()
+        for item in group[len(group) * worker // workers : len(group) * (worker + 1) // workers]
+    ]
 
 
 def pytest_collection_finish() -> None:
