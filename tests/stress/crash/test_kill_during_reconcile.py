@@ -224,11 +224,7 @@ def assert_store_consistent(path: Path) -> None:
             assert store.get_by_uid(owner["uid"]) is not None, f"{pod['metadata']['name']} has lost its owner"
 
 
-async def test_workloads_converge_after_crashes(tmp_path: Path) -> None:
-    desired = await crash_repeatedly(tmp_path, 3)
-    assert desired.actions > 20
-
-
 async def test_workloads_converge_after_many_crashes(tmp_path: Path) -> None:
     desired = await crash_repeatedly(tmp_path, 25)
+    assert desired.actions > 20
     assert len(desired.pods) > 100

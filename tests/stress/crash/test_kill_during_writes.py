@@ -92,11 +92,6 @@ async def crash_repeatedly(directory: Path, rounds: int) -> DurabilityModel:
     return model
 
 
-async def test_acknowledged_writes_survive_crashes(tmp_path: Path) -> None:
-    model = await crash_repeatedly(tmp_path, 5)
-    assert model.acknowledged > 200
-
-
 async def test_acknowledged_writes_survive_fifty_crashes(tmp_path: Path) -> None:
     model = await crash_repeatedly(tmp_path, 50)
     assert model.acknowledged > 5000
