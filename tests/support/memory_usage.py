@@ -34,7 +34,7 @@ BOUNDED = re.compile(
         for name in (
             "kube32_sim.apimachinery.util.clock.TimerQueue._",  # cancelled timers, until they are the majority
             "kube32_sim.kestrel.nodes.NodeTable._journal",  # 1,024 entries plus a few per node
-            "kube32_sim.apimachinery.managedfields.shapes.Shape.elements",  # a size-limited cache
+            "kube32_sim.apimachinery.managedfields.shapes.Shape.element_cache",  # a size-limited cache
             "kube32_sim.apimachinery.resources.ResourceTable._removed",  # resources.MAX_REMOVED_TYPES
             "kube32_controllers.garbage_collector.GarbageCollector._absent_owners",  # pruned at a threshold
             "kube32_sim.client.runtime.recorder.EventRecorder._entries",  # one hour of events
