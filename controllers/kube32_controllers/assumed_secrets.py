@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS_FOR, get_installation_name
 from kube32_sim.client import JOBS, NAMESPACES, PODS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
+from kube32_sim.client.runtime.lister import prefetch_summaries
 
 ROLES = Resource("rbac.authorization.k8s.io", "v1", "roles")
 ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "rolebindings")
@@ -45,6 +46,12 @@ def _get_account_name(pod: JsonObject) -> str:
     return str(pod["spec"].get("serviceAccountName") or "default")
 
 
+def _find_role_accounts(namespace: str, lister: Lister) -> set[str]:
+    """Return the names of the ServiceAccounts that a Role allows to create Secrets in their namespace."""
+    bindings = (binding for binding in lister.list(ROLE_BINDINGS, namespace) if binding["roleRef"]["kind"] == "Role")
+    return set(_iter_secret_creators(lister, namespace, bindings))
+
+
 class AssumedSecretsController(Controller):
     """Annotates each namespace with the installations whose pods are allowed to create Secrets.
 
@@ -59,6 +66,11 @@ class AssumedSecretsController(Controller):
         if resource == PODS and (_get_account_name(obj) == "default" or "startTime" in (obj.get("status") or ())):
             return ()
         return (obj["metadata"]["namespace"],)
+
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        return (
+            prefetch_summaries(lister.select(PODS, key), _get_account_name) if _find_role_accounts(key, lister) else ()
+        )
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace = lister.get(NAMESPACES, "", key)
@@ -77,10 +89,13 @@ class AssumedSecretsController(Controller):
 
     def _list_secret_creator_pods(self, namespace: str, lister: Lister) -> list[JsonObject]:
         pods: list[JsonObject] = []
+        if accounts := _find_role_accounts(namespace, lister):
+            pods += (
+                pod.get_object()
+                for pod in lister.select(PODS, namespace)
+                if pod.summarize(_get_account_name) in accounts
+            )
         bindings = lister.list(ROLE_BINDINGS, namespace)
-        to_roles = (binding for binding in bindings if binding["roleRef"]["kind"] == "Role")
-        if accounts := set(_iter_secret_creators(lister, namespace, to_roles)):
-            pods += (pod for pod in lister.list(PODS, namespace) if _get_account_name(pod) in accounts)
         if accounts := set(_iter_secret_creators(lister, namespace, (*bindings, *lister.list(CLUSTER_ROLE_BINDINGS)))):
             for job in lister.list(JOBS, namespace):
                 if _get_account_name(job["spec"]["template"]) in accounts:

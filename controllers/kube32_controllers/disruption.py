@@ -7,6 +7,7 @@ controller recounts.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from kube32_controllers.util.ownership import get_controller_of
@@ -29,6 +30,7 @@ from kube32_sim.client.runtime.controller import (
     Update,
     build_object_reference,
 )
+from kube32_sim.client.runtime.lister import prefetch_summaries
 
 COMPONENT = "controllermanager"
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
@@ -40,6 +42,38 @@ _UNMANAGED_MESSAGE = (
     "the PDB cannot be calculated correctly, which may result in undefined behavior. To account for these pods please "
     'set ".spec.minAvailable" field of the PDB to an integer value.'
 )
+
+
+class Owner(NamedTuple):
+    """A reference to an object's controller."""
+
+    api_version: str
+    kind: str
+    name: str
+    uid: str
+
+
+_intern_owner = lru_cache(maxsize=1024)(Owner)
+
+
+class PodSummary(NamedTuple):
+    """The attributes of a pod that budgets depend on. `moving` is true if a Checkpoint is moving the pod."""
+
+    name: str
+    ready: bool
+    terminating: bool
+    moving: bool
+    owner: Owner | None
+
+
+def summarize_pod(pod: JsonObject) -> PodSummary:
+    moving = RESTORE_FROM in get_annotations(pod)
+    return PodSummary(pod["metadata"]["name"], is_ready(pod), is_terminating(pod), moving, _find_owner(pod))
+
+
+def _find_owner(obj: JsonObject) -> Owner | None:
+    owner = get_controller_of(obj)
+    return None if owner is None else _intern_owner(owner["apiVersion"], owner["kind"], owner["name"], owner["uid"])
 
 
 class ControllerScale(NamedTuple):
@@ -70,7 +104,7 @@ class UnknownScaleError(Exception):
     """The desired replica count of a pod's controller cannot be determined."""
 
 
-def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid, now: float) -> ReconcileResult:
+def reconcile_budget(budget: JsonObject, pods: Sequence[PodSummary], scales: ScaleByUid, now: float) -> ReconcileResult:
     """Compute the status update and events for a PodDisruptionBudget, given the pods that it selects."""
     reference = build_object_reference("policy/v1", "PodDisruptionBudget", budget)
     old = budget.get("status") or {}
@@ -86,9 +120,7 @@ def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Sca
         if expected.unmanaged:
             message = _UNMANAGED_MESSAGE.format(compile_label_selector(budget["spec"].get("selector")).text)
             events.append(Emit(reference, "Warning", "UnmanagedPods", message, COMPONENT))
-        healthy = sum(
-            is_ready(pod) and not is_terminating(pod) and pod["metadata"]["name"] not in disrupted for pod in pods
-        )
+        healthy = sum(pod.ready and not pod.terminating and pod.name not in disrupted for pod in pods)
         status = calculate_status(budget, expected, healthy, disrupted, now)
     if status == old:
         return ReconcileResult((), requeue_at)
@@ -97,7 +129,7 @@ def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Sca
 
 
 def build_disrupted_pod_map(
-    pods: Iterable[JsonObject], recorded: Mapping[str, str], now: float
+    pods: Iterable[PodSummary], recorded: Mapping[str, str], now: float
 ) -> tuple[dict[str, str], float | None]:
     """Return the `disruptedPods` entries that still apply, and the time at which the first one expires.
 
@@ -106,8 +138,8 @@ def build_disrupted_pod_map(
     """
     disrupted, due = {}, []
     for pod in pods:
-        name = pod["metadata"]["name"]
-        if name not in recorded or is_terminating(pod) or RESTORE_FROM in get_annotations(pod):
+        name = pod.name
+        if name not in recorded or pod.terminating or pod.moving:
             continue
         until = parse_time(recorded[name]) + DELETION_TIMEOUT
         if until > now:
@@ -116,7 +148,7 @@ def build_disrupted_pod_map(
     return disrupted, min(due, default=None)
 
 
-def count_expected_pods(spec: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid) -> ExpectedCounts:
+def count_expected_pods(spec: JsonObject, pods: Sequence[PodSummary], scales: ScaleByUid) -> ExpectedCounts:
     """Return how many pods the budget expects in total, and how many of them must be healthy.
 
     The total is the number of selected pods if minAvailable is an integer. For a percentage or maxUnavailable, it is
@@ -132,7 +164,7 @@ def count_expected_pods(spec: JsonObject, pods: Sequence[JsonObject], scales: Sc
     return ExpectedCounts(0, 0) if min_available is None else ExpectedCounts(len(pods), min_available)
 
 
-def compute_expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tuple[int, bool]:
+def compute_expected_scale(pods: Iterable[PodSummary], scales: ScaleByUid) -> tuple[int, bool]:
     """Return the total replicas of the pods' controllers, and whether any pod has no controller.
 
     Raise `UnknownScaleError` if `scales` has no replica count for one of the controllers.
@@ -140,15 +172,14 @@ def compute_expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tu
     counted: dict[str, int] = {}
     unmanaged = False
     for pod in pods:
-        owner = get_controller_of(pod)
-        if owner is None:
+        if pod.owner is None:
             unmanaged = True
             continue
-        scale = scales.get(owner["uid"])
+        scale = scales.get(pod.owner.uid)
         if isinstance(scale, str):
             raise UnknownScaleError(scale)
         if scale is None:
-            raise UnknownScaleError(f'found no controllers for pod "{pod["metadata"]["name"]}"')
+            raise UnknownScaleError(f'found no controllers for pod "{pod.name}"')
         counted[scale.uid] = scale.replicas
     return sum(counted.values()), unmanaged
 
@@ -223,35 +254,37 @@ class DisruptionController(Controller):
         labels = pod_metadata.get("labels") or {}
         return [_get_budget_key(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
 
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        namespace, _, name = key.partition("/")
+        budget = lister.get(BUDGETS, namespace, name)
+        return (
+            prefetch_summaries(lister.select(PODS, namespace, _parse_selector(budget)), summarize_pod) if budget else ()
+        )
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         budget = lister.get(BUDGETS, namespace, name)
         if budget is None:
             return ReconcileResult()
-        pods = lister.select(PODS, namespace, _parse_selector(budget))
-        return reconcile_budget(budget, pods, self._get_scales(pods, lister), now)
+        pods = [pod.summarize(summarize_pod) for pod in lister.select(PODS, namespace, _parse_selector(budget))]
+        owners = filter(None, dict.fromkeys(pod.owner for pod in pods))
+        scales = {owner.uid: scale for owner in owners if (scale := self._get_scale(owner, namespace, lister))}
+        return reconcile_budget(budget, pods, scales, now)
 
-    def _get_scales(self, pods: Iterable[JsonObject], lister: Lister) -> ScaleByUid:
-        owners = {owner["uid"]: (owner, pod) for pod in pods if (owner := get_controller_of(pod)) is not None}
-        scales = {
-            uid: self._get_scale(owner, pod["metadata"]["namespace"], lister) for uid, (owner, pod) in owners.items()
-        }
-        return {uid: scale for uid, scale in scales.items() if scale is not None}
-
-    def _get_scale(self, owner: JsonObject, namespace: str, lister: Lister) -> ControllerScale | str | None:
-        group, _, version = owner["apiVersion"].rpartition("/")
-        resource_type = self._table.get_by_kind(group, version, owner["kind"])
+    def _get_scale(self, owner: Owner, namespace: str, lister: Lister) -> ControllerScale | str | None:
+        group, _, version = owner.api_version.rpartition("/")
+        resource_type = self._table.get_by_kind(group, version, owner.kind)
         if resource_type is None:
-            return f'no matches for kind "{owner["kind"]}" in version "{owner["apiVersion"]}"'
+            return f'no matches for kind "{owner.kind}" in version "{owner.api_version}"'
         if resource_type.get_subresource("scale") is None:
             return f"{qualify_resource(group, resource_type.plural)} does not implement the scale subresource"
-        controller = lister.get(Resource(group, version, resource_type.plural), namespace, owner["name"])
-        if controller is None or controller["metadata"]["uid"] != owner["uid"]:
+        controller = lister.get(Resource(group, version, resource_type.plural), namespace, owner.name)
+        if controller is None or controller["metadata"]["uid"] != owner.uid:
             return None
-        parent = get_controller_of(controller) if resource_type.kind == "ReplicaSet" else None
-        if parent is not None and parent["kind"] == "Deployment":
+        parent = _find_owner(controller) if resource_type.kind == "ReplicaSet" else None
+        if parent is not None and parent.kind == "Deployment":
             return self._get_scale(parent, namespace, lister)
-        return ControllerScale(owner["uid"], to_scale(resource_type, controller)["spec"].get("replicas", 0))
+        return ControllerScale(owner.uid, to_scale(resource_type, controller)["spec"].get("replicas", 0))
 
 
 def _parse_selector(budget: JsonObject) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import product
@@ -67,14 +68,19 @@ class _ServiceEndpointCache:
     def matches(self, pod: JsonObject) -> bool:
         return selects_pods(self.service) and self.service["spec"]["selector"].items() <= get_labels(pod).items()
 
-    def refresh(self, lister: Lister) -> list[PodEndpoint]:
-        for name in self.changed:
+    def refresh(self, lister: Lister) -> Iterator[None]:
+        """Recompute the endpoints of the pods that have changed so far, yielding after each pod."""
+        for name in tuple(self.changed):
             pod = lister.get(PODS, self.service["metadata"]["namespace"], name)
             if pod is None or is_finished(pod) or not self.matches(pod):
                 self.entries.pop(name, None)
             else:
                 self.entries[name] = list(_build_pod_endpoints(self.service, pod, lister))
-        self.changed.clear()
+            self.changed.discard(name)
+            yield
+
+    def list_entries(self, lister: Lister) -> list[PodEndpoint]:
+        deque(self.refresh(lister), maxlen=0)
         return [entry for entries in self.entries.values() for entry in entries]
 
     def add_hints(
@@ -128,6 +134,11 @@ class EndpointsController(Controller):
         elif get_labels(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
             yield f"{namespace}/{get_labels(obj).get(SERVICE_LABEL, '')}"
 
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        namespace, _, name = key.partition("/")
+        service = lister.get(SERVICES, namespace, name)
+        return () if service is None else self._get_endpoint_cache(service, lister).refresh(lister)
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         service, endpoints = lister.get(SERVICES, namespace, name), lister.get(ENDPOINTS, namespace, name)
@@ -148,7 +159,7 @@ class EndpointsController(Controller):
             def is_taken(slice_name: str) -> bool:
                 return lister.get(SLICES, namespace, slice_name) is not None
 
-            entries, actions = selection.add_hints(service, selection.refresh(lister), lister)
+            entries, actions = selection.add_hints(service, selection.list_entries(lister), lister)
             slices = _list_owned_slices(service, MANAGER, lister)
             actions += _plan_writes(SLICES, slices, build_slices(service, entries, slices, is_taken))
             actions += _plan_writes(
@@ -170,7 +181,7 @@ class EndpointsController(Controller):
             selection = selections[name] = _ServiceEndpointCache(service)
             if selects_pods(service):
                 pods = lister.select(PODS, namespace, compile_map_selector(service["spec"]["selector"]))
-                selection.changed = {pod["metadata"]["name"] for pod in pods}
+                selection.changed = {pod.name for pod in pods}
         return selections[name]
 
 

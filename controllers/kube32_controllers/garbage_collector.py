@@ -195,6 +195,7 @@ class GarbageCollector(SweepingController):
             for dependent in self._store.list_by_owner(owner.uid):
                 if (
                     dependent.uid in seen
+                    or not self._store.list_by_owner(dependent.uid)  # Only an owner can be part of a cycle.
                     or not is_deleting_dependents(dependent)
                     or not _blocks_owner_deletion(dependent, owner.uid)
                 ):
@@ -281,7 +282,9 @@ def _get_owner_references(stored: ObjectRevision) -> list[JsonObject]:
 
 
 def _blocks_owner_deletion(dependent: ObjectRevision, uid: str) -> bool:
-    return any(owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _get_owner_references(dependent))
+    return b'"blockOwnerDeletion":true' in dependent.raw and any(  # The first test avoids decoding the object.
+        owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _get_owner_references(dependent)
+    )
 
 
 def _build_unblock_owners_patch(stored: ObjectRevision, resource_type: ResourceType) -> Patch:

@@ -32,9 +32,9 @@ class IngressController(Controller):
             return ReconcileResult()
         addresses = [
             {"ip": address.get("address")}
-            for node in lister.list(NODES)
-            if _is_control_plane(node)
-            for address in get_nested(node, "status.addresses") or ()
+            for node in lister.select(NODES, "")
+            if CONTROL_PLANE_LABEL in node.labels
+            for address in get_nested(node.get_object(), "status.addresses") or ()
             if address.get("type") == "InternalIP"
         ]
         status = {"loadBalancer": {"ingress": addresses[:1]}}

@@ -24,17 +24,18 @@ from kube32_sim.client.runtime.controller import (
     SweepingController,
     Update,
 )
-from kube32_sim.client.runtime.lister import Event, Store
+from kube32_sim.client.runtime.lister import Event, LazyObject, Store, prefetch_summaries
 
 COMPONENT = "namespace-controller"
 FINALIZER = "kubernetes"
-NAMESPACE_RESOURCE = ("", "namespaces")
+NAMESPACE_RESOURCE, POD_RESOURCE = ("", "namespaces"), ("", "pods")
+_METADATA_FIELDS = ("name", "uid", "deletionTimestamp", "finalizers")
 DELETE_BATCH_SIZE = 1000  # objects per type and pass, so that requests are served in between
 
 
 @dataclass(frozen=True, slots=True)
 class RemainingObjects:
-    """The next batch of a namespace's objects of one type. `omitted` counts those outside the batch."""
+    """The next batch of a namespace's objects of one type, with part of their metadata. `omitted` counts the others."""
 
     resource_type: ResourceType
     objects: Sequence[JsonObject]
@@ -131,6 +132,11 @@ def _build_condition(
     return {"lastTransitionTime": since, "message": message, "reason": reason, "status": status, "type": kind}
 
 
+def _summarize_metadata(obj: JsonObject) -> JsonObject:
+    metadata = obj["metadata"]
+    return {"metadata": {key: metadata[key] for key in _METADATA_FIELDS if key in metadata}}
+
+
 class NamespaceController(SweepingController):
     """Deletes the objects in each terminating namespace, and then finalizes the namespace.
 
@@ -182,6 +188,10 @@ class NamespaceController(SweepingController):
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         return self.source.drain()
 
+    def prepare(self, key: str, lister: Lister) -> Iterator[object]:
+        for _, batch, _ in self._list_batches(key):
+            yield from prefetch_summaries(batch, _summarize_metadata)
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace = lister.get(NAMESPACES, "", key)
         if namespace is None:
@@ -189,30 +199,28 @@ class NamespaceController(SweepingController):
         deleted = namespace["metadata"].get("deletionTimestamp")
         if self._delay and deleted and now < (start := parse_time(deleted) + self._delay):
             return ReconcileResult(requeue_at=start)
-        return reconcile_namespace(namespace, self._list_remaining(key), now)
+        content = [
+            RemainingObjects(resource_type, [obj.summarize(_summarize_metadata) for obj in batch], omitted)
+            for resource_type, batch, omitted in self._list_batches(key)
+        ]
+        return reconcile_namespace(namespace, content, now)
 
-    def _list_remaining(self, namespace: str) -> list[RemainingObjects]:
-        if self._pods_first:
-            pods = self._list_remaining_of_type(self._table.get_by_group_resource(("", "pods")), namespace)
-            if pods.objects:
-                return [pods]
-        types = (
-            self._table.get_by_group_resource(key)
-            for key in self._table.list_group_resources()
-            if key not in self._computed
-        )
-        kinds = (
-            self._list_remaining_of_type(resource_type, namespace)
-            for resource_type in types
-            if resource_type.namespaced
-        )
-        return [kind for kind in kinds if kind.objects]
-
-    def _list_remaining_of_type(self, resource_type: ResourceType, namespace: str) -> RemainingObjects:
-        """Return the next batch of the namespace's objects of one type, and count the omitted objects."""
-        objects = self._store.list(resource_type.group_resource, namespace)
-        if len(objects) > DELETE_BATCH_SIZE:
-            batch = [stored for stored in objects if not stored.deleting][:DELETE_BATCH_SIZE] or objects
+    def _list_batches(self, namespace: str) -> Sequence[tuple[ResourceType, Sequence[LazyObject], int]]:
+        """Return the next batch of each type that has objects in a namespace, with the number of omitted objects."""
+        if self._pods_first and (pods := self._store.list(POD_RESOURCE, namespace)):
+            objects = {POD_RESOURCE: pods}
         else:
-            batch = objects
-        return RemainingObjects(resource_type, [stored.get_object() for stored in batch], len(objects) - len(batch))
+            keys = (key for key in self._table.list_group_resources() if key not in self._computed)
+            objects = {
+                key: self._store.list(key, namespace)
+                for key in keys
+                if self._table.get_by_group_resource(key).namespaced
+            }
+        batches = []
+        for key, remaining in objects.items():
+            batch = remaining
+            if len(remaining) > DELETE_BATCH_SIZE:
+                batch = [stored for stored in remaining if not stored.deleting][:DELETE_BATCH_SIZE] or remaining
+            if batch:
+                batches.append((self._table.get_by_group_resource(key), batch, len(remaining) - len(batch)))
+        return batches

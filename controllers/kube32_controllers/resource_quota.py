@@ -12,14 +12,16 @@ from kube32_controllers.util.source import AllResourcesSource, to_resource
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.quota_usage import (
+    ObjectUsage,
     compute_scoped_usage,
     compute_total_usage,
     find_group_resource,
+    get_usage_summarizer,
     parse_hard_limits,
 )
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Lister, ReconcileResult, SweepingController, Update
-from kube32_sim.client.runtime.lister import Store
+from kube32_sim.client.runtime.lister import LazyObject, Store, prefetch_summaries
 
 QUOTAS = Resource("", "v1", "resourcequotas")
 QUOTA_RESOURCE = ("", "resourcequotas")
@@ -35,15 +37,15 @@ def group_limits_by_resource(quota: JsonObject) -> dict[GroupResource, list[str]
     return names_by_type
 
 
-def reconcile_quota(quota: JsonObject, objects: Mapping[GroupResource, Sequence[JsonObject]]) -> ReconcileResult:
+def reconcile_quota(quota: JsonObject, usages: Mapping[GroupResource, Sequence[ObjectUsage]]) -> ReconcileResult:
     """Return a result that updates a ResourceQuota's status, or an empty result if the status is up to date.
 
-    `objects` holds the namespace's objects by group-resource. No usage is reported for types that it omits.
+    `usages` holds the usage of the namespace's objects by group-resource. No usage is reported for types that it omits.
     """
     used: dict[str, str] = {}
     for group_resource, names in group_limits_by_resource(quota).items():
-        if group_resource in objects:
-            amounts = compute_total_usage(quota["spec"], names, group_resource, objects[group_resource])
+        if group_resource in usages:
+            amounts = compute_total_usage(quota["spec"], names, group_resource, usages[group_resource])
             used |= {name: amount.text for name, amount in amounts.items()}
     hard = {name: limit.text for name, limit in parse_hard_limits(quota).items()}
     status = {key: value for key, value in (("hard", hard), ("used", used)) if value}
@@ -109,15 +111,27 @@ class ResourceQuotaController(SweepingController):
 
         return compute_usage(event.previous) != compute_usage(None if event.type == "DELETED" else event.stored)
 
+    def prepare(self, key: str, lister: Lister) -> Iterator[object]:
+        namespace, _, name = key.partition("/")
+        if (quota := lister.get(QUOTAS, namespace, name)) is not None:
+            for group_resource, objects in self._list_counted_objects(quota, lister).items():
+                yield from prefetch_summaries(objects, get_usage_summarizer(group_resource))
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         quota = lister.get(QUOTAS, namespace, name)
         if quota is None:
             return ReconcileResult()
+        usages = {}
+        for group_resource, objects in self._list_counted_objects(quota, lister).items():
+            summarize_usage = get_usage_summarizer(group_resource)
+            usages[group_resource] = [obj.summarize(summarize_usage) for obj in objects]
+        return reconcile_quota(quota, usages)
+
+    def _list_counted_objects(self, quota: JsonObject, lister: Lister) -> dict[GroupResource, Sequence[LazyObject]]:
         served = frozenset(self._table.list_group_resources())
-        types = {
-            key: to_resource(self._table.get_by_group_resource(key))
+        return {
+            key: lister.select(to_resource(self._table.get_by_group_resource(key)), quota["metadata"]["namespace"])
             for key in group_limits_by_resource(quota)
             if key in served
         }
-        return reconcile_quota(quota, {key: lister.list(resource, namespace) for key, resource in types.items()})

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.errors import FieldError
@@ -21,6 +21,8 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.util.ids import ALPHABET
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
+
+T = TypeVar("T")
 
 
 class ObjectReader(Protocol):
@@ -30,6 +32,17 @@ class ObjectReader(Protocol):
 
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
         """Return the objects of a resource in name order. An empty `namespace` means all namespaces."""
+
+    def list_first(self, group_resource: GroupResource, namespace: str, limit: int) -> tuple[Sequence[JsonObject], int]:
+        """Return the first `limit` objects that `list` would return, and the total number of objects."""
+        objects = self.list(group_resource, namespace)
+        return objects[:limit], len(objects)
+
+    def summarize(
+        self, group_resource: GroupResource, namespace: str, function: Callable[[JsonObject], T]
+    ) -> Sequence[T]:
+        """Apply a function to each object that `list` would return. See `StoredObject.summarize`."""
+        return [function(obj) for obj in self.list(group_resource, namespace)]
 
 
 class ResourceInfo(Protocol):

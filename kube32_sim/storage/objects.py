@@ -14,11 +14,13 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from operator import itemgetter
 from sys import intern
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, TypeVar
 
 import orjson
 
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+
+T = TypeVar("T")
 
 _VERSIONED_PREFIX = b'{"metadata":{"resourceVersion":"%d",'
 _UNVERSIONED_PREFIX = b'{"metadata":{'
@@ -134,6 +136,7 @@ class StoredObject:
     __slots__ = (
         "_cache",
         "_meta_end",
+        "_summaries",
         "decoded",
         "deleting",
         "group_resource",
@@ -149,6 +152,8 @@ class StoredObject:
         "uid",
         "values",
     )
+
+    _summaries: dict[Callable[[JsonObject], Any], Any]  # unset until it is needed
 
     def __init__(
         self,
@@ -261,6 +266,21 @@ class StoredObject:
     def copy(self) -> JsonObject:
         obj: JsonObject = orjson.loads(self.raw)
         return obj
+
+    def summarize(self, function: Callable[[JsonObject], T]) -> T:
+        """Return `function(self.get_object())`, which is computed once and retained for as long as this revision.
+
+        `function` must be pure and long-lived, and its result should be small.
+        """
+        try:
+            summary: T = self._summaries[function]
+        except (AttributeError, KeyError):
+            summary = function(self.get_object())
+            self._summaries = {**getattr(self, "_summaries", {}), function: summary}
+        return summary
+
+    def has_summary(self, function: Callable[[JsonObject], object]) -> bool:
+        return function in getattr(self, "_summaries", ())
 
     def get_raw_metadata(self) -> bytes:
         return self.raw[_META_START : self._meta_end]

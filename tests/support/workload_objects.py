@@ -6,6 +6,7 @@ from itertools import count
 
 from kube32_controllers.util.pod_control import compute_template_hash
 
+from kube32_sim.apimachinery.selectors import EVERYTHING
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 
 NOW = 1_767_225_600.0
@@ -90,6 +91,15 @@ def make_node(name, *, labels=None, hostname=True):
     return {"metadata": metadata, "spec": {}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 
 
+class FakeLazyObject:
+    """A `LazyObject` that caches nothing."""
+
+    def __init__(self, obj):
+        self.name, self.labels = obj["metadata"]["name"], obj["metadata"].get("labels", {})
+        self.get_object = lambda: obj
+        self.summarize = lambda function: function(obj)
+
+
 class FakeLister:
     """A `Lister` backed by a dict of object lists by resource."""
 
@@ -102,8 +112,8 @@ class FakeLister:
                 return obj
         return None
 
-    def select(self, resource, namespace, selector):
-        return [obj for obj in self.list(resource, namespace) if selector.matches(obj["metadata"].get("labels", {}))]
+    def select(self, resource, namespace, selector=EVERYTHING):
+        return [obj for obj in map(FakeLazyObject, self.list(resource, namespace)) if selector.matches(obj.labels)]
 
     def exists(self, resource, namespace, name):
         return self.get(resource, namespace, name) is not None

@@ -178,7 +178,7 @@ class AutoscalerController(Controller):
             run.selector = selector = parse_label_selector(text)
         except ApiError as error:
             raise ScalingError("ScalingActive", "InvalidSelector", error.message) from None
-        pods = list(lister.select(PODS, namespace, selector))
+        pods = [pod.get_object() for pod in lister.select(PODS, namespace, selector)]
         owners = sorted(
             key
             for key, other in self._latest.items()

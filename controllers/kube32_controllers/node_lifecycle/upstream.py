@@ -172,7 +172,9 @@ class NodeTaintController(Controller):
         name, any_ready = get_name(obj), self._zones.has_ready_node
         node = lister.get(NODES, "", name)
         self._zones.observe(name, node, ready=_is_ready(node or {}))
-        return (name,) if any_ready == self._zones.has_ready_node else map(get_name, lister.list(NODES))
+        return (
+            (name,) if any_ready == self._zones.has_ready_node else [other.name for other in lister.select(NODES, "")]
+        )
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)

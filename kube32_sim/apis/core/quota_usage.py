@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import lru_cache, partial
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_resource_list
@@ -21,6 +23,19 @@ _OBJECT_COUNT_RESOURCES = frozenset(
 )
 _COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
 _STORAGE_CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
+
+
+Scopes = frozenset[tuple[str, str]]  # scope names, each with a class name or ""
+
+
+class ObjectUsage(NamedTuple):
+    """An object's usage by quota resource name, and the quota scopes that it is in."""
+
+    scopes: Scopes
+    amounts: frozenset[tuple[str, Quantity]]
+
+
+_intern_usage = lru_cache(maxsize=1024)(ObjectUsage)  # Most pods share their usage with many others.
 
 
 def find_group_resource(name: str) -> GroupResource | None:
@@ -41,14 +56,27 @@ def parse_hard_limits(quota: JsonObject) -> ResourceList:
     return parse_resource_list((quota.get("spec") or {}).get("hard"))
 
 
+@lru_cache(maxsize=1024)
+def get_usage_summarizer(group_resource: GroupResource) -> Callable[[JsonObject], ObjectUsage]:
+    """Return the function that computes an object's usage for any quota, for use with `StoredObject.summarize`."""
+    return partial(_summarize_usage, group_resource)
+
+
+def _summarize_usage(group_resource: GroupResource, obj: JsonObject) -> ObjectUsage:
+    amounts = compute_object_usage(group_resource, obj)
+    return _intern_usage(_find_scopes(group_resource, obj), frozenset(amounts.items()))
+
+
 def compute_total_usage(
-    spec: JsonObject, names: Iterable[str], group_resource: GroupResource, objects: Iterable[JsonObject]
+    spec: JsonObject, names: Iterable[str], group_resource: GroupResource, usages: Iterable[ObjectUsage]
 ) -> ResourceList:
     """Sum the usage of the resources `names` over the objects that match the scopes of a quota spec."""
-    used = dict.fromkeys(names, ZERO)
-    for obj in objects:
-        for name, amount in compute_scoped_usage(spec, used, group_resource, obj).items():
-            used[name] = add(used[name], amount)
+    used, expressions = dict.fromkeys(names, ZERO), _list_scope_expressions(spec)
+    for usage, count in Counter(usages).items():
+        if all(_matches_scope(expression, group_resource, usage.scopes) for expression in expressions):
+            for name, amount in usage.amounts:
+                if name in used:
+                    used[name] = add(used[name], from_nanos(amount.nanos * count, amount.format))
     return used
 
 
@@ -149,21 +177,27 @@ def _iter_claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
 
 def matches_scopes(spec: Mapping[str, Any], group_resource: GroupResource, obj: JsonObject) -> bool:
     """Return whether an object matches all scopes of a quota. Only pods and claims can match a scope."""
+    expressions = _list_scope_expressions(spec)
+    return all(_matches_scope(item, group_resource, _find_scopes(group_resource, obj)) for item in expressions)
+
+
+def _list_scope_expressions(spec: Mapping[str, Any]) -> list[JsonObject]:
     scopes = [{"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()]
-    selector = (spec.get("scopeSelector") or {}).get("matchExpressions") or ()
-    return all(_matches_scope(expression, group_resource, obj) for expression in (*scopes, *selector))
+    return [*scopes, *((spec.get("scopeSelector") or {}).get("matchExpressions") or ())]
 
 
-def _matches_scope(expression: JsonObject, group_resource: GroupResource, obj: JsonObject) -> bool:
+def _matches_scope(expression: JsonObject, group_resource: GroupResource, scopes: Scopes) -> bool:
     scope = expression.get("scopeName", "")
+    names = {name for other, name in scopes if other == scope}
+    if (group_resource, scope) in ((PODS, "PriorityClass"), (CLAIMS, "VolumeAttributesClass")):
+        return _matches_operator(expression, names)
+    return bool(names)
+
+
+def _find_scopes(group_resource: GroupResource, obj: JsonObject) -> Scopes:
     if group_resource == CLAIMS:
-        return scope == "VolumeAttributesClass" and _matches_operator(expression, _collect_attribute_classes(obj))
-    if group_resource != PODS:
-        return False
-    if scope == "PriorityClass":
-        name = obj["spec"].get("priorityClassName", "")
-        return _matches_operator(expression, {name} if name else set())
-    return _pod_matches_scope(scope, obj)
+        return frozenset(("VolumeAttributesClass", name) for name in _collect_attribute_classes(obj))
+    return frozenset(_iter_pod_scopes(obj) if group_resource == PODS else ())
 
 
 def _matches_operator(expression: JsonObject, names: set[str]) -> bool:
@@ -183,13 +217,14 @@ def _collect_attribute_classes(claim: JsonObject) -> set[str]:
     return {name for name in names if name}
 
 
-def _pod_matches_scope(scope: str, pod: JsonObject) -> bool:
+def _iter_pod_scopes(pod: JsonObject) -> Iterator[tuple[str, str]]:
     spec = pod["spec"]
-    if scope in ("Terminating", "NotTerminating"):
-        return (spec.get("activeDeadlineSeconds") is not None) is (scope == "Terminating")
-    if scope in ("BestEffort", "NotBestEffort"):
-        return (pod.get("status", {}).get("qosClass") == "BestEffort") is (scope == "BestEffort")
-    return scope == "CrossNamespacePodAffinity" and _has_cross_namespace_affinity(spec.get("affinity") or {})
+    yield "NotTerminating" if spec.get("activeDeadlineSeconds") is None else "Terminating", ""
+    yield "BestEffort" if pod.get("status", {}).get("qosClass") == "BestEffort" else "NotBestEffort", ""
+    if _has_cross_namespace_affinity(spec.get("affinity") or {}):
+        yield "CrossNamespacePodAffinity", ""
+    if name := spec.get("priorityClassName"):
+        yield "PriorityClass", name
 
 
 def _has_cross_namespace_affinity(affinity: JsonObject) -> bool:

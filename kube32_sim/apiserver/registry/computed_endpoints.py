@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.discovery.endpoint_slices import (
     MANAGED_BY,
@@ -34,12 +34,16 @@ ENDPOINTS, SLICES = ("", "endpoints"), ("discovery.k8s.io", "endpointslices")
 COMPUTED_RESOURCES = (ENDPOINTS, SLICES)
 KUBERNETES_SERVICE_KEY = "default/kubernetes"  # its endpoints come from bootstrap instead
 
+YIELD_EVERY = 256  # pods decoded between yields to the event loop
 RETRY_INTERVAL = 1.0  # seconds to wait after a store failure
 LabelIndexKey = tuple[str, str, str]  # namespace, label key, label value
 
 
 class ServiceState:
-    """A Service with a selector, and its endpoints by pod key. `entries` is None until it is first needed."""
+    """A Service with a selector, and its endpoints by pod key.
+
+    `entries` is None until it is first needed. It then lacks the pods whose keys are in `unloaded`.
+    """
 
     def __init__(self, stored: StoredObject) -> None:
         self.key = stored.key
@@ -49,16 +53,24 @@ class ServiceState:
         self.matches = compile_map_selector(selector).matches
         self.index_key: LabelIndexKey = (stored.namespace, *min(selector.items()))
         self.entries: dict[str, tuple[PodEndpoint, ...]] | None = None
+        self.unloaded: list[str] = []
 
     def build_pod_entries(self, pod: StoredObject) -> tuple[PodEndpoint, ...]:
         return resolve_active_pod_endpoints(self.service, pod.get_object()) if self.matches(pod.labels) else ()
 
-    def load_entries(self, pods: Iterable[StoredObject]) -> list[PodEndpoint]:
-        """Return all of the Service's endpoints. `pods` is scanned only on the first call."""
+    def load_entries(self, store: Store) -> bool:
+        """Compute the entries of the next batch of pods, and return whether all entries are loaded."""
         if self.entries is None:
-            by_pod = ((pod.key, self.build_pod_entries(pod)) for pod in pods)
-            self.entries = {key: entries for key, entries in by_pod if entries}
-        return [entry for entries in self.entries.values() for entry in entries]
+            self.entries = {}
+            self.unloaded = [pod.key for pod in store.list(PODS, self.namespace) if self.matches(pod.labels)]
+        for key in self.unloaded[-YIELD_EVERY:]:
+            if (pod := store.get(PODS, key)) is not None and (entries := self.build_pod_entries(pod)):
+                self.entries[key] = entries
+        del self.unloaded[-YIELD_EVERY:]
+        return not self.unloaded
+
+    def list_entries(self) -> list[PodEndpoint]:
+        return [entry for entries in (self.entries or {}).values() for entry in entries]
 
     def handle_pod_event(self, event: Event) -> bool:
         """Update a pod's cached entries, and return whether the endpoints may have changed."""
@@ -209,17 +221,15 @@ class ComputedEndpoints:
             while self._dirty[group_resource]:
                 await self._store.wait_until_writable()
                 key = next(iter(self._dirty[group_resource]))
+                if key in self._services and not self._services[key].load_entries(self._store):
+                    await yield_to_loop()
+                    continue
                 del self._dirty[group_resource][key]
                 try:
                     await (self._refresh_endpoints(key) if group_resource == ENDPOINTS else self._refresh_slices(key))
                 except BaseException:
                     self._dirty[group_resource][key] = None
                     raise
-
-    def _load_entries(self, service_state: ServiceState) -> list[PodEndpoint]:
-        return service_state.load_entries(
-            self._store.list(PODS, service_state.namespace) if service_state.entries is None else ()
-        )
 
     async def _refresh_endpoints(self, key: str) -> None:
         service_state = self._services.get(key)
@@ -232,7 +242,7 @@ class ComputedEndpoints:
             await self._delete_object(ENDPOINTS, key)
         self._service_uids[key] = uid
         await self._store_object(
-            service_state, ENDPOINTS, key, build_endpoints(service_state.service, self._load_entries(service_state))
+            service_state, ENDPOINTS, key, build_endpoints(service_state.service, service_state.list_entries())
         )
 
     async def _refresh_slices(self, key: str) -> None:
@@ -258,7 +268,7 @@ class ComputedEndpoints:
                 await self._store_object(service_state, SLICES, slice_key, obj)
 
     def _build_slices(self, state: ServiceState) -> list[JsonObject]:
-        entries = self._load_entries(state)
+        entries = state.list_entries()
         return build_numbered_slices(state.service, entries, lambda name: f"{state.namespace}/{name}" in self._services)
 
     @contextmanager

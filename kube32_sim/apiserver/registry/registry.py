@@ -13,7 +13,7 @@ from collections.abc import Callable, Container, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import orjson
 
@@ -107,6 +107,17 @@ class StoreObjectReader:
     @run_on_event_loop
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
         return [stored.get_object() for stored in self._store.list(group_resource, namespace)]
+
+    @run_on_event_loop
+    def list_first(self, group_resource: GroupResource, namespace: str, limit: int) -> tuple[Sequence[JsonObject], int]:
+        objects = self._store.list(group_resource, namespace)
+        return [stored.get_object() for stored in objects[:limit]], len(objects)
+
+    @run_on_event_loop
+    def summarize(
+        self, group_resource: GroupResource, namespace: str, function: Callable[[JsonObject], Any]
+    ) -> Sequence[Any]:
+        return [stored.summarize(function) for stored in self._store.list(group_resource, namespace)]
 
 
 def _may_offload(request: WriteRequest) -> bool:

@@ -66,8 +66,8 @@ class ResourceMetrics:
                 sample = _Sample(stored.uid if stored else "", self._clock.monotonic() + SAMPLE_TTL, fields)
                 put_and_evict_oldest(self._samples[resource], key, sample, MAX_SAMPLES[resource])
 
-    def list(self, resource: GroupResource, namespace: str, name: str) -> Iterator[JsonObject]:
-        """Yield the metrics of nodes or pods in key order.
+    def list(self, resource: GroupResource, namespace: str, name: str) -> Iterator[JsonObject | None]:
+        """Yield the metrics of nodes or pods in key order, and None for each one that has no metrics.
 
         Objects with uploaded samples are included regardless of `namespace` and `name`, so the caller must still filter
         the result.
@@ -81,6 +81,7 @@ class ResourceMetrics:
             elif stored and (usage := self._simulate(self._store, resource, stored.get_object())):
                 fields = {"timestamp": now, "window": _SIMULATED_WINDOW, **_build_usage_fields(resource, usage)}
             else:
+                yield None
                 continue
             metadata: JsonObject = dict(zip(("name", "namespace"), reversed(key.split("/")), strict=False))
             if stored and stored.labels:

@@ -67,10 +67,11 @@ class UpdatableResource(VirtualResource, Protocol):
         """Replace an object with `obj`. Return the response with apiVersion and kind, or raise ApiError."""
 
 
-ObjectSource = Callable[[str, str], Iterable[JsonObject]]
+ObjectSource = Callable[[str, str], Iterable[JsonObject | None]]
 """Function that takes a namespace and a name and returns a virtual resource's objects.
 
-The arguments are only hints: the result must include all matching objects, but may include others.
+The arguments are only hints: the result must include all matching objects, but may include others. It may also
+include None for a skipped candidate, which lets a list request yield to the event loop.
 """
 
 PostHandler = Callable[[WriteRequest, JsonObject], Awaitable[JsonObject]]
@@ -125,8 +126,8 @@ class VirtualRegistry:
             decode_continue_token(continue_token)
             return Page([], self._store.revision)
         items = []
-        for number, stored in enumerate(self._iter_objects(resource_type, selection.namespace), 1):
-            if selection.matches(stored):
+        for number, stored in enumerate(self._iter_candidates(resource_type, selection.namespace, ""), 1):
+            if stored is not None and selection.matches(stored):
                 items.append(stored)
             if number % YIELD_EVERY == 0:
                 await yield_to_loop()
@@ -187,8 +188,14 @@ class VirtualRegistry:
         return await resource.update(request, obj)
 
     def _iter_objects(self, resource_type: ResourceType, namespace: str = "", name: str = "") -> Iterable[StoredObject]:
+        return filter(None, self._iter_candidates(resource_type, namespace, name))
+
+    def _iter_candidates(self, resource_type: ResourceType, namespace: str, name: str) -> Iterable[StoredObject | None]:
         source = self._sources.get((resource_type.group, resource_type.plural))
         for obj in source(namespace, name) if source is not None else ():
+            if obj is None:
+                yield None
+                continue
             metadata = obj["metadata"]
             key = get_object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
             yield StoredObject(resource_type.group_resource, key, obj, self._store.revision, (), (), self._cache)

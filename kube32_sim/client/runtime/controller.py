@@ -11,11 +11,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from kube32_sim.apimachinery.selectors import LabelSelector
+from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.client import Resource
-from kube32_sim.client.runtime.lister import Event
+from kube32_sim.client.runtime.lister import Event, LazyObject
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,8 +145,8 @@ class Lister(Protocol):
 
     def list(self, resource: Resource, namespace: str = "") -> Sequence[JsonObject]: ...
 
-    def select(self, resource: Resource, namespace: str, selector: LabelSelector) -> Sequence[JsonObject]:
-        """Return the objects whose labels match a selector, without decoding the others."""
+    def select(self, resource: Resource, namespace: str, selector: LabelSelector = EVERYTHING) -> Sequence[LazyObject]:
+        """Return the objects whose labels match a selector, without decoding any object."""
 
     def list_owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
         """Return the objects of a resource that have an ownerReference with this UID."""
@@ -186,6 +186,14 @@ class Controller(Protocol):
         These are the arguments that `reconcile` will pass to `Lister.list_owned`. None disables prefetching.
         """
         return None
+
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        """Fill the caches that `reconcile` will read for `key`, yielding once for each object that was decoded.
+
+        The runner lets other tasks run between batches of objects, and may call this method again to catch up with
+        their writes. `reconcile` must still handle objects that are missing from the caches.
+        """
+        return ()
 
     def handle_heartbeat(self, event: Event) -> bool:
         """Handle a heartbeat and return whether it requires reconciliation."""

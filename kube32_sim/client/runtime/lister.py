@@ -2,15 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Protocol
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any, Protocol, TypeVar
 
-from kube32_sim.apimachinery.selectors import LabelSelector
+from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Resource
 
+T = TypeVar("T")
+
 YIELD_EVERY = 128  # objects decoded between yields to the event loop
+
+
+class LazyObject(Protocol):
+    """An object that is decoded only on demand. Implemented by `storage.objects.StoredObject`."""
+
+    name: str
+    labels: dict[str, str]
+
+    def get_object(self) -> JsonObject: ...
+    def summarize(self, function: Callable[[JsonObject], T]) -> T: ...
+    def has_summary(self, function: Callable[[JsonObject], Any]) -> bool: ...
+
+
+def prefetch_summaries(objects: Iterable[LazyObject], function: Callable[[JsonObject], object]) -> Iterator[object]:
+    """Compute the missing summaries of objects, one for each item of the result. See `Controller.prepare`."""
+    return (obj.summarize(function) for obj in objects if not obj.has_summary(function))
 
 
 class Event(Protocol):
@@ -77,9 +95,9 @@ class StoreLister:
             stored.get_object() for stored in self._store.list_by_owner(uid) if stored.group_resource == group_resource
         ]
 
-    def select(self, resource: Resource, namespace: str, selector: LabelSelector) -> Sequence[JsonObject]:
+    def select(self, resource: Resource, namespace: str, selector: LabelSelector = EVERYTHING) -> Sequence[LazyObject]:
         candidates = self._store.list(to_group_resource(resource), namespace)
-        return [stored.get_object() for stored in candidates if selector.matches(stored.labels)]
+        return [stored for stored in candidates if selector.matches(stored.labels)]
 
     async def prefetch_owned(self, resource: Resource, uid: str) -> StoreLister:
         """Decode the objects of `resource` that `uid` owns, and return a lister whose `list_owned` reuses them.

@@ -27,6 +27,9 @@ log = logging.getLogger(__name__)
 
 INITIAL_SYNC_YIELD_EVERY = 64  # initial objects processed between yields to the event loop
 YIELD_EVERY = 16  # keys reconciled between yields to the event loop
+PREPARE_YIELD_EVERY = 256  # objects prepared between yields; more than a bulk deletion changes between its yields
+MAX_PREPARE_ROUNDS = 8
+SLOW_RECONCILE_SECONDS, SLOW_RECONCILE_PAUSE_FACTOR = 0.02, 3
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
 QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
 CLOCK_JUMP_THRESHOLD = 0.5  # seconds; a larger backward jump invalidates all due times
@@ -127,6 +130,7 @@ class ControllerRunner:
         self._last_pass = -1
         self._last_time = self._start
         self._reconcile_count = 0
+        self._paused_until = 0.0  # monotonic time
         self._task: asyncio.Task[None] | None = None
         self._unsubscribe: Callable[[], None] = lambda: None
         self._cancel_timer: Callable[[], None] = lambda: None
@@ -282,14 +286,17 @@ class ControllerRunner:
         self._reconcile_count += 1
         if self._reconcile_count % YIELD_EVERY == 0:
             await yield_to_loop()
+        await self._pause_after_slow_reconcile()
         now, started = self._clock.now(), stopwatch()
         self._metrics.adds += 1
         result, done = ReconcileResult(), False
         try:
             lister = await self._prefetch(key)
             await self._informer.wait_until_complete()
-            now = self._clock.now()
+            now, before = self._clock.now(), self._clock.monotonic()
             result = self._controller.reconcile(key, lister, now)
+            if (duration := self._clock.monotonic() - before) > SLOW_RECONCILE_SECONDS:
+                self._paused_until = before + duration * (1 + SLOW_RECONCILE_PAUSE_FACTOR)
             del lister  # release the prefetched objects early
             stale = await apply(result.actions, self._client, self._recorder)
             done = True
@@ -315,7 +322,26 @@ class ControllerRunner:
         finally:
             self._metrics.record(result.actions, stopwatch() - started, done=done)
 
+    async def _pause_after_slow_reconcile(self) -> None:
+        """Leave most of the CPU time to other tasks if reconciling is slow, which it never is on a virtual clock.
+
+        Otherwise, a stream of changes to a large set of pods would trigger one reconciliation per event loop iteration.
+        """
+        if (remaining := self._paused_until - self._clock.monotonic()) > 0:
+            self._clock.task_counter.increment()  # The pending key keeps the cluster from being settled.
+            try:
+                await self._clock.sleep(remaining)
+            finally:
+                self._clock.task_counter.decrement()
+
     async def _prefetch(self, key: str) -> Lister:
+        for _round in range(MAX_PREPARE_ROUNDS):
+            number = 0
+            for number, _ in enumerate(self._controller.prepare(key, self._informer), 1):
+                if number % PREPARE_YIELD_EVERY == 0:
+                    await yield_to_loop()
+            if number < PREPARE_YIELD_EVERY:
+                break
         owned = self._controller.get_prefetch_target(key, self._informer)
         return self._informer if owned is None else await self._informer.prefetch_owned(*owned)
 

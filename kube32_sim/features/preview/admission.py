@@ -7,12 +7,14 @@ from dataclasses import replace
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.quantity import Quantity, add, parse, subtract
+from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.quota_usage import (
     PODS,
     compute_scoped_usage,
     compute_total_usage,
     find_group_resource,
+    get_usage_summarizer,
     parse_hard_limits,
 )
 from kube32_sim.apiserver.admission.plugins import (
@@ -38,7 +40,7 @@ _CONFIG = AdmissionConfig()
 SYSTEM_PRIORITY_CLASSES = (("system-cluster-critical", 2_000_000_000), ("system-node-critical", 2_000_001_000))
 
 
-class StateObjectReader:
+class StateObjectReader(ObjectReader):
     """An `ObjectReader` over the objects of a `ClusterState` that admission reads."""
 
     def __init__(self, state: ClusterState) -> None:
@@ -67,7 +69,8 @@ class QuotaLedger(StateObjectReader):
                 name: limit.text for name, limit in parse_hard_limits(obj).items() if find_group_resource(name) == PODS
             }
             spec, pods = obj.get("spec") or {}, (pod for pod in state.pods if _get_namespace(pod) == key[0])
-            used = {name: amount.text for name, amount in compute_total_usage(spec, hard, PODS, pods).items()}
+            usages = map(get_usage_summarizer(PODS), pods)
+            used = {name: amount.text for name, amount in compute_total_usage(spec, hard, PODS, usages).items()}
             if state.namespaces is None and key[0] not in map(_get_namespace, (*state.pods, *state.replaced)):
                 reported = (obj.get("status") or {}).get("used") or {}  # A file may omit the pods.
                 used = {name: reported.get(name, amount) for name, amount in used.items()}

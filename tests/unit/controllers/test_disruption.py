@@ -1,7 +1,14 @@
 """Tests for the controller that maintains the status of PodDisruptionBudgets."""
 
 import pytest
-from kube32_controllers.disruption import BUDGETS, REPLICA_SETS, ControllerScale, DisruptionController, reconcile_budget
+from kube32_controllers.disruption import (
+    BUDGETS,
+    REPLICA_SETS,
+    ControllerScale,
+    DisruptionController,
+    reconcile_budget,
+    summarize_pod,
+)
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -32,7 +39,8 @@ def scales(replicas):
 
 
 def reconcile(pdb, selected, known_scales=None, now=NOW):
-    result = reconcile_budget(pdb, selected, scales(4) if known_scales is None else known_scales, now)
+    summaries = list(map(summarize_pod, selected))
+    result = reconcile_budget(pdb, summaries, scales(4) if known_scales is None else known_scales, now)
     updates = [action for action in result.actions if isinstance(action, Update)]
     events = [(action.reason, action.message) for action in result.actions if isinstance(action, Emit)]
     return (updates[0].obj["status"] if updates else None), events, result.requeue_at
@@ -98,7 +106,7 @@ def test_other_conditions_are_kept_and_missing_time_is_set():
 
 
 def test_status_update_has_resource_version_precondition():
-    (update,) = reconcile_budget(budget(minAvailable=2), pods(4), {}, NOW).actions
+    (update,) = reconcile_budget(budget(minAvailable=2), list(map(summarize_pod, pods(4))), {}, NOW).actions
     assert (update.resource, update.namespace, update.subresource) == (BUDGETS, "default", "status")
     assert update.obj["metadata"]["resourceVersion"] == "9"
 

@@ -6,6 +6,7 @@ import pytest
 from kube32_controllers.resource_quota import QUOTAS, ResourceQuotaController, reconcile_quota
 
 from kube32_sim.apis.builtin import build_builtin_table
+from kube32_sim.apis.core.quota_usage import get_usage_summarizer
 from kube32_sim.client import DEPLOYMENTS, PODS, SERVICES, Resource
 from kube32_sim.client.runtime.controller import ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
@@ -28,7 +29,8 @@ def pod(cpu="100m", memory="1Mi", phase="Running", **status):
 
 
 def compute_usage(hard, objects, **spec):
-    (update,) = reconcile_quota(quota(hard=hard, **spec), objects).actions
+    usages = {key: list(map(get_usage_summarizer(key), items)) for key, items in objects.items()}
+    (update,) = reconcile_quota(quota(hard=hard, **spec), usages).actions
     assert (update.resource, update.namespace, update.subresource) == (QUOTAS, "ns", "status")
     assert update.obj["status"]["hard"] == hard
     return update.obj["status"].get("used", {})

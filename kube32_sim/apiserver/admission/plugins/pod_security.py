@@ -337,6 +337,7 @@ _LATEST_MINOR = 36
 
 
 PODS = ("", "pods")
+MAX_CHECKED_PODS = 3000  # existing pods to check when a namespace's level changes, as upstream
 _LABEL_PREFIX = "pod-security.kubernetes.io/"
 _VALID_LEVELS = ("privileged", "baseline", "restricted")
 _is_version = re.compile(r"latest|v1\.(?:0|[1-9][0-9]*)").fullmatch
@@ -440,14 +441,20 @@ def collect_namespace_warnings(obj: JsonObject, old: JsonObject, context: WriteC
     ):
         return []
     pods: dict[str, list[str]] = {}
-    for pod in context.cluster.list(PODS, context.name):
+    checked, total = context.cluster.list_first(PODS, context.name, MAX_CHECKED_PODS)
+    for pod in checked:
         if reasons := list_forbidden_reasons(pod["spec"], level, version):
             pods.setdefault(", ".join(reasons), []).append(pod["metadata"]["name"])
+    warnings = []
+    if len(checked) < total:
+        warnings.append(
+            f"new PodSecurity enforce level only checked against the first {len(checked)} of {total} existing pods"
+        )
     if not pods:
-        return []
+        return warnings
     head = f'existing pods in namespace "{context.name}" violate the new PodSecurity enforce level "{level}:{version}"'
     details = sorted(f"{min(names)}{_format_other_pods(len(names) - 1)}: {reasons}" for reasons, names in pods.items())
-    return [head, *details]
+    return [*warnings, head, *details]
 
 
 def _format_other_pods(count: int) -> str:

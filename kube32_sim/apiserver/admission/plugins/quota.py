@@ -21,6 +21,7 @@ from kube32_sim.apis.core.quota_usage import (
     compute_total_usage,
     find_group_resource,
     find_missing_resources,
+    get_usage_summarizer,
     matches_scopes,
     parse_hard_limits,
 )
@@ -57,8 +58,8 @@ def check(
         if by_status:
             _check_limits(quota, hard, requested, parse_resource_list(quota["status"]["used"]), obj, context)
         if requested and (recount or not by_status):
-            objects = context.cluster.list(group_resource, context.namespace)
-            used = compute_total_usage(quota.get("spec") or {}, requested, group_resource, objects)
+            usages = context.cluster.summarize(group_resource, context.namespace, get_usage_summarizer(group_resource))
+            used = compute_total_usage(quota.get("spec") or {}, requested, group_resource, usages)
             _check_limits(quota, hard, requested, used, obj, context)
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.strategy import WriteContext
+from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
@@ -19,7 +19,7 @@ from tests.support.strategies import NOW, TABLE
 Objects = dict[tuple[str, str], list[JsonObject]]
 
 
-class FakeLookup:
+class FakeLookup(ObjectReader):
     """An object lookup with the given objects and an active namespace `ns`."""
 
     def __init__(self, objects: Objects) -> None:
