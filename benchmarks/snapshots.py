@@ -31,7 +31,7 @@ def generate_objects(count: int) -> Iterator[JsonObject]:
     for number in range(remaining):
         part = 10 * number // remaining
         if part < 3:
-            yield _build_pod(number)
+            yield build_running_pod(number)
         elif part < 7:
             yield _build_object("ConfigMap", f"config-{number}", number, data={"settings": "x" * 300})
         elif part < 9:
@@ -49,7 +49,7 @@ def _build_object(kind: str, name: str, number: int, **rest: object) -> JsonObje
     return {"apiVersion": "v1", "kind": kind, "metadata": metadata, **rest}
 
 
-def _build_pod(number: int) -> JsonObject:
+def build_running_pod(number: int) -> JsonObject:
     container = {"name": "web", "image": "web:1", "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}}}
     spec = {"nodeName": f"node-{number % NODES}", "containers": [container], "restartPolicy": "Always"}
     address = f"10.1.{number // 250 % 250}.{number % 250 + 1}"

@@ -16,7 +16,7 @@ from benchmarks.bodies import APPLY, CONFIG_MAPS, PODS, TABLE
 from benchmarks.clock import ADVANCE, DEPLOYMENTS, build_deployment
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
-from benchmarks.snapshots import generate_objects
+from benchmarks.snapshots import build_running_pod, generate_objects
 from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -119,6 +119,15 @@ def _iter_pod_cases(bench: Bench, profile: str) -> Iterator[Case]:
     yield f"running a pod with 5,000 containers, {profile}", requests
 
 
+def _build_load_requests(objects: list[JsonObject]) -> list[Request]:
+    parts = []
+    for part, start in enumerate(range(0, len(objects), 2000)):
+        lines = b"\n".join(map(orjson.dumps, objects[start : start + 2000])).decode()
+        spec = {"part": part, "more": start + 2000 < len(objects), "lines": lines}
+        parts.append(Request("POST", f"{SIM}/snapshots", {"metadata": {"name": "large"}, "spec": spec}))
+    return parts
+
+
 def _iter_cluster_cases(bench: Bench) -> Iterator[Case]:
     count = bench.scale_count(2000)
     preview = {"spec": {"objects": [build_deployment(count)], "limit": 1}}
@@ -133,16 +142,53 @@ def _iter_cluster_cases(bench: Bench) -> Iterator[Case]:
     for obj in objects:
         if "namespace" in obj["metadata"]:
             obj["metadata"]["namespace"] = "ns-0"
-    parts = []
-    for part, start in enumerate(range(0, len(objects), 4000)):
-        lines = b"\n".join(map(orjson.dumps, objects[start : start + 4000])).decode()
-        spec = {"part": part, "more": start + 4000 < len(objects), "lines": lines}
-        parts.append(Request("POST", f"{SIM}/snapshots", {"metadata": {"name": "large"}, "spec": spec}))
-    yield "snapshot load of 21,000 objects", parts
+    yield "snapshot load of 21,000 objects", _build_load_requests(objects)
     yield "fork", [Request("POST", f"{SIM}/forks", {"metadata": {"name": "copy"}})]
     yield "deletecollection of 6,000 objects", [Request("DELETE", "/api/v1/namespaces/ns-0/secrets")]
     deleted = Request("GET", "/api/v1/namespaces?fieldSelector=metadata.name=ns-0", until=b'"items":[]')
     yield "deleting a namespace of 15,000 objects", [Request("DELETE", "/api/v1/namespaces/ns-0"), deleted]
+
+
+def _iter_large_namespace_cases(bench: Bench) -> Iterator[Case]:
+    """Yield cases in which one namespace contains many pods, whose nodes do not exist."""
+    pods = [build_running_pod(number) for number in range(bench.scale_count(20_000))]
+    for pod in pods:
+        pod["metadata"]["namespace"] = "large"
+    yield "snapshot load of 20,000 pods", _build_load_requests(pods)
+    namespace, labels = "/api/v1/namespaces/large", {"app": "web"}
+
+    def create(api: str, plural: str, spec: JsonObject, until: bytes = b"", read: str = "") -> list[Request]:
+        path = f"{api}/namespaces/large/"
+        body = {"metadata": {"name": "web"}, "spec": spec}
+        return [Request("POST", path + plural, body), Request("GET", path + (read or plural), until=until)]
+
+    quota = {"hard": {"pods": "1M", "requests.memory": "1Pi"}}
+    yield "ResourceQuota for 20,000 pods", create("/api/v1", "resourcequotas", quota, b'"used":{"')
+    budget = {"minAvailable": 1, "selector": {"matchLabels": labels}}
+    yield (
+        "PodDisruptionBudget for 20,000 pods",
+        create("/apis/policy/v1", "poddisruptionbudgets", budget, b"Sufficient"),
+    )
+    service = {"selector": labels, "ports": [{"port": 80}]}
+    yield "Service for 20,000 pods", create("/api/v1", "services", service, b'"ip"', read="endpoints")
+    template = {"metadata": {"labels": labels}, "spec": pods[0]["spec"]}
+    target = {"paused": True, "selector": {"matchLabels": labels}, "template": template}
+    autoscaler = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}, "maxReplicas": 1}
+    requests = create("/apis/apps/v1", "deployments", target)
+    requests += create("/apis/autoscaling/v2", "horizontalpodautoscalers", autoscaler, b"ScalingActive")
+    yield "autoscaler for 20,000 pods", requests
+    level = {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "baseline"}}}
+    yield "Pod Security level for 20,000 pods", [Request("PATCH", namespace, level, "application/merge-patch+json")]
+    yield "metrics API for 20,000 pods", [Request("GET", "/apis/metrics.k8s.io/v1beta1/pods")]
+    recording = {"metadata": {"name": "large"}, "spec": {"end": True}}
+    yield "starting a recording of 20,000 pods", [Request("POST", f"{SIM}/recordings", recording)]
+    yield "deletecollection of 2,000 of 20,000 pods", [Request("DELETE", f"{namespace}/pods?limit={len(pods) // 10}")]
+    if not bench.quick:  # The namespace controller waits for 5 seconds.
+        requests = [Request("DELETE", f"{namespace}/services/web"), Request("DELETE", namespace)]
+        yield (
+            "deleting a namespace of 20,000 pods",
+            [*requests, Request("GET", namespace, until=b"SomeResourcesRemain")],
+        )
 
 
 async def _send(session: aiohttp.ClientSession, request: Request) -> None:
@@ -192,6 +238,7 @@ def _iter_cases_by_server(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
     for profile in ("kube32", "kubernetes"):
         yield f"--profile={profile} --board=linux --max-object-bytes=9000000", _iter_pod_cases(bench, profile)
     yield "--profile=kubernetes --nodes=30", _iter_cluster_cases(bench)
+    yield "--profile=kubernetes --nodes=0 --controllers=*,-pod-garbage-collector", _iter_large_namespace_cases(bench)
     advance = Request("POST", ADVANCE, {"spec": {"duration": f"{bench.scale_count(3600)}s"}})
     yield "--clock=virtual --nodes=100", [("advancing 100 boards by an hour", [advance])]
 
