@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_finished, is_ready, is_terminating
-from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS
+from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, build_object_reference
 
 REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
@@ -40,6 +40,15 @@ class ReplicaSetController(AdoptingController):
     name, component = "replicaset", "replicaset-controller"
     resource, dependents = REPLICA_SETS, PODS
     api_version, kind = "apps/v1", "ReplicaSet"
+
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, *tuple[str, ...]] | None:
+        """Prefetch the owner's pods and, if it is scaling down, those that `_list_related_pods` reads."""
+        owner = get_workload(self.resource, key, lister)
+        if owner is None:
+            return None
+        shrinks = owner.get("status", {}).get("replicas", 0) > owner["spec"]["replicas"]
+        owners = (shrinks and self._list_siblings(owner, lister)) or [owner]
+        return PODS, *(item["metadata"]["uid"] for item in owners)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         owner = get_workload(self.resource, key, lister)
@@ -100,9 +109,12 @@ class ReplicaSetController(AdoptingController):
 
         The pods of `owner` itself are included. Return [] if `owner` has no controller.
         """
-        parent = get_controller_of(owner)
-        siblings = lister.list_owned(self.resource, parent["uid"]) if parent else ()
+        siblings = self._list_siblings(owner, lister)
         return _filter_active(pod for sibling in siblings for pod in self.list_controlled(sibling, lister))
+
+    def _list_siblings(self, owner: JsonObject, lister: Lister) -> Sequence[JsonObject]:
+        parent = get_controller_of(owner)
+        return lister.list_owned(self.resource, parent["uid"]) if parent else ()
 
     def _count_pods(
         self, owner: JsonObject, pods: Sequence[JsonObject], active: Sequence[JsonObject], available: int

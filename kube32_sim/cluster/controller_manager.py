@@ -208,7 +208,7 @@ class ControllerManager:
         lazy = profile.controller_rules.on_demand.items()
         self._runners += [on_demand(item.triggers, item.load) for name, item in lazy if name in profile.controllers]
         if "horizontalpodautoscaling" in profile.controllers:
-            self._runners.append(on_demand(AUTOSCALER_TRIGGERS, partial(load_autoscaler, self._table, self._store)))
+            self._runners.append(on_demand(AUTOSCALER_TRIGGERS, partial(load_autoscaler, self._table)))
         if profile.api.kube32_group:
             framework = self._scheduler.framework if self._scheduler else None
             self._runners.append(on_demand(KUBE32_GROUP_TRIGGERS, partial(load_kube32_group_controllers, framework)))

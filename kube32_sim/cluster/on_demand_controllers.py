@@ -83,13 +83,13 @@ KUBE32_GROUP_TRIGGERS: Triggers = {
 }
 
 
-def load_autoscaler(table: ResourceTable, store: Store) -> Iterable[Controller]:
+def load_autoscaler(table: ResourceTable) -> Iterable[Controller]:
     """Import and create the HorizontalPodAutoscaler controller, which reads simulated usage."""
     from kube32_controllers.autoscaler.controller import AutoscalerController
 
-    from kube32_sim.kubelet.usage import simulate_usage
+    from kube32_sim.kubelet.usage import is_reporting_usage, simulate_pod_usage
 
-    return (AutoscalerController(table, lambda pod: simulate_usage(store, ("", "pods"), pod)),)
+    return (AutoscalerController(table, simulate_pod_usage, is_reporting_usage),)
 
 
 def load_kube32_group_controllers(framework: Framework | None) -> Iterable[Controller]:

@@ -21,22 +21,24 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
     """
     if resource == _PODS:
         node = store.get(_NODES, obj["spec"].get("nodeName", ""))
-        return _simulate_pod_usage(obj) if node is not None and _is_reporting(node.get_object()) else {}
-    if not _is_reporting(obj):
+        return simulate_pod_usage(obj) if node is not None and is_reporting_usage(node.get_object()) else {}
+    if not is_reporting_usage(obj):
         return {}
     pods = store.list_by_field(_PODS, "spec.nodeName", get_name(obj))
-    containers = [usage for pod in pods for usage in _simulate_pod_usage(pod.get_object()).values()]
+    containers = [usage for pod in pods for usage in simulate_pod_usage(pod.get_object()).values()]
     return {
         get_name(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _parse_overrides(obj)
     }
 
 
-def _is_reporting(node: JsonObject) -> bool:
+def is_reporting_usage(node: JsonObject) -> bool:
+    """Return whether a node is simulated and Ready."""
     ready = any(item["type"] == "Ready" and item["status"] == "True" for item in get_conditions(node))
     return ready and bool(get_simulated_node_type(node) or RUNS_AS in get_annotations(node))
 
 
-def _simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
+def simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
+    """Return the usage of a pod's running containers by name, regardless of the state of its node."""
     spec, status = pod["spec"], pod.get("status") or {}
     statuses = (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ()))
     running = {item["name"] for item in statuses if "running" in item.get("state", ())}

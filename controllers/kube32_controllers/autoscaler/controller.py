@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from kube32_controllers.autoscaler.behavior import ScalingHistory
-from kube32_controllers.autoscaler.replicas import MetricError, PodUsage, ReplicaCalculator, ReplicaProposal
+from kube32_controllers.autoscaler.replicas import (
+    MetricError,
+    PodUsage,
+    ReplicaCalculator,
+    ReplicaProposal,
+    summarize_pod,
+)
 from kube32_controllers.util.pod_conditions import with_condition
 from kube32_controllers.util.source import to_resource
 from kube32_controllers.util.status import build_status_patch
@@ -19,7 +25,7 @@ from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
-from kube32_sim.client import AUTOSCALERS, PODS, Resource
+from kube32_sim.client import AUTOSCALERS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
@@ -29,6 +35,7 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     build_object_reference,
 )
+from kube32_sim.client.runtime.lister import LazyObject, prefetch_summaries
 
 COMPONENT, KIND = "horizontal-pod-autoscaler", "HorizontalPodAutoscaler"
 SYNC_PERIOD = 15.0
@@ -92,12 +99,28 @@ class AutoscalerController(Controller):
     watches = (AUTOSCALERS,)
     event_driven = True
 
-    def __init__(self, table: ResourceTable, read_usage: PodUsage) -> None:
-        self._table, self._read_usage = table, read_usage
+    def __init__(
+        self,
+        table: ResourceTable,
+        read_usage: Callable[[JsonObject], PodUsage],
+        is_reporting: Callable[[JsonObject], bool],
+    ) -> None:
+        """Create the controller. A pod's `read_usage` counts only if `is_reporting` is true for its node."""
+        self._table, self._read_usage, self._is_reporting = table, read_usage, is_reporting
         self._latest: dict[str, AutoscalerEvaluation] = {}
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return (f"{obj['metadata']['namespace']}/{get_name(obj)}",)
+
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        namespace, name = key.split("/")
+        if (autoscaler := lister.get(AUTOSCALERS, namespace, name)) is None:
+            return ()
+        try:
+            selector = _parse_selector(self._get_scale(autoscaler["spec"]["scaleTargetRef"], namespace, lister)[1])
+        except ScalingError:
+            return ()
+        return prefetch_summaries(lister.select(PODS, namespace, selector), summarize_pod, self._read_usage)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         autoscaler = lister.get(AUTOSCALERS, *key.split("/"))
@@ -137,7 +160,7 @@ class AutoscalerController(Controller):
         elif current < spec["minReplicas"]:
             desired, reason = spec["minReplicas"], "Current number of replicas below Spec.MinReplicas"
         else:
-            proposal = self._propose_replicas(run, self._select_pods(run, scale, lister), current)
+            proposal = self._propose_replicas(run, self._select_pods(run, scale, lister), current, lister)
             desired = _normalize_desired_replicas(run, current, proposal.replicas)
             reason = f"{proposal.description} above target" if desired > current else "All metrics below target"
         run.status["desiredReplicas"] = desired
@@ -170,35 +193,40 @@ class AutoscalerController(Controller):
                 detail = error.message
         raise ScalingError("AbleToScale", "FailedGetScale", detail)
 
-    def _select_pods(self, run: AutoscalerEvaluation, scale: JsonObject, lister: Lister) -> list[JsonObject]:
+    def _select_pods(self, run: AutoscalerEvaluation, scale: JsonObject, lister: Lister) -> Sequence[LazyObject]:
         text, namespace = scale["status"].get("selector"), run.autoscaler["metadata"]["namespace"]
-        if not text:
-            raise ScalingError("ScalingActive", "InvalidSelector", "selector is required")
-        try:
-            run.selector = selector = parse_label_selector(text)
-        except ApiError as error:
-            raise ScalingError("ScalingActive", "InvalidSelector", error.message) from None
-        pods = [pod.get_object() for pod in lister.select(PODS, namespace, selector)]
+        run.selector = _parse_selector(scale)
+        pods = lister.select(PODS, namespace, run.selector)
         owners = sorted(
             key
             for key, other in self._latest.items()
             if key.startswith(f"{namespace}/")
             and other.selector is not None
-            and any(other.selector.matches(pod["metadata"].get("labels", {})) for pod in pods)
+            and any(other.selector.matches(pod.labels) for pod in pods)
         )
         if len(owners) > 1:
             detail = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(owners)}]"
             raise ScalingError("ScalingActive", "AmbiguousSelector", detail)
         return pods
 
-    def _propose_replicas(self, run: AutoscalerEvaluation, pods: Sequence[JsonObject], current: int) -> ReplicaProposal:
+    def _propose_replicas(
+        self, run: AutoscalerEvaluation, pods: Sequence[LazyObject], current: int, lister: Lister
+    ) -> ReplicaProposal:
         """Evaluate the autoscaler's metrics and return the proposal with the most replicas.
 
         Raises:
             ScalingError: All metrics failed, or some failed and the others propose scaling down.
         """
         spec = run.autoscaler["spec"]
-        calculator = ReplicaCalculator(pods, self._read_usage, current, spec.get("behavior", {}), run.now)
+        summaries = [pod.summarize(summarize_pod) for pod in pods]
+        nodes = {summary.node for summary in summaries}
+        reporting = {name for name in nodes if (node := lister.get(NODES, "", name)) and self._is_reporting(node)}
+        usage = {
+            pod.name: pod.summarize(self._read_usage)
+            for pod, summary in zip(pods, summaries, strict=True)
+            if summary.node in reporting
+        }
+        calculator = ReplicaCalculator(summaries, usage, current, spec.get("behavior", {}), run.now)
         proposals, failures, statuses = [], [], []
         for metric in spec["metrics"]:
             try:
@@ -219,6 +247,15 @@ class AutoscalerController(Controller):
             run.emit("Warning", *failure)
         run.set_condition("ScalingActive", True, "ValidMetricFound", best.description)
         return best
+
+
+def _parse_selector(scale: JsonObject) -> LabelSelector:
+    if not (text := scale["status"].get("selector")):
+        raise ScalingError("ScalingActive", "InvalidSelector", "selector is required")
+    try:
+        return parse_label_selector(text)
+    except ApiError as error:
+        raise ScalingError("ScalingActive", "InvalidSelector", error.message) from None
 
 
 def _describe_metric(metric: JsonObject) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from math import ceil
 from typing import NamedTuple
@@ -14,8 +14,8 @@ from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apis.core.pod.state import is_terminating
 
-PodUsage = Callable[[JsonObject], Mapping[str, Mapping[str, int]]]
-"""A function that returns a pod's usage by container name and resource, with CPU in nanocores and memory in bytes."""
+PodUsage = Mapping[str, Mapping[str, int]]
+"""A pod's usage by container name and resource, with CPU in nanocores and memory in bytes."""
 
 CPU_INITIALIZATION_PERIOD, INITIAL_READINESS_DELAY, METRIC_WINDOW = 300, 30, 15
 _NANOS_PER_MILLI = 10**6
@@ -24,6 +24,44 @@ _SOURCE_FIELDS = {"Resource": "resource", "ContainerResource": "containerResourc
 
 class MetricError(Exception):
     """A metric cannot be computed."""
+
+
+class PodSummary(NamedTuple):
+    """The attributes of a pod that autoscalers depend on.
+
+    Attributes:
+        active: The pod is neither terminating nor failed.
+        unready: The pod's Ready condition is False.
+        times: The pod's start time and the last transition time of its Ready condition, if it has both.
+        requests: Requests of the containers and sidecars by name. Pod-level requests have the name "".
+    """
+
+    name: str
+    node: str
+    active: bool
+    pending: bool
+    unready: bool
+    times: tuple[float, float] | None
+    requests: Mapping[str, Mapping[str, str]]
+
+
+def summarize_pod(pod: JsonObject) -> PodSummary:
+    spec, status = pod["spec"], pod.get("status") or {}
+    ready = next((condition for condition in get_conditions(pod) if condition["type"] == "Ready"), {})
+    started, changed = status.get("startTime"), ready.get("lastTransitionTime")
+    sidecars = [item for item in spec.get("initContainers", ()) if item.get("restartPolicy") == "Always"]
+    requests = {
+        item["name"]: item.get("resources", {}).get("requests", {}) for item in (*spec["containers"], *sidecars)
+    }
+    return PodSummary(
+        get_name(pod),
+        spec.get("nodeName", ""),
+        not is_terminating(pod) and status.get("phase") != "Failed",
+        status.get("phase") == "Pending",
+        ready.get("status") == "False",
+        (parse_time(started), parse_time(changed)) if started and changed else None,
+        requests | {"": spec.get("resources", {}).get("requests", {})},
+    )
 
 
 class ReplicaProposal(NamedTuple):
@@ -45,8 +83,8 @@ class ReplicaCalculator:
     Usage and requests are compared in milli-units, such as millicores.
     """
 
-    pods: Sequence[JsonObject]
-    read_usage: PodUsage
+    pods: Sequence[PodSummary]
+    usage: Mapping[str, PodUsage]  # by pod name; omits pods without metrics
     current: int
     behavior: JsonObject
     now: float
@@ -72,9 +110,9 @@ class ReplicaCalculator:
         return ReplicaProposal(replicas, description, {"type": metric["type"], field: status})
 
     def _calculate_resource_replicas(self, source: JsonObject, *, relative: bool) -> tuple[int, JsonObject]:
-        pods = [pod for pod in self.pods if not is_terminating(pod) and pod["status"].get("phase") != "Failed"]
+        pods = [pod for pod in self.pods if pod.active]
         usage, unready, missing = self._group_pods(pods, source)
-        requests = {get_name(pod): _sum_requests(pod, source) for pod in pods} if relative else {}
+        requests = {pod.name: _sum_requests(pod, source) for pod in pods} if relative else {}
         if relative and not any(requests[name] for name in usage):
             raise MetricError("no metrics returned matched known pods")
         target = (
@@ -105,7 +143,7 @@ class ReplicaCalculator:
         return quantity.parse(self.behavior.get(direction, {}).get("tolerance", "0.1")).nanos / quantity.NANO
 
     def _group_pods(
-        self, pods: Sequence[JsonObject], source: JsonObject
+        self, pods: Sequence[PodSummary], source: JsonObject
     ) -> tuple[dict[str, int], list[str], list[str]]:
         """Return the usage by pod name, the names of unready pods, and the names of pods without metrics.
 
@@ -117,16 +155,16 @@ class ReplicaCalculator:
         for pod in pods:
             samples = [
                 -(-amounts[resource] // _NANOS_PER_MILLI) if resource == "cpu" else amounts[resource] * 1000
-                for container, amounts in self.read_usage(pod).items()
+                for container, amounts in self.usage.get(pod.name, {}).items()
                 if resource in amounts and source.get("container", container) == container
             ]
             sampled |= bool(samples)
-            if pod["status"].get("phase") == "Pending" or (samples and resource == "cpu" and self._is_starting(pod)):
-                unready.append(get_name(pod))
+            if pod.pending or (samples and resource == "cpu" and self._is_starting(pod)):
+                unready.append(pod.name)
             elif samples:
-                usage[get_name(pod)] = sum(samples)
+                usage[pod.name] = sum(samples)
             else:
-                missing.append(get_name(pod))
+                missing.append(pod.name)
         if not sampled:
             raise MetricError(
                 f"unable to get metrics for resource {resource}: no metrics returned from resource metrics API"
@@ -135,30 +173,25 @@ class ReplicaCalculator:
             raise MetricError("did not receive metrics for targeted pods (pods might be unready)")
         return usage, unready, missing
 
-    def _is_starting(self, pod: JsonObject) -> bool:
+    def _is_starting(self, pod: PodSummary) -> bool:
         """Return whether to ignore the pod's CPU sample because the pod may still be starting up."""
-        ready = next((condition for condition in get_conditions(pod) if condition["type"] == "Ready"), {})
-        if not ready.get("lastTransitionTime") or not pod["status"].get("startTime"):
+        if pod.times is None:
             return True
-        started, changed = parse_time(pod["status"]["startTime"]), parse_time(ready["lastTransitionTime"])
+        started, changed = pod.times
         if self.now < started + CPU_INITIALIZATION_PERIOD:
-            return ready["status"] == "False" or self.now < changed + METRIC_WINDOW
-        return ready["status"] == "False" and changed < started + INITIAL_READINESS_DELAY
+            return pod.unready or self.now < changed + METRIC_WINDOW
+        return pod.unready and changed < started + INITIAL_READINESS_DELAY
 
 
-def _sum_requests(pod: JsonObject, source: JsonObject) -> int:
-    spec, resource, total = pod["spec"], source["name"], 0
-    if "container" not in source and (shared := spec.get("resources", {}).get("requests", {}).get(resource)):
+def _sum_requests(pod: PodSummary, source: JsonObject) -> int:
+    resource, total = source["name"], 0
+    if "container" not in source and (shared := pod.requests[""].get(resource)):
         return _parse_milli_value(shared)
-    sidecars = [item for item in spec.get("initContainers", ()) if item.get("restartPolicy") == "Always"]
-    for container in (*spec["containers"], *sidecars):
-        if source.get("container", container["name"]) == container["name"]:
-            request = container.get("resources", {}).get("requests", {}).get(resource)
-            if request is None:
-                raise MetricError(
-                    f"missing request for {resource} in container {container['name']} of Pod {get_name(pod)}"
-                )
-            total += _parse_milli_value(request)
+    for container, requests in pod.requests.items():
+        if container and source.get("container", container) == container:
+            if resource not in requests:
+                raise MetricError(f"missing request for {resource} in container {container} of Pod {pod.name}")
+            total += _parse_milli_value(requests[resource])
     return total
 
 

@@ -80,7 +80,7 @@ class AdoptingController(Controller):
             f"{namespace}/{item['metadata']['name']}" for item in owners if self._get_selector(item).matches(labels)
         ]
 
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, *tuple[str, ...]] | None:
         return build_owned_pods_query(self.resource, key, lister) if self.dependents == PODS else None
 
     def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:

@@ -180,8 +180,8 @@ class Controller(Protocol):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         """Return the actions that reconcile one key, without applying them."""
 
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        """Return the resource and owner UID of the objects that the runner should prefetch for `key`.
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, *tuple[str, ...]] | None:
+        """Return the resource and owner UIDs of the objects that the runner should prefetch for `key`.
 
         These are the arguments that `reconcile` will pass to `Lister.list_owned`. None disables prefetching.
         """

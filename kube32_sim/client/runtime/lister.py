@@ -26,9 +26,9 @@ class LazyObject(Protocol):
     def has_summary(self, function: Callable[[JsonObject], Any]) -> bool: ...
 
 
-def prefetch_summaries(objects: Iterable[LazyObject], function: Callable[[JsonObject], object]) -> Iterator[object]:
-    """Compute the missing summaries of objects, one for each item of the result. See `Controller.prepare`."""
-    return (obj.summarize(function) for obj in objects if not obj.has_summary(function))
+def prefetch_summaries(objects: Iterable[LazyObject], *functions: Callable[[JsonObject], object]) -> Iterator[object]:
+    """Compute the missing summaries of objects, yielding once for each decoded object. See `Controller.prepare`."""
+    return ([obj.summarize(function) for function in functions] for obj in objects if not obj.has_summary(functions[0]))
 
 
 class Event(Protocol):
@@ -99,14 +99,15 @@ class StoreLister:
         candidates = self._store.list(to_group_resource(resource), namespace)
         return [stored for stored in candidates if selector.matches(stored.labels)]
 
-    async def prefetch_owned(self, resource: Resource, uid: str) -> StoreLister:
-        """Decode the objects of `resource` that `uid` owns, and return a lister whose `list_owned` reuses them.
+    async def prefetch_owned(self, resource: Resource, *uids: str) -> StoreLister:
+        """Decode the objects of `resource` that `uids` own, and return a lister whose `list_owned` reuses them.
 
         Decoding yields to the event loop between batches. If the objects fit into one batch, nothing is decoded and
         `self` is returned. Objects that change later are decoded on demand, so results are never stale.
         """
         group_resource = to_group_resource(resource)
-        owned = [stored for stored in self._store.list_by_owner(uid) if stored.group_resource == group_resource]
+        dependents = (stored for uid in uids for stored in self._store.list_by_owner(uid))
+        owned = [stored for stored in dependents if stored.group_resource == group_resource]
         if len(owned) <= YIELD_EVERY:
             return self
         decoded = {}

@@ -15,11 +15,12 @@ import orjson
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, format_rfc3339_micro
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, format_rfc3339_micro, yield_to_loop
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
+from kube32_sim.client.runtime.lister import YIELD_EVERY, prefetch_summaries
 from kube32_sim.features.replay.audit import AuditEntry, to_json
-from kube32_sim.features.replay.history import PlacementTracker
+from kube32_sim.features.replay.history import PlacementTracker, summarize_existing_pod
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
@@ -99,6 +100,10 @@ class RecordingBuffer:
         if not name:
             field_error = errors.required("metadata.name", "a recording must have a name")
             raise errors.invalid(GROUP, "Recording", name, [field_error])
+        unseen = prefetch_summaries(() if self.is_enabled else self._store.list(PODS), summarize_existing_pod)
+        for number, _ in enumerate(unseen, 1):
+            if number % YIELD_EVERY == 0:
+                await yield_to_loop()
         await self._store.wait_until_durable(self._store.revision)  # pod events arrive once they are durable
         self._expire_readers()
         existing = self._readers.get(name)
@@ -159,8 +164,7 @@ class RecordingBuffer:
         self.is_enabled = True
         self._schedule_expiry()
         self._placements, self._start_revision = PlacementTracker(self._clock.now()), self._store.revision
-        for pod in sorted((stored.get_object() for stored in self._store.list(PODS)), key=get_creation_sort_key):
-            self._placements.add_existing(pod)
+        self._placements.add_existing(pod.summarize(summarize_existing_pod) for pod in self._store.list(PODS))
         self._unsubscribe = self._store.subscribe(self._on_event, [PODS], durable_only=True)
 
     def _expire_readers(self) -> None:
@@ -194,9 +198,3 @@ class RecordingBuffer:
         consumed = min((reader.after for reader in self._readers.values()), default=self._last_number)
         while self._lines and self._lines[0].number <= consumed:
             self._bytes -= len(self._lines.popleft().raw)
-
-
-def get_creation_sort_key(pod: JsonObject) -> tuple[str, str, str]:
-    """Return a key that sorts pods by creation time, then by namespace and name."""
-    metadata = pod["metadata"]
-    return metadata.get("creationTimestamp") or "", metadata["namespace"], metadata["name"]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 
@@ -59,6 +59,25 @@ def parse_step(obj: Mapping[str, Any]) -> PlacementStep:
     )
 
 
+class ExistingPod(NamedTuple):
+    """A summary of a pod that existed before the run started. Summaries sort by creation time, then by name."""
+
+    created: str
+    namespace: str
+    name: str
+    uid: str
+    identity: str
+    state: tuple[str, str]
+
+
+def summarize_existing_pod(pod: JsonObject) -> ExistingPod:
+    meta = pod["metadata"]
+    names = meta["namespace"], meta["name"], meta["uid"]
+    return ExistingPod(
+        meta.get("creationTimestamp") or "", *names, compute_pod_identity(pod), _get_placement_state(pod)
+    )
+
+
 class PlacementTracker:
     """Tracker that converts pod changes into placement steps and gives each pod a key that is stable across runs."""
 
@@ -69,15 +88,17 @@ class PlacementTracker:
         self._names: dict[str, str] = {}
         self._states: dict[str, tuple[str, str]] = {}
 
-    def add_existing(self, pod: JsonObject) -> None:
-        """Register a pod that existed before the run started."""
-        self._states[pod["metadata"]["uid"]] = _get_placement_state(pod)
-        self._assign_key(pod)
+    def add_existing(self, pods: Iterable[ExistingPod]) -> None:
+        """Register the pods that existed before the run started."""
+        for pod in sorted(pods):
+            self._states[pod.uid] = pod.state
+            self._assign_key(pod.uid, pod.name, pod.identity)
 
     def observe(self, pod: JsonObject, now: float, *, deleted: bool = False) -> PlacementStep | None:
         """Process a pod's creation, update or deletion. Return a step if its placement changed."""
         metadata = pod["metadata"]
-        uid, key = metadata["uid"], self._assign_key(pod)
+        uid = metadata["uid"]
+        key = self._keys_by_uid.get(uid) or self._assign_key(uid, metadata["name"], compute_pod_identity(pod))
         before, after = self._states.get(uid, ("", "")), (GONE, "") if deleted else _get_placement_state(pod)
         if before == after or before[0] == GONE:
             return None
@@ -92,16 +113,12 @@ class PlacementTracker:
             round(now - self._start_time, 6), key, step_type, node, name, _describe_step_reason(pod, step_type)
         )
 
-    def _assign_key(self, pod: JsonObject) -> str:
-        uid = pod["metadata"]["uid"]
-        key = self._keys_by_uid.get(uid)
-        if key is None:
-            owner = compute_pod_identity(pod)
-            if owner.endswith("#"):
-                self._sequence_numbers[owner] += 1
-                owner += str(self._sequence_numbers[owner])
-            key = self._keys_by_uid[uid] = owner
-            self._names[key] = pod["metadata"]["name"]
+    def _assign_key(self, uid: str, name: str, identity: str) -> str:
+        key = identity
+        if identity.endswith("#"):
+            self._sequence_numbers[identity] += 1
+            key += str(self._sequence_numbers[identity])
+        self._keys_by_uid[uid], self._names[key] = key, name
         return key
 
     def peek_next_key(self, pod: JsonObject) -> str:

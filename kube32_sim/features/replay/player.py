@@ -17,9 +17,8 @@ from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.features.replay.audit import METHODS, AuditEntry
-from kube32_sim.features.replay.buffer import get_creation_sort_key
 from kube32_sim.features.replay.files import Recording
-from kube32_sim.features.replay.history import BOUND, GONE, PlacementStep, PlacementTracker
+from kube32_sim.features.replay.history import BOUND, GONE, PlacementStep, PlacementTracker, summarize_existing_pod
 from kube32_sim.features.snapshot import load
 from kube32_sim.features.why import JournalIndex, causal_chain
 from kube32_sim.features.why.journal import CREATED, Journal, JournalEntry
@@ -196,8 +195,7 @@ class _PodWatcher:
         self._cluster = cluster
         self.placements = PlacementTracker(cluster.clock.now())
         self.steps: list[ObservedStep] = []
-        for pod in sorted((stored.get_object() for stored in cluster.store.list(PODS)), key=get_creation_sort_key):
-            self.placements.add_existing(pod)
+        self.placements.add_existing(summarize_existing_pod(pod.get_object()) for pod in cluster.store.list(PODS))
         self.stop = cluster.store.subscribe(self._on_event, [PODS])
 
     def _on_event(self, event: Event) -> None:

@@ -112,7 +112,7 @@ def test_invalid_pod_security_labels_are_rejected() -> None:
     )
 
 
-def test_raising_enforce_level_warns_about_existing_pods() -> None:
+def test_raising_enforce_level_warns_about_existing_pods(monkeypatch: pytest.MonkeyPatch) -> None:
     pods = []
     for name, spec in (("b", {"hostPID": True}), ("a", {"hostPID": True}), ("c", {"hostIPC": True}), ("d", {})):
         pods.append({**pod(**spec), "metadata": {"name": name}})
@@ -128,6 +128,11 @@ def test_raising_enforce_level_warns_about_existing_pods() -> None:
     assert warnings_for(namespace(enforce="baseline"), namespace(enforce="baseline")) == []
     assert warnings_for(namespace(enforce="baseline"), namespace(enforce="restricted")) == []
     assert warnings_for(namespace(enforce="privileged"), namespace()) == []
+    monkeypatch.setattr(plugins.pod_security, "MAX_CHECKED_PODS", 2)
+    assert warnings_for(namespace(enforce="baseline"), namespace())[::2] == [
+        "new PodSecurity enforce level only checked against the first 2 of 4 existing pods",
+        "a (and 1 other pod): host namespaces",
+    ]
 
 
 def test_windows_pods_skip_linux_only_restrictions() -> None:

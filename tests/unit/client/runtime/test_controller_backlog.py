@@ -64,6 +64,38 @@ async def test_runner_calls_owned_by_for_each_key():
         assert len(controller.seen) == 1
 
 
+async def test_prepare_is_repeated_until_it_has_caught_up():
+    async with runner_environment() as env:
+        await env.put("a")
+        controller, backlog = FakeController(), [1000, 400, 10, 5]
+        controller.prepare = lambda key, lister: range(backlog.pop(0))
+        env.run(controller, None)
+        await env.clock.settle()
+        assert (backlog, len(controller.seen)) == ([5], 1)
+
+
+async def test_slow_reconciliation_delays_the_next_one(monkeypatch):
+    async with runner_environment() as env:
+        elapsed, pauses = [0.0], []
+
+        def reconcile(key, now):
+            elapsed[0] += 0.25 if key == "d/slow" else 0.001
+            return ReconcileResult()
+
+        async def sleep(seconds):
+            pauses.append((len(controller.seen), seconds))
+            elapsed[0] += seconds
+
+        monkeypatch.setattr(env.clock, "monotonic", lambda: elapsed[0])
+        monkeypatch.setattr(env.clock, "sleep", sleep)
+        for name in ("slow", "x", "y"):
+            await env.put(name)
+        controller = FakeController(reconcile)
+        env.run(controller, None)
+        await env.clock.settle()
+        assert (pauses, len(controller.seen)) == ([(1, 0.75)], 3)
+
+
 async def test_repeated_failure_is_logged_once_until_it_changes_or_clears(caplog):
     async with runner_environment() as env:
         await env.put("a")

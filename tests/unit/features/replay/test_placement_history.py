@@ -15,6 +15,7 @@ from kube32_sim.features.replay.history import (
     PlacementTracker,
     compare,
     parse_step,
+    summarize_existing_pod,
 )
 
 
@@ -72,7 +73,7 @@ def test_finished_pod_is_not_recorded_again_on_deletion(phase: str) -> None:
 
 def test_owned_pods_are_numbered_in_arrival_order() -> None:
     placements = RecordingTracker(0.0)
-    placements.add_existing(pod("web-a", "one", owner="web"))
+    placements.add_existing([summarize_existing_pod(pod("web-a", "one", owner="web"))])
     placements.observe(pod("web-c", "one", owner="web"), 1.0)
     placements.observe(pod("web-b", "two", owner="web"), 2.0)
     assert [step.pod for step in placements.steps] == ["default/Deployment/web#2", "default/Deployment/web#3"]
@@ -82,7 +83,7 @@ def test_owned_pods_are_numbered_in_arrival_order() -> None:
 
 def test_preexisting_pod_produces_no_step() -> None:
     placements = RecordingTracker(0.0)
-    placements.add_existing(pod("web", "one"))
+    placements.add_existing([summarize_existing_pod(pod("web", "one"))])
     placements.observe(pod("web", "one", phase="Running"), 1.0)
     assert placements.steps == []
 
