@@ -206,7 +206,7 @@ class Store(Protocol):
     def bulk_write(self) -> AbstractAsyncContextManager[None]:
         """Let the current task make many writes as one `atomic` change, and yield to the event loop between them.
 
-        Until the writes are durable, `wait_until_writable` and `guard` suspend all other tasks, and `list_revision`
+        Until the writes are durable, `wait_until_writable` and `guard` suspend all other tasks, and `listable_revision`
         stays at the revision before the first write. This has no effect in an optimistic store.
         """
 
@@ -214,7 +214,7 @@ class Store(Protocol):
         """Wait until no other task is in `bulk_write`. Call this before reading the state that a write depends on."""
 
     @property
-    def list_revision(self) -> int:
+    def listable_revision(self) -> int:
         """The latest revision that is not part of an unfinished `bulk_write`."""
 
     def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:

@@ -240,7 +240,7 @@ class MemoryStore:
             await self._bulk.finished.wait()
 
     @property
-    def list_revision(self) -> int:
+    def listable_revision(self) -> int:
         return self.revision if self._bulk is None else min(self._bulk.revision, self.revision)
 
     def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:

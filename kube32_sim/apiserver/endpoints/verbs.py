@@ -203,7 +203,7 @@ class ResourceHandler:
             self._registry.store,
             context.resource_type,
             selection,
-            revision=version if exact else max(version or 0, self._registry.store.list_revision),
+            revision=version if exact else max(version or 0, self._registry.store.listable_revision),
             limit=0 if version == 0 and not opts.continue_ else opts.limit,
             continue_token=opts.continue_,
         )
