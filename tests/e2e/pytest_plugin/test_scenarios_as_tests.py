@@ -60,9 +60,10 @@ def test_guide_quotes_example_verbatim() -> None:
 
 
 def test_guide_documents_all_actions_and_checks() -> None:
-    (actions,) = re.findall(r"one of (.*); found none", _validation_error("{at: 1s}"))
-    (checks,) = re.findall(r"must have exactly one of (.*)", _validation_error("{assert: {has: 1}}"))
-    for word in [*actions.split(", "), *checks.split(", ")]:
+    actions = re.findall(r'"(\w+)"', _validation_error("{at: 1s}"))
+    checks = re.findall(r'"(\w+)"', _validation_error("{assert: {has: 1}}"))
+    assert {"apply", "pods"} <= {*actions, *checks}
+    for word in [*actions, *checks]:
         assert re.search(rf"^\| `{word}\b", DOCUMENT, re.M), word
 
 
