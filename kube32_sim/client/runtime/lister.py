@@ -12,7 +12,8 @@ from kube32_sim.client import Resource
 
 T = TypeVar("T")
 
-YIELD_EVERY = 128  # objects decoded between yields to the event loop
+DECODE_BATCH_SIZE = 256  # objects decoded between yields; more than a bulk deletion changes between its yields
+MAX_DECODE_ROUNDS = 8  # attempts to catch up with the objects that changed in the meantime
 
 
 class LazyObject(Protocol):
@@ -105,17 +106,18 @@ class StoreLister:
         Decoding yields to the event loop between batches. If the objects fit into one batch, nothing is decoded and
         `self` is returned. Objects that change later are decoded on demand, so results are never stale.
         """
-        group_resource = to_group_resource(resource)
-        dependents = (stored for uid in uids for stored in self._store.list_by_owner(uid))
-        owned = [stored for stored in dependents if stored.group_resource == group_resource]
-        if len(owned) <= YIELD_EVERY:
-            return self
-        decoded = {}
-        for number, stored in enumerate(owned, 1):
-            decoded[stored] = stored.get_object()
-            if number % YIELD_EVERY == 0:
+        group_resource, decoded = to_group_resource(resource), dict[Any, JsonObject]()
+        for _ in range(MAX_DECODE_ROUNDS):
+            dependents = (stored for uid in uids for stored in self._store.list_by_owner(uid))
+            missing = [
+                stored for stored in dependents if stored.group_resource == group_resource and stored not in decoded
+            ]
+            if len(missing) <= DECODE_BATCH_SIZE:
+                break
+            for start in range(0, len(missing), DECODE_BATCH_SIZE):
+                decoded |= {stored: stored.get_object() for stored in missing[start : start + DECODE_BATCH_SIZE]}
                 await yield_to_loop()
-        return _PrefetchedLister(self._store, decoded)
+        return _PrefetchedLister(self._store, decoded) if decoded else self
 
     def list_by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
         return [stored.get_object() for stored in self._store.list_by_field(to_group_resource(resource), field, value)]

@@ -10,6 +10,7 @@ import asyncio
 import logging
 import re
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import nullcontext
 from heapq import heapify, heappop, heappush
 from math import ceil, floor
 from typing import Any, Protocol
@@ -20,15 +21,14 @@ from kube32_sim.apimachinery.util.metrics import ControllerMetrics, stopwatch
 from kube32_sim.client import Client, Resource
 from kube32_sim.client.runtime.apply import EventSink, apply
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, SweepingController
-from kube32_sim.client.runtime.lister import Event, to_group_resource
+from kube32_sim.client.runtime.lister import DECODE_BATCH_SIZE, MAX_DECODE_ROUNDS, Event, to_group_resource
+from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.interface import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
 INITIAL_SYNC_YIELD_EVERY = 64  # initial objects processed between yields to the event loop
 YIELD_EVERY = 16  # keys reconciled between yields to the event loop
-PREPARE_YIELD_EVERY = 256  # objects prepared between yields; more than a bulk deletion changes between its yields
-MAX_PREPARE_ROUNDS = 8
 SLOW_RECONCILE_SECONDS, SLOW_RECONCILE_PAUSE_FACTOR = 0.02, 3
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
 QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
@@ -291,13 +291,17 @@ class ControllerRunner:
         self._metrics.adds += 1
         result, done = ReconcileResult(), False
         try:
-            lister = await self._prefetch(key)
-            await self._informer.wait_until_complete()
-            now, before = self._clock.now(), self._clock.monotonic()
-            result = self._controller.reconcile(key, lister, now)
+            await self._prepare(key)
+            owned = self._controller.get_prefetch_target(key, self._informer)
+            # A collection that scans thousands of prefetched objects would block for seconds and free none of them.
+            with nullcontext() if owned is None else pause_gc():
+                lister = self._informer if owned is None else await self._informer.prefetch_owned(*owned)
+                await self._informer.wait_until_complete()
+                now, before = self._clock.now(), self._clock.monotonic()
+                result = self._controller.reconcile(key, lister, now)
+                del lister
             if (duration := self._clock.monotonic() - before) > SLOW_RECONCILE_SECONDS:
                 self._paused_until = before + duration * (1 + SLOW_RECONCILE_PAUSE_FACTOR)
-            del lister  # release the prefetched objects early
             stale = await apply(result.actions, self._client, self._recorder)
             done = True
         except ApiError as error:
@@ -334,16 +338,14 @@ class ControllerRunner:
             finally:
                 self._clock.task_counter.decrement()
 
-    async def _prefetch(self, key: str) -> Lister:
-        for _round in range(MAX_PREPARE_ROUNDS):
+    async def _prepare(self, key: str) -> None:
+        for _round in range(MAX_DECODE_ROUNDS):
             number = 0
             for number, _ in enumerate(self._controller.prepare(key, self._informer), 1):
-                if number % PREPARE_YIELD_EVERY == 0:
+                if number % DECODE_BATCH_SIZE == 0:
                     await yield_to_loop()
-            if number < PREPARE_YIELD_EVERY:
+            if number < DECODE_BATCH_SIZE:
                 break
-        owned = self._controller.get_prefetch_target(key, self._informer)
-        return self._informer if owned is None else await self._informer.prefetch_owned(*owned)
 
     def _record_error(self, key: str, message: str) -> bool:
         """Record a key's latest error, and return whether it differs from the key's previous error.

@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, format_rfc3339_micro, yield_to_loop
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
-from kube32_sim.client.runtime.lister import YIELD_EVERY, prefetch_summaries
+from kube32_sim.client.runtime.lister import DECODE_BATCH_SIZE, prefetch_summaries
 from kube32_sim.features.replay.audit import AuditEntry, to_json
 from kube32_sim.features.replay.history import PlacementTracker, summarize_existing_pod
 from kube32_sim.storage.interface import Store
@@ -102,7 +102,7 @@ class RecordingBuffer:
             raise errors.invalid(GROUP, "Recording", name, [field_error])
         unseen = prefetch_summaries(() if self.is_enabled else self._store.list(PODS), summarize_existing_pod)
         for number, _ in enumerate(unseen, 1):
-            if number % YIELD_EVERY == 0:
+            if number % DECODE_BATCH_SIZE == 0:
                 await yield_to_loop()
         await self._store.wait_until_durable(self._store.revision)  # pod events arrive once they are durable
         self._expire_readers()

@@ -1,13 +1,16 @@
 """Tests for controllers with large workloads or persistent failures."""
 
 import asyncio
+import gc
 import logging
+from functools import partial
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client.runtime.apply import apply
 from kube32_sim.client.runtime.controller import Delete, ReconcileResult, Update
 from kube32_sim.client.runtime.lister import StoreLister
+from kube32_sim.storage.objects import StoredObject
 from tests.unit.client.runtime.helpers import GROUP_RESOURCE, MAPS, FakeClient, FakeController, runner_environment
 
 
@@ -46,6 +49,22 @@ async def test_prefetch_of_owned_objects_yields_and_stays_current():
         assert len(read.list_owned(MAPS, "o")) == 599
 
 
+async def test_prefetch_catches_up_with_concurrent_writes(monkeypatch):
+    async def put_owned(numbers):
+        for number in numbers:
+            await env.put(f"m{number}")
+            await env.store.update(GROUP_RESOURCE, f"d/m{number}", partial(_owned, owner={"uid": "o"}))
+
+    async with runner_environment() as env:
+        await put_owned(range(300))
+        work = asyncio.ensure_future(StoreLister(env.store).prefetch_owned(MAPS, "o"))
+        await yield_to_loop()
+        await put_owned(range(300, 600))
+        lister = await work
+        monkeypatch.delattr(StoredObject, "get_object")
+        assert len(lister.list_owned(MAPS, "o")) == 600
+
+
 def _owned(stored, owner):
     obj = stored.copy()
     obj["metadata"]["ownerReferences"] = [owner]
@@ -62,6 +81,22 @@ async def test_runner_calls_owned_by_for_each_key():
         await env.clock.settle()
         assert keys == ["d/a"]
         assert len(controller.seen) == 1
+
+
+async def test_garbage_collection_is_paused_until_the_last_prefetch_is_released():
+    async with runner_environment() as env:
+        for number in range(900):
+            await env.put(f"m{number}")
+            owner = {"uid": "small" if number < 300 else "large"}
+            await env.store.update(GROUP_RESOURCE, f"d/m{number}", partial(_owned, owner=owner))
+        enabled = []
+        for uid in ("small", "large"):
+            controller = FakeController(lambda key, now: enabled.append(gc.isenabled()) or ReconcileResult())
+            controller.map_to_keys = lambda resource, obj, lister: ("d/owner",)
+            controller.get_prefetch_target = lambda key, lister, uid=uid: (MAPS, uid)
+            env.run(controller, None)
+        await env.clock.settle()
+        assert (enabled, gc.isenabled()) == ([False, False], True)
 
 
 async def test_prepare_is_repeated_until_it_has_caught_up():
