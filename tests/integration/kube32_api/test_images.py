@@ -95,6 +95,16 @@ async def test_invalid_module_error_names_the_annotation(cluster, api):
     assert await names(cluster, BLOBS) == await names(cluster, PODS) == []
 
 
+@also_strict
+async def test_status_write_cannot_set_malformed_annotations(cluster, api):
+    await api("POST", POD_PATH, wasm_pod())
+    for name in (BASE64, "kube32.io/rmt-tx"):
+        status = (await api("PATCH", f"{POD_PATH}/p/status", {"metadata": {"annotations": {name: "!"}}})).json()
+        assert status.get("code") == 422
+        assert f"metadata.annotations[{name}]" in status["message"]
+    assert not (await api("GET", f"{POD_PATH}/p")).json()["metadata"].get("annotations")
+
+
 async def test_dry_runs_and_rejected_writes_store_no_module(cluster, api):
     await api("POST", POD_PATH, wasm_pod())
     module = {"annotations": inline(MODULE)}

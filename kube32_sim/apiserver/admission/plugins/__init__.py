@@ -89,6 +89,8 @@ def validate(
         lifecycle.check_delete(context)
         return
     group_resource = context.resource_type.group_resource
+    if config.pin_annotations:  # Status writes can also change annotations.
+        pins.validate(obj, old, context)
     if context.subresource:
         if group_resource == _PODS and context.subresource == "ephemeralcontainers":
             _check_pod_security(obj, old, context)
@@ -96,8 +98,6 @@ def validate(
             limit_ranger.validate(verb, obj, context)
             check_quota(obj, old, context, config)
         return
-    if config.pin_annotations:
-        pins.validate(obj, old, context)
     if group_resource in (_PODS, _CLAIMS):
         limit_ranger.validate(verb, obj, context)
     if group_resource == _PODS:
