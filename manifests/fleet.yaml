@@ -4,6 +4,7 @@
 # Try:
 #   kubectl get nodes -L kube32.io/board            The nodes change from Ready to NotReady.
 #   kubectl get events --field-selector involvedObject.kind=Node
+#                                                   With --strict, only the latest 64 events are retained.
 #   kubectl describe node greenhouse-0              Shows conditions, taints and capacity.
 #
 # To use one, run `python3 run.py kubelet --name greenhouse-0 --board esp32-c3`, then `kubectl uncordon greenhouse-0`.

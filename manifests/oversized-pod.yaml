@@ -8,7 +8,7 @@
 #                                                   Any nodes from fleet.yaml are counted too.
 #   kubectl describe pod oversized-pod              Repeated attempts increase the count of a single event.
 #
-# To make the pod fit, start the simulator with --board s31-coreboard.
+# To make the pod fit, start the simulator with --board s31-coreboard. The other examples need the default boards.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -1,10 +1,10 @@
 # Services with named ports. Their Endpoints and EndpointSlices are computed on demand and are read-only.
 #
 # Try:
-#   kubectl get endpoints board-status              The port "status" is resolved separately for each pod.
+#   kubectl get endpoints board-status              Pods use their board's address, so an address can appear repeatedly.
 #   kubectl get endpointslices -l kubernetes.io/service-name=board-status
-#                                                   Each pod is reached at its board's address.
-#   kubectl delete pod -l app=blinky                The endpoints change as the pods are replaced.
+#                                                   The port named "status" is resolved to 7000.
+#   kubectl scale deployment blinky --replicas 1    The number of endpoints falls.
 ---
 # Selects every pod that has a status page.
 apiVersion: v1

@@ -1,0 +1,7 @@
+# Installs the image that docs/how-to/devices.md uploads.
+apiVersion: kube32.io/v1
+kind: FirmwareRollout
+metadata:
+  name: v2
+spec:
+  sha256: 3ae10ca9aeb58af03fcf285892b703082485a1628b7e93fb07805aad2acb8018
