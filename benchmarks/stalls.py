@@ -137,7 +137,8 @@ def _iter_cluster_cases(bench: Bench) -> Iterator[Case]:
     yield "metrics API", [Request("GET", f"/apis/metrics.k8s.io/v1beta1/{plural}") for plural in ("pods", "nodes")]
     yield "lists in four formats", [Request("GET", PODS, media_type=kind) for kind in (JSON, TABLE, PROTOBUF, YAML)]
     yield "initial watch events", [Request("GET", f"{PODS}?watch=1&timeoutSeconds=1", media_type=PROTOBUF)]
-    yield "why", [Request("POST", f"{SIM}/explanations", {"spec": {"pod": {"name": "web-missing"}}}, fails=True)]
+    create = Request("POST", PODS, _build_pod("explained", [{"name": "c", "image": "i"}]))
+    yield "why", [create, Request("POST", f"{SIM}/explanations", {"spec": {"pod": {"name": "explained"}}})]
     objects = [obj for obj in generate_objects(bench.scale_count(30_000)) if obj["kind"] != "Pod"]
     for obj in objects:
         if "namespace" in obj["metadata"]:
