@@ -30,6 +30,7 @@ log = logging.getLogger(__name__)
 INITIAL_SYNC_YIELD_EVERY = 64  # initial objects processed between yields to the event loop
 YIELD_EVERY = 16  # keys reconciled between yields to the event loop
 SLOW_RECONCILE_SECONDS, SLOW_RECONCILE_PAUSE_FACTOR = 0.02, 3
+MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was suspended during it.
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
 QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
 CLOCK_JUMP_THRESHOLD = 0.5  # seconds; a larger backward jump invalidates all due times
@@ -301,7 +302,7 @@ class ControllerRunner:
                 result = self._controller.reconcile(key, lister, now)
                 del lister
             if (duration := self._clock.monotonic() - before) > SLOW_RECONCILE_SECONDS:
-                self._paused_until = before + duration * (1 + SLOW_RECONCILE_PAUSE_FACTOR)
+                self._paused_until = before + duration + min(duration * SLOW_RECONCILE_PAUSE_FACTOR, MAX_PAUSE_SECONDS)
             stale = await apply(result.actions, self._client, self._recorder)
             done = True
         except ApiError as error:

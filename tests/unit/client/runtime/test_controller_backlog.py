@@ -5,6 +5,8 @@ import gc
 import logging
 from functools import partial
 
+import pytest
+
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client.runtime.apply import apply
@@ -109,12 +111,13 @@ async def test_prepare_is_repeated_until_it_has_caught_up():
         assert (backlog, len(controller.seen)) == ([5], 1)
 
 
-async def test_slow_reconciliation_delays_the_next_one(monkeypatch):
+@pytest.mark.parametrize(("duration", "pause"), [(0.25, 0.75), (3600.0, 3.0)])
+async def test_slow_reconciliation_delays_the_next_one(monkeypatch, duration, pause):
     async with runner_environment() as env:
         elapsed, pauses = [0.0], []
 
         def reconcile(key, now):
-            elapsed[0] += 0.25 if key == "d/slow" else 0.001
+            elapsed[0] += duration if key == "d/slow" else 0.001
             return ReconcileResult()
 
         async def sleep(seconds):
@@ -128,7 +131,7 @@ async def test_slow_reconciliation_delays_the_next_one(monkeypatch):
         controller = FakeController(reconcile)
         env.run(controller, None)
         await env.clock.settle()
-        assert (pauses, len(controller.seen)) == ([(1, 0.75)], 3)
+        assert (pauses, len(controller.seen)) == ([(1, pause)], 3)
 
 
 async def test_repeated_failure_is_logged_once_until_it_changes_or_clears(caplog):
