@@ -33,8 +33,8 @@ class ObjectReader(Protocol):
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
         """Return the objects of a resource in name order. An empty `namespace` means all namespaces."""
 
-    def list_first(self, group_resource: GroupResource, namespace: str, limit: int) -> tuple[Sequence[JsonObject], int]:
-        """Return the first `limit` objects that `list` would return, and the total number of objects."""
+    def sample(self, group_resource: GroupResource, namespace: str, limit: int) -> tuple[Sequence[JsonObject], int]:
+        """Return at most `limit` of the objects that `list` would return, and the total number of objects."""
         objects = self.list(group_resource, namespace)
         return objects[:limit], len(objects)
 

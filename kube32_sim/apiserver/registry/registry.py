@@ -109,9 +109,12 @@ class StoreObjectReader:
         return [stored.get_object() for stored in self._store.list(group_resource, namespace)]
 
     @run_on_event_loop
-    def list_first(self, group_resource: GroupResource, namespace: str, limit: int) -> tuple[Sequence[JsonObject], int]:
+    def sample(self, group_resource: GroupResource, namespace: str, limit: int) -> tuple[Sequence[JsonObject], int]:
+        """Prefer objects without an owner and the first object of each owner, because its replicas are alike."""
         objects = self._store.list(group_resource, namespace)
-        return [stored.get_object() for stored in objects[:limit]], len(objects)
+        first = {stored.owners or stored.key: stored for stored in reversed(objects)}
+        ranked = sorted(objects, key=lambda stored: first[stored.owners or stored.key] is not stored)
+        return [stored.get_object() for stored in ranked[:limit]], len(objects)
 
     @run_on_event_loop
     def summarize(

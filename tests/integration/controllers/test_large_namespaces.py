@@ -9,6 +9,7 @@ from kube32_controllers import namespace as namespace_controller
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apiserver.admission.plugins import pod_security
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, NAMESPACES, PODS, REPLICA_SETS, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.storage.objects import StoredObject
@@ -121,6 +122,18 @@ async def test_requests_about_all_pods_decode_few_at_a_time(monkeypatch):
         await run_in_small_steps(cluster, client.list(Resource("metrics.k8s.io", "v1beta1", "pods")))
         recordings = Resource("sim.kube32.io", "v1alpha1", "recordings")
         await run_in_small_steps(cluster, client.create(recordings, "", {"metadata": {"name": "r"}, "spec": {}}))
+
+
+async def test_pod_security_checks_one_pod_of_each_owner_first(monkeypatch):
+    monkeypatch.setattr(pod_security, "MAX_CHECKED_PODS", 2)
+    metadata = {"name": "zeta", "namespace": "large"}
+    violating = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": objects.pod_spec(hostPID=True)}
+    others = [config_map("root", "large", "u0"), violating]
+    async with large_namespace(others=others, ownerReferences=[owner_reference("root", "u0")]) as cluster:
+        request = WriteRequest(cluster.registry.table.get_by_group_resource(("", "namespaces")), "", "large")
+        namespace = cluster.registry.get(request).copy()
+        namespace["metadata"]["labels"]["pod-security.kubernetes.io/enforce"] = "baseline"
+        assert (await cluster.registry.update(request, namespace)).warnings[-1] == "zeta: host namespaces"
 
 
 async def test_namespace_controller_counts_finalizers_in_batches(monkeypatch):

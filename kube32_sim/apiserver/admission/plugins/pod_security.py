@@ -441,7 +441,7 @@ def collect_namespace_warnings(obj: JsonObject, old: JsonObject, context: WriteC
     ):
         return []
     pods: dict[str, list[str]] = {}
-    checked, total = context.cluster.list_first(PODS, context.name, MAX_CHECKED_PODS)
+    checked, total = context.cluster.sample(PODS, context.name, MAX_CHECKED_PODS)
     for pod in checked:
         if reasons := list_forbidden_reasons(pod["spec"], level, version):
             pods.setdefault(", ".join(reasons), []).append(pod["metadata"]["name"])
