@@ -384,6 +384,7 @@ class ResourceHandler:
         opts = await self._read_delete_options(context)
         response_format = self._select_format(context, is_list=True)
         selection = build_selection(resource_type, context.info.namespace, list_options.labels, list_options.fields)
+        await self._registry.store.wait_until_writable()  # A load may have started while the body was read.
         page = list_page(
             self._registry.store,
             resource_type,

@@ -63,6 +63,7 @@ class BlobStore:
         """Create a Blob, or replace its data and status. If `data` is empty, an existing Blob retains its data."""
         content = {**({"data": b64encode(data).decode()} if data else {}), "status": status}
         metadata = {"name": name, "uid": self._ids.generate_uid(), "creationTimestamp": self._clock.now_rfc3339()}
+        await self._store.wait_until_writable()
         try:
             await self._store.update(BLOBS, name, lambda current: current.copy() | content)
         except KeyNotFoundError:
@@ -70,6 +71,7 @@ class BlobStore:
                 await self._store.create(BLOBS, name, {"metadata": metadata, **content})
 
     async def delete(self, name: str) -> None:
+        await self._store.wait_until_writable()
         with suppress(KeyNotFoundError):
             await self._store.delete(BLOBS, name, lambda current: None)
 

@@ -263,11 +263,13 @@ class Registry:
         if attempt is not None:
             warnings += await attempt.validate(request.name, obj)
         if may_yield:
+            await self.store.wait_until_writable()
             self.pipeline.readmit(request, obj, None)
         identity.ensure_no_resource_version(request, obj["metadata"])
         if converter is not None:
             obj = await converter.to_storage(obj)
             converted = await converter.convert(obj)  # before the write, so that a failure stores nothing
+            await self.store.wait_until_writable()
             self.pipeline.readmit(request, obj, None)
         try:
             stored, obj, new_warnings = await self._persist_create(request, obj, modules)
