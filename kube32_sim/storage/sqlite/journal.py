@@ -108,6 +108,8 @@ class Journal:
         self._in_atomic = True
         try:
             yield
+            if self._atomic_error:  # The block's writes were rolled back.
+                raise StoreUnavailableError(self._atomic_error)
         except asyncio.CancelledError:
             self._closed, self.health_error = True, f"the store is closed ({self._file.path})"
             raise

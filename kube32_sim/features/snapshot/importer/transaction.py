@@ -36,7 +36,12 @@ from kube32_sim.features.snapshot.importer.conversion import (
 )
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.gc_pause import pause_gc
-from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, TransactionConflictError
+from kube32_sim.storage.interface import (
+    KeyExistsError,
+    KeyNotFoundError,
+    StoreUnavailableError,
+    TransactionConflictError,
+)
 from kube32_sim.storage.objects import StoredObject
 
 # Dependencies are stored first. Otherwise, another replica could garbage-collect an object before its owner exists.
@@ -164,14 +169,20 @@ class ImportTransaction:
         objects, self._objects = self._objects, []
         if not self._options.dry_run and objects and objects[0].resource_type.group_resource == CRD_RESOURCE:
             objects = await self._import_crds(objects)
-        with pause_gc():
-            async with self._store.bulk_write():
-                objects = await self._check(objects)
-                namespaces = self._find_missing_namespaces(objects)
-                if not self._options.dry_run:
-                    await self._put_all(namespaces, objects)
-                elif objects:
-                    self._result.loaded = len(objects) + len(namespaces)
+        loaded_crds = self._result.loaded
+        try:
+            with pause_gc():
+                async with self._store.bulk_write():
+                    objects = await self._check(objects)
+                    namespaces = self._find_missing_namespaces(objects)
+                    if not self._options.dry_run:
+                        await self._put_all(namespaces, objects)
+                    elif objects:
+                        self._result.loaded = len(objects) + len(namespaces)
+        except StoreUnavailableError:
+            if self._store.defers_durability:  # The bulk write was rolled back.
+                self._result.loaded = loaded_crds
+            raise
         self._add_summary_notes()
         return self._result
 

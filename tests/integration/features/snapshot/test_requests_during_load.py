@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections.abc import AsyncIterator
+import sqlite3
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apiserver.endpoints.verbs import ResourceHandler
+from kube32_sim.apiserver.registry import registry
 from kube32_sim.client import Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.importer import transaction
@@ -101,6 +105,87 @@ async def test_writes_forks_and_controllers_wait_for_the_whole_load(cluster: Clu
     assert (created.reason, patched["data"], deleted["status"], forked) == ("AlreadyExists", {"a": "c"}, "Success", 200)
     await cluster.settle()
     assert count_loaded(cluster) == 200
+
+
+async def test_creates_that_began_before_the_load_respect_the_quota(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    quota = {"metadata": {"name": "one"}, "spec": {"hard": {"count/secrets": "1"}}}
+    await cluster.client.create(Resource("", "v1", "resourcequotas"), "default", quota)
+    await cluster.settle()
+    resume = asyncio.Event()
+
+    async def run_step_later(step: Callable[..., object], *args: object, size: int) -> object:
+        await resume.wait()
+        return step(*args)
+
+    monkeypatch.setattr(registry, "run_step", run_step_later)
+    secrets = [{"metadata": {"name": name}, "data": {"large": "eHh4" * 20_000}} for name in "ab"]
+    creates = (cluster.client.create(Resource("", "v1", "secrets"), "default", secret) for secret in secrets)
+    results = asyncio.gather(*creates, return_exceptions=True)
+    async with suspended_load(cluster):
+        resume.set()
+        await yield_to_loop()
+    assert [error.code for error in await results if isinstance(error, ApiError)] == [403]
+
+
+async def test_blob_writes_wait_for_the_whole_load(cluster: Cluster) -> None:
+    blobs = cluster.registry.blobs
+    await blobs.write("deleted", b"old")
+    async with suspended_load(cluster):
+        revision = cluster.store.revision
+        results = asyncio.gather(blobs.write("uploaded", b"new"), blobs.delete("deleted"))
+        await yield_to_loop()
+        assert cluster.store.revision == revision
+    await results
+    assert (blobs.read("uploaded"), blobs.read("deleted")) == (b"new", b"")
+
+
+async def test_deletecollection_with_a_late_body_sees_the_whole_load(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reading, resume, read_options = asyncio.Event(), asyncio.Event(), ResourceHandler._read_delete_options
+
+    async def read_later(*args: Any) -> object:
+        options = await read_options(*args)
+        reading.set()
+        await resume.wait()
+        return options
+
+    monkeypatch.setattr(ResourceHandler, "_read_delete_options", read_later)
+    async with HttpClient(cluster.access) as client:
+        deletion = asyncio.ensure_future(client.request("DELETE", "/api/v1/namespaces/default/configmaps"))
+        await reading.wait()
+        async with suspended_load(cluster):
+            resume.set()
+            await yield_to_loop()
+        assert {obj["metadata"]["name"] for obj in (await deletion)["items"]} >= {"m0", "owner"}
+
+
+@pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
+async def test_failed_commit_does_not_report_loaded_objects(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail() -> None:
+        raise sqlite3.OperationalError("disk full")
+
+    monkeypatch.setattr(cluster.store.journal._file, "commit", fail)
+    with pytest.raises(ApiError, match="disk full") as raised:
+        await load_objects(cluster, OBJECTS)
+    assert count_loaded(cluster) == 0
+    assert "were loaded" not in raised.value.message
+
+
+@pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
+async def test_load_fails_if_an_earlier_commit_rolls_it_back_after_its_last_write(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail_earlier_commit() -> None:  # such as that of a heartbeat
+        if cluster.store.get_by_uid(UID):
+            cluster.store.journal._fail_batch(journal._Batch(), sqlite3.OperationalError("disk full"))
+
+    monkeypatch.setattr(transaction, "yield_to_loop", fail_earlier_commit)
+    with pytest.raises(ApiError, match="disk full"):
+        await load_objects(cluster, OBJECTS)
+    assert count_loaded(cluster) == 0
 
 
 @pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)

@@ -297,7 +297,7 @@ async def test_earlier_commit_failure_aborts_open_atomic_block(harness: StoreHar
         revision = await harness.create("lost")
         await asyncio.sleep(0)
     assert harness.store.journal._in_flight is not None
-    with harness.store.atomic():
+    with pytest.raises(StoreUnavailableError), harness.store.atomic():  # noqa: PT012 - leaving the block raises too
         with pytest.raises(StoreUnavailableError):
             await harness.store.wait_until_durable(revision)
         await harness.wait_until_recovered()
