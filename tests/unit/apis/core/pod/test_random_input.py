@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.serializer.decode import decode
-from kube32_sim.apimachinery.strategy import WriteContext
+from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
 from kube32_sim.apis.builtin import build_builtin_table
@@ -30,7 +30,7 @@ WORDS = ["", "a", "a", "web", "Bad Name", "x.y", "..", "../x", "/abs", "é", "10
 QUANTITIES = ["0", "1", "-1", "100m", "1Gi", "1e3", "0.5", "9223372036854775807"]
 
 
-class FakeCluster:
+class FakeCluster(ObjectReader):
     def get(self, group_resource: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
         if group_resource == ("", "namespaces"):
             labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("warn", "enforce")}
