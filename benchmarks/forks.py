@@ -15,7 +15,7 @@ from benchmarks.processes import Process
 FORKS = "/apis/sim.kube32.io/v1alpha1/forks"
 SIZES = (1_000, 10_000)
 BOARDS, PODS = 100, 500
-FORK_COUNT = 8  # memory is averaged over this many forks
+FORK_COUNT = 12  # memory is averaged over this many forks
 GOAL_MILLISECONDS, GOAL_MEGABYTES = 100.0, 10.0
 
 
@@ -42,8 +42,7 @@ async def _fork(server: Process, name: str) -> tuple[float, int]:
 async def _measure(bench: Bench, size: int) -> list[Measurement]:
     async with bench.run_server("--clock", "virtual", "--board", "esp32-s3", "--nodes", str(BOARDS)) as server:
         objects = await _fill(server, bench.scale_count(size))
-        for number in range(FORK_COUNT):  # The first forks import modules and reuse memory that is already resident.
-            await _fork(server, f"warm-up-{number}")
+        await _fork(server, "first")  # warm up lazy imports
         resident, used = server.read_memory()[0], server.read_cpu_seconds()
         created = [await _fork(server, f"fork-{number}") for number in range(FORK_COUNT)]
         memory_per_fork = (server.read_memory()[0] - resident) / FORK_COUNT
