@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from heapq import nsmallest
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import CommandError
@@ -131,8 +131,7 @@ class Victim:
         return "Deleted" if self.deleted else "Pending"
 
 
-@dataclass(frozen=True, slots=True)
-class NodeResult:
+class NodeResult(NamedTuple):
     """The filter and score result of one node for one pod.
 
     Attributes:

@@ -78,7 +78,12 @@ class PodPlacer:
         node = decision.node or decision.nominated
         if not node:
             return Placement(pod, "", None, decision.message, node_results=results)
-        tied = self._framework.list_nodes_with_score(spec, decision.score) if decision.score is not None else []
+        if decision.score is None:
+            tied = []
+        elif details:
+            tied = [result.node for result in results if result.score == decision.score]
+        else:
+            tied = self._framework.list_nodes_with_score(spec, decision.score)
         evicted = [self._cache.bindings.get_pods_on_node(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
@@ -225,15 +230,15 @@ class NodeEvaluator:
             node = group[0]
             reason, score = rejected.get(node.name, ""), scores.get(node.name)
             detail = self._describe_rejection(reason, request, node) if reason else ""
-            free = (
-                ()
-                if reason
-                else tuple(zip(self._scored, compute_free_percentages(self._model.policy, request, node), strict=True))
-            )
+            free = () if reason else self._compute_percentages(request, node)
             for node in group:
                 self._results[node.name] = NodeResult(node.name, reason, score, free, detail)
         self._request, self._position = request if reusable else None, table.position
         return tuple(self._results.values())
+
+    def _compute_percentages(self, request: Request, node: Node) -> tuple[tuple[str, int], ...]:
+        first, second = compute_free_percentages(self._model.policy, request, node)
+        return (self._scored[0], first), (self._scored[1], second)
 
     def _describe_rejection(self, reason: str, request: Request, node: Node) -> str:
         """Name the taint, the labels or all insufficient resources behind a rejection."""
@@ -267,9 +272,7 @@ class PluginEvaluator(NodeEvaluator):
                 results.append(NodeResult(name, reason, detail=self._describe_rejection(reason, spec.request, node)))
                 continue
             plugins = {plugin: by_node[name] for plugin, by_node in scores.items()}
-            free = tuple(
-                zip(self._scored, compute_free_percentages(self._model.policy, spec.request, node), strict=True)
-            )
+            free = self._compute_percentages(spec.request, node)
             results.append(NodeResult(name, "", sum(plugins.values()), free, plugins=tuple(plugins.items())))
         return tuple(results)
 

@@ -204,18 +204,14 @@ def _serialize_placement(placement: Placement, cache: _ResultObjectCache) -> Jso
 
 
 def _serialize_node_result(result: NodeResult) -> JsonObject:
-    obj: JsonObject = {
-        "name": result.node,
-        "feasible": result.is_feasible,
-        "reason": result.reason,
-        "score": result.score,
-    }
-    if result.is_feasible:
-        obj["percentages"] = dict(result.percentages)
-    if result.plugins:
-        obj["plugins"] = dict(result.plugins)
-    if result.detail:
-        obj["detail"] = result.detail
+    node, reason, score, percentages, detail, plugins = result
+    obj: JsonObject = {"name": node, "feasible": not reason, "reason": reason, "score": score}
+    if not reason:
+        obj["percentages"] = dict(percentages)
+    if plugins:
+        obj["plugins"] = dict(plugins)
+    if detail:
+        obj["detail"] = detail
     return obj
 
 
