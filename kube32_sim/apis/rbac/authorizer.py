@@ -223,23 +223,23 @@ class RbacAuthorizer:
                 del self._bindings[namespace], self._by_subject[namespace]
         self._grants.clear()
 
-    @run_on_event_loop
     def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         """Authorize a request. RBAC either allows it or has no opinion."""
-        key = (user.name, user.groups, attributes.namespace)
-        grants = self._grants.get(key)
+        # A cached index is never modified, so worker threads can read it.
+        grants = self._grants.get((user.name, user.groups, attributes.namespace))
         if grants is None:
-            grants = self._build_index(user, attributes.namespace)
-            if len(self._grants) >= MAX_CACHED_USERS:
-                del self._grants[next(iter(self._grants))]
-            self._grants[key] = grants
+            grants = self._cache_index(user, attributes.namespace)
         decision = grants.decide(attributes)
         if decision is not None:
             return decision
         return Decision(False, f"RBAC: {format_aggregate(grants.errors)}") if grants.errors else NO_OPINION
 
-    def _build_index(self, user: User, namespace: str) -> GrantIndex:
-        """Index a user's rules. If several bindings grant the same role, decisions cite the first of those bindings."""
+    @run_on_event_loop
+    def _cache_index(self, user: User, namespace: str) -> GrantIndex:
+        """Index a user's rules, and cache and return the index.
+
+        If several bindings grant the same role, decisions cite the first of those bindings.
+        """
         grants, seen = GrantIndex(), set()
         for resolved in self.resolve_user_rules(user, namespace):
             if resolved.error:
@@ -247,6 +247,9 @@ class RbacAuthorizer:
             elif resolved.role not in seen:
                 seen.add(resolved.role)
                 grants.add(resolved.source, resolved.rules)
+        if len(self._grants) >= MAX_CACHED_USERS:
+            del self._grants[next(iter(self._grants))]
+        self._grants[user.name, user.groups, namespace] = grants
         return grants
 
     @run_on_event_loop
