@@ -9,6 +9,7 @@ Tasks that a virtual clock tracks, such as controllers, never offload, because t
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Callable
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
@@ -17,6 +18,7 @@ from typing import Any, ParamSpec, TypeVar
 from weakref import WeakValueDictionary
 
 from kube32_sim.apimachinery.util.clock import is_tracked_by_virtual_clock
+from kube32_sim.apimachinery.util.metrics import stopwatch
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -24,6 +26,7 @@ T = TypeVar("T")
 LARGE_INPUT_BYTES = 32 << 10
 MAX_INLINE_WORK = 50_000  # in the units of `report_work`
 MAX_RESTARTED_STEPS = 2  # restarted steps that can run concurrently for one event loop
+HANDOFF_INTERVAL, HANDOFF_TIMEOUT = 0.02, 0.002  # seconds; see `_hand_off_gil`
 
 
 class _StepInterruptedError(Exception):
@@ -36,6 +39,7 @@ class _StepState:
 
     remaining_work: float
     loop: asyncio.AbstractEventLoop | None = None
+    next_handoff: float = 0.0
 
 
 _CURRENT_STEP: ContextVar[_StepState | None] = ContextVar("current_step", default=None)
@@ -93,6 +97,20 @@ def report_work(units: int) -> None:
         state.remaining_work -= units
     if state.remaining_work < 0:
         raise _StepInterruptedError
+    if state.loop is not None and stopwatch() >= state.next_handoff:
+        _hand_off_gil(state.loop)
+        state.next_handoff = stopwatch() + HANDOFF_INTERVAL
+
+
+def _hand_off_gil(loop: asyncio.AbstractEventLoop) -> None:
+    """Block the worker thread briefly, until the event loop has run.
+
+    CPython forces a thread to give up the GIL only after it has held it without interruption. NumPy releases the GIL
+    too briefly for the event loop's thread to take it, so a step that uses NumPy could starve the loop for seconds.
+    """
+    resumed = threading.Event()
+    loop.call_soon_threadsafe(resumed.set)
+    resumed.wait(HANDOFF_TIMEOUT)
 
 
 def run_on_event_loop(function: Callable[P, T]) -> Callable[P, T]:

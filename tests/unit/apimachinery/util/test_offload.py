@@ -1,0 +1,25 @@
+"""Test steps that run in a worker thread."""
+
+import asyncio
+import sys
+
+from kube32_sim.apimachinery.util.offload import offload, report_work
+
+
+async def test_offloaded_step_lets_the_loop_run_without_forced_thread_switches() -> None:
+    loop, served = asyncio.get_running_loop(), list[bool]()
+
+    def step() -> bool:
+        loop.call_soon_threadsafe(loop.call_later, 0.01, served.append, True)
+        for _ in range(20_000_000):
+            if served:
+                return True
+            report_work(1)
+        return False
+
+    interval = sys.getswitchinterval()
+    sys.setswitchinterval(600)
+    try:
+        assert await offload(step)
+    finally:
+        sys.setswitchinterval(interval)
