@@ -15,6 +15,7 @@ import pytest
 import pytest_asyncio
 from hypothesis import HealthCheck, given, settings, strategies
 
+from kube32_sim.storage import gc_pause
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl
@@ -70,6 +71,22 @@ def pytest_collection_finish() -> None:
     _initialize_hypothesis()
     gc.collect()
     gc.freeze()
+
+
+@pytest.fixture(autouse=True)
+def isolate_process_state() -> Iterator[None]:
+    """Keep a test that runs a command in this process from affecting later tests.
+
+    Commands leave their signal handlers installed, because the process normally exits next.
+    """
+    handlers = {signum: signal.getsignal(signum) for signum in (signal.SIGINT, signal.SIGTERM)}
+    yield
+    for signum, handler in handlers.items():
+        signal.signal(signum, handler)
+    with gc_pause._Pauses.lock:  # A cluster in another thread may be inside `pause_gc`.
+        if not gc.isenabled() and not gc_pause._Pauses.count:
+            gc.enable()
+            pytest.fail("the test left garbage collection disabled")
 
 
 @pytest.fixture(scope="session")

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import gc
+from contextlib import AsyncExitStack
 from dataclasses import replace
 
 from kube32_sim.cli.banner import format_banner
 from kube32_sim.client.kubeconfig import to_absolute_path
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import KUBECONFIG, ServeOptions
+from kube32_sim.storage.gc_pause import pause_gc
 
 
 def _tune_gc() -> None:
     """Exclude long-lived startup objects from garbage collection, and collect less often."""
-    gc.enable()
     gc.collect()
     gc.freeze()
     gc.set_threshold(25_000, 2, 200)  # Collect generation 1 often, so that each of its pauses is short.
@@ -23,9 +24,10 @@ def _tune_gc() -> None:
 async def serve(options: ServeOptions) -> None:
     """Start a cluster, print the banner and run until cancelled."""
     path = to_absolute_path(options.kubeconfig or KUBECONFIG)
-    gc.disable()  # avoid repeatedly scanning the objects being loaded from the store
-    async with Cluster(replace(options, kubeconfig=path)) as cluster:
-        _tune_gc()
+    async with AsyncExitStack() as stack:
+        with pause_gc():  # avoid repeatedly scanning the objects being loaded from the store
+            cluster = await stack.enter_async_context(Cluster(replace(options, kubeconfig=path)))
+            _tune_gc()
         # Print all lines in one write, so that closing the pipe after the first line cannot stop the server.
         print("\n".join(format_banner(options, cluster.url, cluster.port, path)), flush=True)
         await asyncio.get_running_loop().create_future()
