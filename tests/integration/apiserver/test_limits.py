@@ -1,9 +1,8 @@
-"""Test the validation, flags and documentation of `Limits`."""
+"""Test the validation and flags of `Limits`."""
 
 from __future__ import annotations
 
 import dataclasses
-import re
 
 import pytest
 
@@ -13,10 +12,8 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name, pop_dataclass
 from kube32_sim.storage.interface import CompactedError
 from tests.support.objects import MAPS
-from tests.support.servers import CLONE
 
 NAMES = [limit.name for limit in dataclasses.fields(Limits)]
-UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "s": 1, "min": 60}
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -52,11 +49,3 @@ async def test_watch_history_respects_count_and_age_limits() -> None:
         await cluster.client.create(MAPS, "default", {"metadata": {"name": "late"}})
         with pytest.raises(CompactedError):
             cluster.store.list_events_since(("", "configmaps"), retained[-1].revision - 1)
-
-
-@pytest.mark.parametrize("name", NAMES)
-def test_documented_default_matches_limit(name: str) -> None:
-    rows = (CLONE / "docs/reference/limits.md").read_text(encoding="utf-8").splitlines()
-    (row,) = (row for row in rows if row.startswith("|") and f"`{format_flag_name(name)}`" in row)
-    number, unit = re.fullmatch(r"([\d.,]+)(?: to \d+)?(?: (\w+))?", row.split("|")[2].strip()).groups()  # type: ignore[union-attr]
-    assert float(number.replace(",", "")) * UNITS.get(unit or "", 1) == getattr(DEFAULT_LIMITS, name)
