@@ -292,9 +292,10 @@ class _StepParser:
             raise ScenarioValidationError(f"{inner.format_path('for')}: {error}") from None
         timeout = inner.value.get("timeout")
         seconds = None if timeout is None else _parse_duration_field(timeout, inner.format_path("timeout"))
-        return steps.Wait(
-            inner.get_string("object", required=True), condition, seconds, inner.get_string("labels"), namespace
-        )
+        reference, labels = inner.get_string("object", required=True), inner.get_string("labels")
+        if labels and "/" in reference:
+            raise ScenarioValidationError(f"{inner.format_path('labels')}: cannot be combined with an object's name")
+        return steps.Wait(reference, condition, seconds, labels, namespace)
 
     def _parse_assert(self, fields: _FieldReader, namespace: str) -> Action:
         value = fields.value["assert"]
@@ -337,6 +338,8 @@ def _parse_check(value: Any, location: str) -> Check:
             raise ScenarioValidationError(f'{fields.format_path(name)}: cannot be combined with "{kind}"')
         if fields.value[name] in (None, []):  # The criterion would be skipped, so the check could not fail.
             raise ScenarioValidationError(f"{fields.format_path(name)}: must not be empty")
+        if name in ("on", "notOn", "phase", "has") and fields.get_count("count") == 0:  # No object would be checked.
+            raise ScenarioValidationError(f'{fields.format_path(name)}: cannot be combined with "count: 0"')
     if kind == "object":
         if "has" not in fields.value:
             raise ScenarioValidationError(

@@ -9,8 +9,8 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.options import ServeOptions
+from kube32_sim.testing.scenarios.operations import ScenarioOperations
 from kube32_sim.testing.scenarios.steps import Scenario, Step, StepFailedError
 
 
@@ -47,7 +47,7 @@ async def run(scenario: Scenario, on_step: Callable[[StepResult], object] = id) 
     started = real_clock.monotonic()
     async with Cluster(ServeOptions(port=0, clock="virtual"), **scenario.options) as cluster:
         await cluster.settle()
-        operations, start = ClusterOperations(cluster), cluster.clock.now()
+        operations, start = ScenarioOperations(cluster), cluster.clock.now()
         for step in scenario.steps:
             problem = await _run_step(step, operations, start)
             outcome = StepResult(step, round(cluster.clock.now() - start, 6), problem)
@@ -59,7 +59,7 @@ async def run(scenario: Scenario, on_step: Callable[[StepResult], object] = id) 
     return report
 
 
-async def _run_step(step: Step, operations: ClusterOperations, start: float) -> str:
+async def _run_step(step: Step, operations: ScenarioOperations, start: float) -> str:
     """Run one step and return its failure message, or "" on success."""
     clock = operations.cluster.clock
     if step.at is not None:

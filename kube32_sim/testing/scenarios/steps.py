@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
+from kube32_sim.apimachinery.serializer.field_validation import format_unknown_field
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.client.manifests import load_objects
-from kube32_sim.client.references import DEFAULT_NAMESPACE
+from kube32_sim.client.references import DEFAULT_NAMESPACE, find_type
 from kube32_sim.cluster.sync.matching import find_differences, format_differences
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.testing.scenarios.operations import ScenarioOperations
 
 
 class StepFailedError(Exception):
@@ -26,7 +29,7 @@ class Action(Protocol):
     @property
     def text(self) -> str: ...
 
-    async def execute(self, operations: ClusterOperations) -> None:
+    async def execute(self, operations: ScenarioOperations) -> None:
         """Run the action. Raise `StepFailedError`, `ApiError` or `ValueError` to fail the step."""
 
 
@@ -42,7 +45,7 @@ class Apply:
     def text(self) -> str:
         return f"{'create' if self.create else 'apply'} {', '.join(map(_format_manifest_name, self.manifests))}"
 
-    async def execute(self, operations: ClusterOperations) -> None:
+    async def execute(self, operations: ScenarioOperations) -> None:
         for manifest in self.manifests:
             if not self.create:
                 await operations.apply(manifest, self.namespace)
@@ -69,7 +72,7 @@ class Delete:
     def text(self) -> str:
         return f"delete {', '.join(self.references)}"
 
-    async def execute(self, operations: ClusterOperations) -> None:
+    async def execute(self, operations: ScenarioOperations) -> None:
         for reference in self.references:
             await operations.delete(reference, self.namespace)
 
@@ -87,7 +90,7 @@ class Patch:
     def text(self) -> str:
         return f"patch {self.reference}"
 
-    async def execute(self, operations: ClusterOperations) -> None:
+    async def execute(self, operations: ScenarioOperations) -> None:
         await operations.patch(self.reference, self.patch, self.namespace, subresource=self.subresource)
 
 
@@ -103,7 +106,7 @@ class SetFault:
         nodes = ", ".join(self.nodes)
         return f"{nodes}: {self.fault}" if self.fault else f"heal {nodes}"
 
-    async def execute(self, operations: ClusterOperations) -> None:
+    async def execute(self, operations: ScenarioOperations) -> None:
         for node in self.nodes:
             if self.fault:
                 await operations.fault(node, self.fault)
@@ -121,7 +124,7 @@ class Advance:
     def text(self) -> str:
         return f"advance {format_duration(self.seconds)}"
 
-    async def execute(self, operations: ClusterOperations) -> None:
+    async def execute(self, operations: ScenarioOperations) -> None:
         await operations.advance(self.seconds)
 
 
@@ -139,13 +142,15 @@ class Wait:
     def text(self) -> str:
         return f"wait for {self.reference}: {self.condition}"
 
-    async def execute(self, operations: ClusterOperations) -> None:
+    async def execute(self, operations: ScenarioOperations) -> None:
         try:
             await operations.wait_for(
                 self.reference, self.condition, self.namespace, timeout=self.seconds, labels=self.labels
             )
         except TimeoutError as error:
             raise StepFailedError(str(error)) from None
+        if self.condition == "delete":
+            operations.check_existed(self.reference, self.namespace, self.labels)
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,12 +164,13 @@ class Assert:
     def text(self) -> str:
         return "assert " + ", ".join(check.text for check in self.checks)
 
-    async def execute(self, operations: ClusterOperations) -> None:
+    async def execute(self, operations: ScenarioOperations) -> None:
+        operations.check_existed(f"namespace/{self.namespace}")
         problems = []
         for check in self.checks:
             try:
                 await check.verify(operations, self.namespace)
-            except (StepFailedError, AssertionError) as error:
+            except (StepFailedError, AssertionError, ValueError) as error:
                 problems.append(str(error))
         if problems:
             raise StepFailedError("\n".join(problems))
@@ -176,8 +182,8 @@ class Check(Protocol):
     @property
     def text(self) -> str: ...
 
-    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
-        """Raise `StepFailedError` or `AssertionError` if the expectation is not met."""
+    async def verify(self, operations: ScenarioOperations, namespace: str) -> None:
+        """Raise `StepFailedError`, `AssertionError` or `ValueError` to fail the check."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,8 +197,9 @@ class ObjectCheck:
     def text(self) -> str:
         return self.reference
 
-    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
+    async def verify(self, operations: ScenarioOperations, namespace: str) -> None:
         await operations.assert_object(self.reference, self.expected, namespace)
+        _check_field_names(operations, self.reference.partition("/")[0], self.expected)
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,7 +212,7 @@ class AbsenceCheck:
     def text(self) -> str:
         return f"no {self.reference}"
 
-    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
+    async def verify(self, operations: ScenarioOperations, namespace: str) -> None:
         try:
             await operations.get(self.reference, namespace)
         except ApiError as error:
@@ -234,7 +241,7 @@ class ListCheck:
     def text(self) -> str:
         return f"{self.kind} {self.labels}".strip()
 
-    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
+    async def verify(self, operations: ScenarioOperations, namespace: str) -> None:
         objects = await operations.list(self.kind, namespace, labels=self.labels)
         problems = []
         if self.count is None and not objects:
@@ -257,6 +264,18 @@ class ListCheck:
             raise StepFailedError(
                 "\n".join([f"{self.text}: assertion failed", *(f"  {problem}" for problem in problems)])
             )
+        for node in self.not_on:
+            operations.check_existed(f"node/{node}")
+        _check_field_names(operations, self.kind, self.expected)
+
+
+def _check_field_names(operations: ScenarioOperations, kind: str, expected: Any) -> None:
+    """Raise ValueError if `expected` has a field that a built-in type lacks. Such a field always matches `null`."""
+    resource_type = find_type(operations.cluster.registry.table, kind)
+    if resource_type.schema and expected:
+        with suppress(DecodeError):  # An expectation does not have to be a valid object.
+            if unknown := decode_value(expected, resource_type.schema, lenient=resource_type.lenient)[1]:
+                raise ValueError(f"has: {format_unknown_field(unknown[0])} in {resource_type.kind}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -274,7 +293,7 @@ class EventCheck:
     def text(self) -> str:
         return f"event {self.reason}"
 
-    async def verify(self, operations: ClusterOperations, namespace: str) -> None:
+    async def verify(self, operations: ScenarioOperations, namespace: str) -> None:
         events = await operations.events(self.about, None if not self.about else namespace)
         total = sum(event.get("count") or 1 for event in events if event.get("reason") == self.reason)
         about = f" about {self.about}" if self.about else ""
@@ -283,6 +302,8 @@ class EventCheck:
             raise StepFailedError(f"no {self.reason} event{about}; found: {seen}")
         if self.count is not None and total != self.count:
             raise StepFailedError(f"event {self.reason}{about}: found {total}, expected {self.count}")
+        if self.about and not events:
+            operations.check_existed(self.about, namespace)
 
 
 @dataclass(frozen=True, slots=True)

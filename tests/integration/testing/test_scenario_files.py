@@ -132,11 +132,37 @@ async def test_example_scenarios_pass(path: Path) -> None:
         ({"objects": "pods", "labels": "app=wbe"}, "found 0, expected at least 1"),
         ({"event": "Evicted"}, "no Evicted event; found: .*Scheduled"),
         ({"event": "Scheduled", "about": "pod/web", "count": 3}, "found 1, expected 3"),
+        ({"pods": "app=web", "notOn": "esp32-node-1"}, "node/esp32-node-1: never existed"),
+        ({"event": "Evicted", "about": "pod/wbe", "count": 0}, "pod/wbe in default: never existed"),
+        ({"pods": "app=web", "has": {"spec": {"nodename": None}}}, 'unknown field "spec.nodename" in Pod'),
+        ({"object": "pod/web", "has": {"status": {"raeson": None}}}, 'unknown field "status.raeson" in Pod'),
     ],
 )
 async def test_failed_assertion_describes_mismatch(check: dict[str, Any], message: str, tmp_path: Path) -> None:
     steps = {"create": POD}, {"wait": {"object": "pod/web", "for": "condition=Ready"}}, {"assert": check}
     assert re.search(message, await last_failure(tmp_path, *steps))
+
+
+async def test_checks_can_name_deleted_objects(tmp_path: Path) -> None:
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "old"}}
+    checks = [
+        {"pods": "app=web", "notOn": "old", "has": {"apiVersion": "v1", "status": {"reason": None}}},
+        {"event": "Evicted", "about": "node/old", "count": 0},
+    ]
+    assert not await last_failure(
+        tmp_path,
+        {"create": [POD, node]},
+        {"delete": "node/old"},
+        {"assert": checks},
+        {"delete": "pod/web"},
+        {"wait": {"object": "pods", "labels": "app=web", "for": "delete"}},
+        {"wait": {"object": "pod/web", "for": "delete"}},
+    )
+
+
+async def test_strict_scenario_can_check_objects_in_a_missing_namespace(tmp_path: Path) -> None:
+    steps = {"create": POD, "namespace": "other"}, {"assert": {"pods": "*", "count": 1}, "namespace": "other"}
+    assert not await last_failure(tmp_path, *steps, cluster={"strict": True})
 
 
 async def test_step_reports_all_failed_assertions(tmp_path: Path) -> None:
@@ -153,6 +179,9 @@ async def test_step_reports_all_failed_assertions(tmp_path: Path) -> None:
         ({"create": {**POD, "spec": {"containers": []}}}, "request rejected: .*spec.containers"),
         ({"wait": {"object": "pod/none", "for": "condition=Ready", "timeout": "5s"}}, "pod/none"),
         ({"fail": {"node": "none"}}, 'request rejected: nodes "none" not found'),
+        ({"wait": {"object": "pod/none", "for": "delete"}}, "pod/none in default: never existed"),
+        ({"wait": {"object": "nodes", "labels": "a=b", "for": "delete"}}, "nodes with labels a=b: never existed"),
+        ({"assert": {"absent": "pod/web"}, "namespace": "defualt"}, "namespace/defualt: never existed"),
     ],
 )
 async def test_failed_action_reports_error(step: dict[str, Any], message: str, tmp_path: Path) -> None:
@@ -202,6 +231,8 @@ async def test_step_time_in_the_past_fails(tmp_path: Path) -> None:
         ([{"assert": {"event": "Evicted", "count": None}}], r"assert.count: must not be empty"),
         ([{"assert": {"pods": "a=b", "count": -1}}], "must be a non-negative integer"),
         ([{"assert": {"pods": "a=b", "count": True}}], "must be a non-negative integer"),
+        ([{"assert": {"pods": "a=b", "count": 0, "phase": "Failed"}}], 'phase: cannot be combined with "count: 0"'),
+        ([{"wait": {"object": "pod/a", "labels": "a=b", "for": "delete"}}], "wait.labels: cannot be combined"),
         ([{"delete": 7}], "must be a string or a list of strings"),
         (["advance"], r"spec.steps\[0\]: must be an object; valid fields: "),
         ([], "spec.steps: must be a non-empty list of steps"),
