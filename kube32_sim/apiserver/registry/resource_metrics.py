@@ -14,6 +14,7 @@ from kube32_sim.storage.interface import Store
 NODES, PODS = ("", "nodes"), ("", "pods")
 SAMPLE_TTL = 30.0  # seconds
 MAX_SAMPLES = {NODES: 10_000, PODS: 32}
+MAX_CONTAINERS = 100  # per pod sample; limits the memory that a sample retains
 _SIMULATED_WINDOW = "5.000s"
 _MAX_WINDOW_MS = (2**63 - 1) // 10**6  # the longest duration that Go clients can parse
 _UPLOAD_FIELDS = {"cpu_nanocores": "cpu", "memory_bytes": "memory", "psram_bytes": "esp32.io/psram"}
@@ -56,8 +57,8 @@ class ResourceMetrics:
         }
         samples = [(NODES, node, {node: _read_usage(reader.read_object("usage"))})]
         for pod in reader.read_objects("pods"):
-            name = pod.read_name("name")
-            containers = {item.read_name("name", name): _read_usage(item) for item in pod.read_objects("containers")}
+            name, items = pod.read_name("name"), pod.read_objects("containers", MAX_CONTAINERS)
+            containers = {item.read_name("name", name): _read_usage(item) for item in items}
             samples.append((PODS, f"{pod.read_name('namespace', 'default')}/{name}", containers))
         for resource, key, usage in samples:
             stored = self._store.get(resource, key)

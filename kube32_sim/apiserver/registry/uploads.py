@@ -55,10 +55,12 @@ class UploadReader:
     def read_object(self, field: str) -> UploadReader:
         return UploadReader(self.fields.get(field, {}), self._source, self._prefix + field)
 
-    def read_objects(self, field: str) -> list[UploadReader]:
+    def read_objects(self, field: str, maximum: int | None = None) -> list[UploadReader]:
         items = self.fields.get(field, [])
         if not isinstance(items, list):
             raise self.build_field_error(field, "must be an array")
+        if maximum is not None and len(items) > maximum:
+            raise self.build_field_error(field, f"must have at most {maximum} items")
         return [UploadReader(item, self._source, f"{self._prefix}{field}[{index}]") for index, item in enumerate(items)]
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kube32_sim.apiserver.registry.resource_metrics import MAX_SAMPLES
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.board import METRICS, POD
@@ -50,6 +51,13 @@ async def test_only_the_newest_32_pod_samples_are_stored(send):
     assert await list_names(send, "pods") == names[8:]
 
 
+async def test_samples_of_unregistered_nodes_are_accepted_up_to_a_limit(send, monkeypatch):
+    monkeypatch.setitem(MAX_SAMPLES, ("", "nodes"), 2)
+    for name in "abc":
+        assert (await send("POST", f"{METRICS}/nodes/{name}", {"node": name})).status == 200
+    assert await list_names(send, "nodes") == ["b", "c"]
+
+
 async def test_malformed_sample_names_the_field_and_stores_nothing(send):
     for fields, path in [
         ({"node": None}, "node"),
@@ -60,6 +68,7 @@ async def test_malformed_sample_names_the_field_and_stores_nothing(send):
         ({"pods": {}}, "pods"),
         ({"pods": [{"name": "a/b"}]}, "pods[0].name"),
         ({"pods": [{"name": "p", "containers": [{"memory_bytes": -1}]}]}, "pods[0].containers[0].memory_bytes"),
+        ({"pods": [{"name": "p", "containers": [CONTAINER] * 101}]}, "pods[0].containers"),
     ]:
         response = await send("POST", UPLOAD, SAMPLE | fields)
         assert (response.status, path in response.json()["message"]) == (400, True), path
