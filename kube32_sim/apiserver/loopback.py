@@ -177,6 +177,8 @@ class LocalClient(HeartbeatClient):
         else:
             revision = parse_resource_version(at)
             await self._registry.wait_for_revision(revision)
+            # Wait for a snapshot load. The state before it would lack pods that a kubelet's watch has already seen.
+            await self._registry.store.wait_until_writable()
             page = list_page(self._registry.store, resource_type, selection, revision=revision)
         if resource_type.converter is not None:
             page = await convert_page(resource_type, selection, page)

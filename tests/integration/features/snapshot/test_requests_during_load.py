@@ -80,6 +80,13 @@ async def test_reads_are_served_and_lists_omit_the_partial_load(cluster: Cluster
         assert len((await client.list(CONFIG_MAPS, "default")).items) == len(before) + len(OBJECTS)
 
 
+async def test_in_process_list_waits_for_the_whole_load(cluster: Cluster) -> None:
+    async with suspended_load(cluster):
+        listed = asyncio.ensure_future(cluster.client.list(CONFIG_MAPS, "default"))
+        await yield_to_loop()
+    assert {obj["metadata"]["name"] for obj in (await listed).items} >= {"m0", "owner"}
+
+
 async def test_writes_forks_and_controllers_wait_for_the_whole_load(cluster: Cluster) -> None:
     async def count_in_fork() -> int:
         async with cluster.fork() as fork:
