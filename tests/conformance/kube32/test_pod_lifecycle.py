@@ -244,6 +244,9 @@ async def test_linux_node_admits_advertised_extended_resource(cluster: Cluster) 
         ("uart-1", "tx=1,rx=2,baud=299", "baud must be between 300 and 5000000"),
         ("rmt-tx", "pin=1,color=red", "optionally with carrier and duty"),
         ("rmt-rx", "pin=1,active=on", "active must be low or high"),
+        ("rmt-tx", "pin=1, PIN=2", "must not repeat a setting"),
+        ("uart-1", "tx=1,rx=2,baud,baud=300", "must not repeat a setting"),
+        ("rmt-tx", "pin=2\n", "must be pin=<pin>"),
     ],
 )
 async def test_malformed_pin_annotation_is_rejected(cluster: Cluster, name: str, text: str, remedy: str) -> None:

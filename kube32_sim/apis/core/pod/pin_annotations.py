@@ -20,6 +20,7 @@ _SYNTAX = {
     "kube32.io/rmt-rx": _AnnotationSyntax(("pin",), {"active": ("low", "high"), "idle_us": ((1000, 32_767),)}),
 }
 _DIGITS = "0123456789"
+_BLANKS = " \t"  # A board does not ignore other whitespace, such as the newline that ends a YAML block scalar.
 
 
 def is_pin_annotation(name: str) -> bool:
@@ -39,8 +40,11 @@ def parse_number(text: str) -> int | None:
 def parse_pins(name: str, text: str) -> tuple[int, ...]:
     """Return the pins that an annotation assigns. Raise ValueError with a remedy if the value is malformed."""
     syntax = _SYNTAX[name.rstrip(_DIGITS)]
-    items = (item.partition("=") for item in text.split(",") if item.strip())
-    settings = {key.strip().lower(): value.strip() for key, _, value in items}
+    settings: dict[str, str] = {}
+    for key, _, value in (item.partition("=") for item in text.split(",") if item.strip(_BLANKS)):
+        if (setting := key.strip(_BLANKS).lower()) in settings:
+            raise ValueError("must not repeat a setting")
+        settings[setting] = value.strip(_BLANKS)
     pins = tuple(pin for key in syntax.pins if (pin := parse_number(settings.pop(key, ""))) is not None)
     if len(pins) < len(syntax.pins) or not settings.keys() <= syntax.options.keys():
         raise ValueError(f"must be {describe_syntax(name)}, optionally with {' and '.join(syntax.options)}")
