@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import FieldError, forbidden_field
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apps.strategy import DaemonSetStrategy
 from kube32_sim.apis.batch.strategy import JobStrategy
 from kube32_sim.apis.core.pod.strategy import PodStrategy
-from kube32_sim.apis.kube32 import WASM_BASE64
 
 _RESTART_POLICY = "spec.template.spec.restartPolicy"
 _JOB_CONTROLLER = "system:serviceaccount:kube-system:job-controller"
@@ -29,14 +27,6 @@ class Kube32PodStrategy(PodStrategy):
         owners = obj["metadata"].get("ownerReferences") or ()
         from_workload = any(owner.get("kind") in ("Deployment", "DaemonSet", "Job") for owner in owners)
         return "0123456789abcdef" if from_workload else super().get_name_alphabet(obj)
-
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        """Also forbid a new inline module, because only writes to the main resource decode and store it."""
-        errors = super().validate_status_update(obj, old, context)
-        if get_annotations(obj).get(WASM_BASE64) not in (None, get_annotations(old).get(WASM_BASE64)):
-            reason = "may not be set through the status subresource"
-            errors.append(forbidden_field(f"metadata.annotations[{WASM_BASE64}]", reason))
-        return errors
 
 
 class Kube32DaemonSetStrategy(DaemonSetStrategy):

@@ -34,7 +34,7 @@ class ApiRules:
 
     Attributes:
         lenient: Accept requests that kube32's kubelet and client send but that Kubernetes would reject.
-        pin_annotations: Validate the annotations that assign GPIO pins to hardware buses.
+        board_annotations: Validate the annotations that assign GPIO pins to hardware buses or hold a Wasm module.
         kube32_group: Serve `kube32.io`, store inline modules by digest, and move evicted Wasm pods.
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         taint_new_nodes: Add the not-ready taint to a node on creation.
@@ -49,7 +49,7 @@ class ApiRules:
     """
 
     lenient: bool
-    pin_annotations: bool
+    board_annotations: bool
     computed_endpoints: bool
     taint_new_nodes: bool
     quota_in_admission: bool
@@ -159,7 +159,7 @@ KUBE32 = Profile(
         taint_new_nodes=False,
         quota_in_admission=False,
         lenient=True,
-        pin_annotations=True,
+        board_annotations=True,
         kube32_group=True,
     ),
     controllers=frozenset(CONTROLLER_NAMES) - _UPSTREAM_ONLY_CONTROLLERS,
@@ -184,7 +184,7 @@ KUBERNETES = Profile(
         taint_new_nodes=True,
         quota_in_admission=True,
         lenient=False,
-        pin_annotations=False,
+        board_annotations=False,
     ),
     controllers=frozenset(CONTROLLER_NAMES),
     scheduler="kubernetes",

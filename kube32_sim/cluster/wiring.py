@@ -79,7 +79,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
     return AdmissionConfig(
         default_toleration_seconds=options.default_toleration_seconds,
         taint_new_nodes=profile.api.taint_new_nodes,
-        pin_annotations=profile.api.pin_annotations,
+        board_annotations=profile.api.board_annotations,
         require_namespace=not profile.api.strict,
         resolve_classes=not profile.api.strict,
         service_accounts=profile.api.service_accounts,

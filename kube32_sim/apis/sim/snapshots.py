@@ -32,7 +32,7 @@ def build_definitions() -> dict[str, JsonObject]:
             "foreign": describe_boolean(
                 "Whether the snapshot comes from a real cluster. If so, its objects are adapted to the simulator."
             ),
-            "strict": describe_boolean("Reject unsupported kinds and unknown fields instead of skipping them."),
+            "strict": describe_boolean("Reject unsupported kinds, unknown fields and malformed board annotations."),
             "leaveNodes": describe_boolean("Do not start simulated kubelets for the imported nodes."),
         },
     )

@@ -47,6 +47,7 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
             _check_fit(registry, request, pod, node)
         pod["spec"]["nodeName"] = node
         if metadata.get("annotations"):
+            registry.pipeline.admit_binding(request, binding, pod)
             pod["metadata"].setdefault("annotations", {}).update(metadata["annotations"])
         if added := labels | (metadata.get("labels") or {}):
             pod["metadata"]["labels"] = added | (pod["metadata"].get("labels") or {})

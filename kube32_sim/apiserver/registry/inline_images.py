@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis import sim
 from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha256
+from kube32_sim.apiserver.admission.plugins.board_annotations import ANNOTATION_PATHS, decode_module
 from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.options import format_flag_name
@@ -30,17 +31,6 @@ Modules = dict[str, bytes]
 """The modules of one request, by digest."""
 
 _BLOB_OVERHEAD = 512  # bytes of metadata
-_OBJECT_PATH, _TEMPLATE_PATH = "metadata.annotations", "spec.template.metadata.annotations"
-_ANNOTATION_PATHS = {
-    ("", "pods"): (_OBJECT_PATH,),
-    **{
-        ("apps", plural): (_OBJECT_PATH, _TEMPLATE_PATH)
-        for plural in ("daemonsets", "deployments", "replicasets", "statefulsets")
-    },
-    ("batch", "jobs"): (_OBJECT_PATH, _TEMPLATE_PATH),
-    ("batch", "cronjobs"): (_OBJECT_PATH, f"spec.jobTemplate.{_TEMPLATE_PATH}"),
-}
-_TO_STANDARD_BASE64 = str.maketrans("-_", "+/", " \t\r\n")
 
 
 class ModuleNotStoredError(Exception):
@@ -83,42 +73,38 @@ class InlineImageExtractor:
     """
 
     def __init__(self, store: Store, blobs: BlobStore, max_object_bytes: int, *, enabled: bool) -> None:
-        self._paths = _ANNOTATION_PATHS if enabled else {}
+        self._paths = ANNOTATION_PATHS if enabled else {}
         self._store, self._blobs = store, blobs
         self._max_bytes = (max_object_bytes - _BLOB_OVERHEAD) // 4 * 3
 
     def extract(self, request: WriteRequest, obj: JsonObject, modules: Modules) -> None:
         """Replace the inline Wasm modules in an object's annotations with their digests and sizes.
 
-        The decoded modules are added to `modules`.
+        The decoded modules are added to `modules`. Invalid base64 and unknown digests remain in place, and the
+        `board_annotations` admission plugin rejects them.
 
         Raises:
-            ApiError: 422 for invalid base64 or an unknown digest, or 413 for a module that is too large.
+            ApiError: 413 for a module that is too large.
         """
         for path in () if request.subresource else self._paths.get(request.resource_type.group_resource, ()):
             annotations = get_nested(obj, path)
             if not isinstance(annotations, dict):  # An apply configuration has not been decoded yet.
                 continue
-            if isinstance(annotations.get(WASM_BASE64), str) and (text := annotations.pop(WASM_BASE64)):
-                module = self._resolve_module(request, f"{path}[{WASM_BASE64}]", text)
+            if (text := annotations.get(WASM_BASE64)) == "":
+                del annotations[WASM_BASE64]
+            elif isinstance(text, str) and (module := self._resolve_module(f"{path}[{WASM_BASE64}]", text)):
+                del annotations[WASM_BASE64]
                 digest = sha256(module).hexdigest()
                 modules[digest] = module
                 annotations.update({WASM_SHA256: digest, WASM_SIZE: str(len(module))})
             if isinstance(applied := annotations.get(LAST_APPLIED), str) and WASM_BASE64 in applied:
                 annotations[LAST_APPLIED] = re.sub(rf'("{WASM_BASE64}":\s*)("[^"]+")', _replace_with_digest, applied)
 
-    def _resolve_module(self, request: WriteRequest, field: str, text: str) -> bytes:
+    def _resolve_module(self, field: str, text: str) -> bytes:
         if text.startswith("sha256:"):
             module = self._blobs.read(digest) if is_sha256(digest := text.removeprefix("sha256:")) else b""
-            problem = "no module with this digest is stored; set the base64-encoded module instead"
         else:
-            module, problem = (
-                _decode_base64(text),
-                "must be a base64-encoded module, or sha256:<digest> of a stored module",
-            )
-        if not module:
-            error = errors.invalid_value(field, text if len(text) <= 80 else f"{text[:40]}...", problem)
-            raise errors.invalid(request.resource_type.group, request.resource_type.kind, request.name, [error])
+            module = decode_module(text)
         if len(module) > self._max_bytes:
             option = format_flag_name("max_object_bytes")
             reason = f"the module in {field} is {len(module)} bytes, but the limit is {self._max_bytes} ({option})"
@@ -149,29 +135,15 @@ class InlineImageExtractor:
         if len(images) <= MAX_UNREFERENCED:
             return
         find_digests = re.compile(f'"{WASM_SHA256}":"([0-9a-f]+)"'.encode()).findall
-        objects = (stored for resource in _ANNOTATION_PATHS for stored in self._store.list_unordered(resource))
+        objects = (stored for resource in ANNOTATION_PATHS for stored in self._store.list_unordered(resource))
         referenced = {digest.decode() for stored in objects for digest in find_digests(stored.raw)}
         unreferenced = sorted((blob.revision, blob.name) for blob in images if blob.name not in referenced)
         for _, name in unreferenced[:-MAX_UNREFERENCED]:
             await self._blobs.delete(name)
 
 
-def _decode_base64(text: str) -> bytes:
-    """Decode standard or URL-safe base64, returning empty bytes if `text` is invalid.
-
-    Padding is optional, and whitespace is ignored.
-    """
-    digits = text.translate(_TO_STANDARD_BASE64).rstrip("=")
-    padded = digits + "=" * (-len(digits) % 4)
-    try:
-        module = b64decode(padded, validate=True)
-    except ValueError:
-        return b""
-    return module if b64encode(module).decode() == padded else b""  # Leftover bits indicate truncated or plain text.
-
-
 def _replace_with_digest(member: re.Match[str]) -> str:
     with suppress(orjson.JSONDecodeError):
-        if module := _decode_base64(orjson.loads(member[2])):
+        if module := decode_module(orjson.loads(member[2])):
             return f'{member[1]}"sha256:{sha256(module).hexdigest()}"'
     return member[0]

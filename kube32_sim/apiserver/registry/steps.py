@@ -236,6 +236,10 @@ class WritePipeline:
         lifecycle.check_namespace(verb, obj, context, required=self._config.require_namespace)
         plugins.validate(verb, obj, old, context, self._config)
 
+    def admit_binding(self, request: WriteRequest, binding: JsonObject, pod: JsonObject) -> None:
+        """Check the annotations that a Binding copies to its pod."""
+        plugins.validate("update", binding, pod, self.build_write_context(request), self._config)
+
     def admit_deletion(self, request: WriteRequest, old: JsonObject) -> None:
         plugins.validate("delete", old, old, self.build_write_context(request), self._config)
 

@@ -1,18 +1,23 @@
 """Inline Wasm modules are stored by digest."""
 
 import json
+import re
 from base64 import b64encode, encodebytes, urlsafe_b64encode
 from hashlib import sha256
 
+import pytest
+
 from kube32_sim import Cluster
 from kube32_sim.client import BLOBS, DEPLOYMENTS, PODS
-from tests.integration.kube32_api.helpers import GROUP, also_strict, names, read_manifest, wasm_pod
+from kube32_sim.options import CommandError
+from tests.integration.kube32_api.helpers import GROUP, WORKER, also_strict, names, read_manifest, wasm_pod
 from tests.support import objects
 from tests.support.snapshots import load_objects, save_all
 from tests.support.wire import connected
 
 BASE64, LAST_APPLIED = "kube32.io/wasm-base64", "kubectl.kubernetes.io/last-applied-configuration"
 POD_PATH, DEPLOYMENT_PATH = "/api/v1/namespaces/default/pods", "/apis/apps/v1/namespaces/default/deployments"
+RMT_TX = "kube32.io/rmt-tx"
 MODULE = bytes(range(256))
 MERGE = {"Content_Type": "application/strategic-merge-patch+json"}
 
@@ -98,11 +103,56 @@ async def test_invalid_module_error_names_the_annotation(cluster, api):
 @also_strict
 async def test_status_write_cannot_set_malformed_annotations(cluster, api):
     await api("POST", POD_PATH, wasm_pod())
-    for name in (BASE64, "kube32.io/rmt-tx"):
+    for name in (BASE64, RMT_TX):
         status = (await api("PATCH", f"{POD_PATH}/p/status", {"metadata": {"annotations": {name: "!"}}})).json()
         assert status.get("code") == 422
         assert f"metadata.annotations[{name}]" in status["message"]
     assert not (await api("GET", f"{POD_PATH}/p")).json()["metadata"].get("annotations")
+
+
+@also_strict
+async def test_workload_status_write_cannot_set_a_module(api):
+    await api("POST", DEPLOYMENT_PATH, deployment(MODULE))
+    patch = {"metadata": {"annotations": {BASE64: "!"}}}
+    status = (await api("PATCH", f"{DEPLOYMENT_PATH}/web/status", patch, **MERGE)).json()
+    assert (status.get("code"), f"metadata.annotations[{BASE64}]" in status["message"]) == (422, True)
+    assert BASE64 not in (await api("GET", f"{DEPLOYMENT_PATH}/web")).json()["metadata"].get("annotations", {})
+
+
+@pytest.mark.parametrize("path", [f"{POD_PATH}/p/binding", "/api/v1/namespaces/default/bindings"])
+async def test_binding_cannot_set_malformed_annotations(api, path):
+    async def bind(annotations):
+        binding = {"metadata": {"name": "p", "annotations": annotations}, "target": {"name": WORKER}}
+        return (await api("POST", path, binding)).json()
+
+    await api("POST", POD_PATH, wasm_pod(spec={"nodeSelector": {"no": "node"}}))
+    for name in (BASE64, RMT_TX):
+        status = await bind({name: "!"})
+        assert (status["code"], f"metadata.annotations[{name}]" in status.get("message", "")) == (422, True)
+    assert (await bind({RMT_TX: "pin=2"}))["code"] == 201
+    assert (await api("GET", f"{POD_PATH}/p")).json()["metadata"]["annotations"] == {RMT_TX: "pin=2"}
+
+
+async def test_pod_template_and_replication_controller_reject_invalid_base64(api):
+    template = wasm_pod("", labels={"app": "a"}, annotations={BASE64: "!"})
+    for plural, fields in (
+        ("podtemplates", {"template": template}),
+        ("replicationcontrollers", {"spec": {"template": template}}),
+    ):
+        response = await api("POST", f"/api/v1/namespaces/default/{plural}", {"metadata": {"name": "a"}, **fields})
+        assert response.status == 422
+        assert f"template.metadata.annotations[{BASE64}]" in response.json()["message"]
+
+
+@pytest.mark.parametrize("name", [BASE64, RMT_TX])
+async def test_malformed_annotation_in_snapshot_is_reported_and_does_not_block_updates(cluster, name):
+    pod = objects.with_kind("Pod", wasm_pod(namespace="default", annotations={name: "!"}))
+    message = f"Pod default/p: metadata.annotations[{name}]: Invalid value"
+    with pytest.raises(CommandError, match=re.escape(message)):
+        await load_objects(cluster, [pod], strict=True)
+    assert await names(cluster, PODS) == []
+    assert any(message in note for note in (await load_objects(cluster, [pod])).notes)
+    await cluster.client.patch(PODS, "default", "p", {"metadata": {"labels": {"a": "b"}}})
 
 
 async def test_dry_runs_and_rejected_writes_store_no_module(cluster, api):

@@ -12,10 +12,10 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import unreconciled_kinds
 from kube32_sim.apiserver.admission.plugins import (
+    board_annotations,
     lifecycle,
     limit_ranger,
     nodes,
-    pins,
     pod_security,
     pod_topology,
     priority,
@@ -89,8 +89,8 @@ def validate(
         lifecycle.check_delete(context)
         return
     group_resource = context.resource_type.group_resource
-    if config.pin_annotations:  # Status writes can also change annotations.
-        pins.validate(obj, old, context)
+    if config.board_annotations:  # Subresource writes can also change annotations.
+        board_annotations.validate(obj, old, context)
     if context.subresource:
         if group_resource == _PODS and context.subresource == "ephemeralcontainers":
             _check_pod_security(obj, old, context)

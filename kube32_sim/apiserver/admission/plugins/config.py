@@ -14,7 +14,7 @@ class AdmissionConfig:
     Attributes:
         default_toleration_seconds: Duration of the default not-ready and unreachable tolerations.
         taint_new_nodes: Add the not-ready:NoSchedule taint to new nodes.
-        pin_annotations: Reject malformed `kube32.io/` pin annotations.
+        board_annotations: Reject malformed `kube32.io/` pin annotations and inline modules.
         require_namespace: Reject new objects whose namespace does not exist.
         resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.
         service_accounts: Default a pod's service account, and require a named one to exist.
@@ -29,7 +29,7 @@ class AdmissionConfig:
 
     default_toleration_seconds: int = 300
     taint_new_nodes: bool = True
-    pin_annotations: bool = False
+    board_annotations: bool = False
     require_namespace: bool = True
     resolve_classes: bool = True
     service_accounts: bool = False

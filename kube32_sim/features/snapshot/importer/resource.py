@@ -128,7 +128,7 @@ class _ImportSession:
         ]
         if len(unknown) > MAX_REPORTED:
             notes.append(f"{len(unknown) - MAX_REPORTED} other unknown fields were dropped")
-        return notes
+        return notes + self.validator.malformed_annotations
 
 
 class SnapshotResource:
@@ -196,7 +196,8 @@ class SnapshotResource:
         if session.failed:
             raise errors.conflict(GROUP, PLURAL, name, "an earlier part was invalid; nothing was loaded")
         unsupported = any(reason != COMPUTED_REASON for _, reason in session.skipped)
-        if spec.get("strict") and (unsupported or session.validator.unknown_fields):
+        validator = session.validator
+        if spec.get("strict") and (unsupported or validator.unknown_fields or validator.malformed_annotations):
             raise _build_invalid_error(
                 [FieldError("FieldValueNotSupported", "spec.strict", note) for note in session.build_notes()]
             )

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from itertools import islice
 from sys import intern
 from typing import Any, NamedTuple
 
@@ -24,6 +25,8 @@ from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
+from kube32_sim.apiserver.admission.plugins import board_annotations
+from kube32_sim.apiserver.registry.inline_images import BLOBS
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
 
@@ -107,6 +110,8 @@ class ImportValidator:
     _field_readers: dict[GroupResource, Callable[[JsonObject], tuple[str, ...]]] = field(default_factory=dict)
     _interned_labels: dict[tuple[tuple[str, str], ...], dict[str, str]] = field(default_factory=dict)
     unknown_fields: dict[str, int] = field(default_factory=dict)  # occurrences of each dropped unknown field
+    malformed_annotations: list[str] = field(default_factory=list)
+    """The first errors in pin annotations and inline modules. Real kube32 stores these, so they do not stop a load."""
 
     def validate(self, data: bytes, line: int) -> tuple[ValidatedObject, JsonObject]:
         """Validate one JSON line of a snapshot, and return the `ValidatedObject` and the decoded object.
@@ -155,6 +160,9 @@ class ImportValidator:
             reason = f"the object is {len(raw)} bytes, which exceeds the limit of {self.max_bytes} (--max-object-bytes)"
             raise InvalidObjectError([FieldError("FieldValueTooLong", "", reason)])
         key = get_object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
+        if self.table.serves(BLOBS) and len(self.malformed_annotations) < _MAX_ERRORS:
+            found = islice(board_annotations.find_errors(resource_type.group_resource, obj), _MAX_ERRORS)
+            self.malformed_annotations += [f"{kind} {key}: {error}" for error in found]
         # The selectable fields of a custom resource depend on the CRD that ends up being served.
         reusable = encoded if resource_type.custom is None else None
         return ValidatedObject(storage_type, key, encoded.uid, raw, line, encoded.owners, reusable), obj
