@@ -327,6 +327,7 @@ class LocalClient(HeartbeatClient):
         *,
         subresource: str = "",
         kind: str = "merge",
+        validation: str = field_validation.IGNORE,
     ) -> JsonObject:
         resource_type = self._resolve_type(resource, "patch")
         request = self._build_request(resource_type, namespace, name, subresource)
@@ -339,7 +340,7 @@ class LocalClient(HeartbeatClient):
         patcher = Patcher(orjson.dumps(patch), PATCHES[kind], scale or resource_type)
 
         def apply_patch(current: JsonObject) -> JsonObject:
-            return patcher.apply(current, field_validation.IGNORE, subresource)[0]
+            return patcher.apply(current, validation, subresource)[0]
 
         if scale is not None:
             return await subresources.put_scale(self._registry, request, apply_patch)

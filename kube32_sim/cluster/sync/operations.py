@@ -171,12 +171,21 @@ class ClusterOperations:
     async def patch(
         self, reference: str, patch: Mapping[str, Any], namespace: str = DEFAULT_NAMESPACE, *, subresource: str = ""
     ) -> JsonObject:
-        """Apply a JSON merge patch to an object or to a subresource such as `status`, and return the result."""
+        """Apply a JSON merge patch to an object or to a subresource such as `status`, and return the result.
+
+        Unknown fields are rejected.
+        """
         target = self._parse_reference(reference, namespace)
         await self._wait_until_idle()
         self._check_strict("patch", target.resource_type, dict(patch), subresource)
-        resource, target_namespace = target.resource, target.namespace
-        return await self._client.patch(resource, target_namespace, target.name, dict(patch), subresource=subresource)
+        return await self._client.patch(
+            target.resource,
+            target.namespace,
+            target.name,
+            dict(patch),
+            subresource=subresource,
+            validation=field_validation.STRICT,
+        )
 
     async def delete(
         self, reference: str, namespace: str = DEFAULT_NAMESPACE, *, grace_period: int | None = None

@@ -153,6 +153,12 @@ def test_unknown_fields_are_rejected(cluster: BlockingCluster) -> None:
     assert cluster.list("pods") == []
 
 
+def test_patch_with_unknown_field_is_rejected(cluster: BlockingCluster) -> None:
+    with pytest.raises(ApiError, match=r'unknown field "spec.unschedulabel"'):
+        cluster.patch("node/esp32-node-01", {"metadata": {"labels": {"a": "b"}}, "spec": {"unschedulabel": True}})
+    assert "a" not in cluster.get("node/esp32-node-01")["metadata"]["labels"]
+
+
 def test_custom_resource_can_be_applied_with_its_crd(cluster: BlockingCluster) -> None:
     crd = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", **definition("widgets")}
     version, group = crd["spec"]["versions"][0]["name"], crd["spec"]["group"]
