@@ -43,7 +43,7 @@ def build_pod(device: JsonObject, node: JsonObject) -> JsonObject:
     if i2c := spec.get("i2c"):
         mux = f",mux={i2c['mux']['address']}:{i2c['mux']['channel']}" if "mux" in i2c else ""
         annotations["kube32.io/i2c-device"] = f"bus={i2c['bus']},addr={i2c['address']}{mux}"
-    resources = {"memory": "3Ki", "hardware.kube32.io/ipc": "1"}
+    resources = {"memory": driver.memory, "hardware.kube32.io/ipc": "1"}
     if driver.resource:
         resources[driver.resource.format_map(spec.get("pins", {}))] = "1"
     port = get_nested(node, "status.daemonEndpoints.kubeletEndpoint.Port") or 7000

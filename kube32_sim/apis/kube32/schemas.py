@@ -46,7 +46,10 @@ def _build_kind_schemas(name: str, description: str, spec: JsonObject, status: J
 
 def _build_device_schemas() -> dict[str, JsonObject]:
     spec = {
-        "driver": describe_string("The driver to run: bme688, button, chip-temp, miniscale, rfid or switch. Required."),
+        "driver": describe_string(
+            "The driver to run: bme688, button, chip-temp, miniscale, mosaico-camera, mosaico-interact, rfid or "
+            "switch. Required."
+        ),
         "nodeName": describe_string("The node that has the hardware. Either this or nodeSelector is required."),
         "nodeSelector": _build_map_schema("Labels of the node that has the hardware.", {"type": "string"}),
         "i2c": describe_ref(f"{PREFIX}.DeviceI2C", "The location of an I2C device."),

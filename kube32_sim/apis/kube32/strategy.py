@@ -33,6 +33,7 @@ class DeviceDriver(NamedTuple):
     addresses: tuple[str, ...] = ()
     chip: str = ""
     resource: str = ""
+    memory: str = "3Ki"
 
 
 DRIVERS = {
@@ -40,6 +41,8 @@ DRIVERS = {
     "button": DeviceDriver(50, resource="esp32.io/gpio-input-{pin}"),
     "chip-temp": DeviceDriver(10000, resource="hardware.kube32.io/chip-temp"),
     "miniscale": DeviceDriver(1000, ("0x26",), "MiniScale"),
+    "mosaico-camera": DeviceDriver(5000, resource="hardware.kube32.io/camera", memory="4Ki"),
+    "mosaico-interact": DeviceDriver(500, resource="hardware.kube32.io/interact", memory="4Ki"),
     "rfid": DeviceDriver(200, ("0x28",), "MFRC522"),
     "switch": DeviceDriver(30000, resource="esp32.io/gpio-{pin}"),
 }

@@ -49,6 +49,20 @@ async def test_device_manifest_gets_a_service_and_driver_until_deleted(cluster, 
     assert "porch-light" not in await names(cluster, SERVICES)
 
 
+@also_strict
+@pytest.mark.parametrize(("module", "interval"), [("camera", "5000ms"), ("interact", "500ms")])
+async def test_mosaico_driver_runs_once_a_node_matches(cluster, api, module, interval):
+    spec = {"driver": f"mosaico-{module}", "nodeSelector": {"slot": "filled"}, "activation": "Always"}
+    assert (await api("POST", PATH, {"metadata": {"name": "d"}, "spec": spec})).status == 201
+    assert (await status_after(cluster, 5))["phase"] == "Pending"
+    await cluster.client.patch(NODES, "", WORKER, {"metadata": {"labels": {"slot": "filled"}}})
+    assert (await status_after(cluster, 5))["phase"] == "Running"
+    pod = await cluster.client.get(PODS, "default", "d-driver")
+    assert pod["metadata"]["annotations"]["kube32.io/tick-interval"] == interval
+    requests = pod["spec"]["containers"][0]["resources"]["requests"]
+    assert requests == {"memory": "4Ki", "hardware.kube32.io/ipc": "1", f"hardware.kube32.io/{module}": "1"}
+
+
 async def test_invalid_device_error_names_the_field(api):
     for field, spec in [
         ("driver", {"driver": "other"}),
