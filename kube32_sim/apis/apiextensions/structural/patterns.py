@@ -1,7 +1,7 @@
 """Match regular expressions in linear time with RE2, and report syntax errors as Go does.
 
-Go's regexp package and RE2 share one syntax. Compiled patterns are cached. Only a few large programs stay in the
-cache; the others are recompiled on demand.
+Go's regexp package and RE2 share one syntax. Compiled patterns are cached. Large programs run in child processes, and
+only a few of them stay in the cache; the others are recompiled on demand.
 """
 
 from __future__ import annotations
@@ -9,9 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
-from typing import Protocol
+from typing import Any
 
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+from kube32_sim.apimachinery.util.offload import report_work
+from kube32_sim.apis.apiextensions.structural.re2_process import RE2Process
+from kube32_sim.apis.apiextensions.structural.re2_program import Span, compile_program
 
 # Error messages and limits follow Go's regexp/syntax package.
 
@@ -96,17 +98,14 @@ def find_go_only_error(pattern: str) -> PatternError | None:
     return None
 
 
-@memoize_short_strings
-def estimate_program_size(pattern: str) -> int:
-    """Return the approximate number of instructions in a compiled pattern."""
-    classes = sum(1 for _ in _CLASSES.finditer(pattern))
-    repeats = sum(int(match[1]) for match in _COUNTS.finditer(pattern))
-    return len(pattern) + classes * _CLASS_WEIGHT + repeats
+def _estimate_length(pattern: str) -> int:
+    """Return the approximate length of a pattern with its repeat counts written out."""
+    return len(pattern) + sum(int(match[1]) for match in _COUNTS.finditer(pattern))
 
 
-def check_limits(pattern: str) -> None:
+def _check_limits(pattern: str) -> None:
     """Raise `PatternError` for an oversized pattern, before RE2 spends time and memory on it."""
-    if estimate_program_size(pattern) > _MAX_WEIGHT:
+    if _estimate_length(pattern) + _CLASS_WEIGHT * sum(1 for _ in _CLASSES.finditer(pattern)) > _MAX_WEIGHT:
         raise PatternError(TOO_LARGE, pattern)
 
 
@@ -121,16 +120,10 @@ def _get_group_name_prefix(text: str) -> str:
 
 
 _SMALL_MEMORY_LIMIT, _LARGE_MEMORY_LIMIT = 1 << 20, 1 << 26  # bytes per program; Go allows 128 MB
+_MAX_SMALL_LENGTH = 4096  # RE2's compile time can be quadratic in the length, even within the memory limit.
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
-
-class _Match(Protocol):
-    def span(self) -> tuple[int, int]: ...
-
-
-class _Program(Protocol):
-    def search(self, text: bytes) -> _Match | None: ...
-    def finditer(self, text: bytes) -> Iterator[_Match]: ...
+_Program = Callable[[bytes], Iterator[Span]]
 
 
 @lru_cache(maxsize=4096)
@@ -149,9 +142,8 @@ def find_all(pattern: str, text: str) -> Iterator[str]:
     As in Go, an empty match directly after the previous match is ignored.
     """
     program = _compile_small_pattern(pattern) or _compile_large_pattern(pattern)
-    data, previous_end = _replace_surrogates(text).encode(), -1  # RE2's wrapper is much slower on `str`.
-    for match in program.finditer(data):
-        start, end = match.span()
+    data, previous_end = _encode(text), -1
+    for start, end in program(data):
         inside_character = start < len(data) and data[start] & 0xC0 == 0x80
         if not (start == end == previous_end or inside_character):
             yield data[start:end].decode()
@@ -159,44 +151,43 @@ def find_all(pattern: str, text: str) -> Iterator[str]:
 
 
 def _matches(program: _Program, text: str) -> bool:
-    return program.search(_replace_surrogates(text).encode()) is not None
+    return next(program(_encode(text)), None) is not None
 
 
-def _replace_surrogates(text: str) -> str:
-    """Replace lone surrogates with U+FFFD, as Go does when decoding."""
-    return text if text.isascii() else _SURROGATE.sub("\ufffd", text)
+def _encode(text: str) -> bytes:
+    """Encode text for RE2's wrapper, which is much slower on `str`. As in Go, lone surrogates become U+FFFD."""
+    return (text if text.isascii() else _SURROGATE.sub("\ufffd", text)).encode()
 
 
 @lru_cache(maxsize=4096)
 def _compile_small_pattern(pattern: str) -> _Program | None:
-    return _compile(pattern, _SMALL_MEMORY_LIMIT)
+    """Compile a pattern in this process, or return None if it is too large for that."""
+    if _estimate_length(pattern) > _MAX_SMALL_LENGTH:
+        return None
+    _check_limits(pattern)
+    compiled, message = compile_program(_encode(pattern), _SMALL_MEMORY_LIMIT)
+    error = translate_re2_error(message, pattern) if message else find_go_only_error(pattern)
+    if error is None:
+        report_work(100 + compiled.programsize)
+        return partial(_iter_spans, compiled, compiled.programsize)
+    if error.code == TOO_LARGE:
+        return None
+    raise error
+
+
+def _iter_spans(compiled: Any, instructions: int, text: bytes) -> Iterator[Span]:
+    work = 5 + instructions * len(text) // 100  # Each search may run every instruction on every byte.
+    report_work(work)
+    for match in compiled.finditer(text):
+        yield match.span()
+        report_work(work)
 
 
 @lru_cache(maxsize=16)
 def _compile_large_pattern(pattern: str) -> _Program:
-    program = _compile(pattern, _LARGE_MEMORY_LIMIT)
-    if program is None:
-        raise PatternError(TOO_LARGE, pattern)
-    return program
-
-
-def _compile(pattern: str, max_memory: int) -> _Program | None:
-    """Compile a pattern, or return None if it needs more than `max_memory` bytes."""
-    import re2  # imported lazily, because many clusters use no patterns
-
-    pattern = _replace_surrogates(pattern)
-    check_limits(pattern)
-    options = re2.Options()
-    options.log_errors, options.never_capture, options.max_mem = False, True, max_memory
-    try:
-        program: _Program = re2.compile(pattern.encode(), options)
-    except re2.error as error:
-        pattern_error: PatternError | None = translate_re2_error(error.args[0].decode(), pattern)
-    else:
-        pattern_error = find_go_only_error(pattern)
-    re2.purge()  # re2's own cache would retain large programs
-    if pattern_error is None:
-        return program
-    if pattern_error.code == TOO_LARGE:
-        return None
-    raise pattern_error
+    _check_limits(pattern)
+    process = RE2Process(_encode(pattern), _LARGE_MEMORY_LIMIT)
+    message = process.compile()
+    if error := translate_re2_error(message, pattern) if message else find_go_only_error(pattern):
+        raise error
+    return process.iter_spans

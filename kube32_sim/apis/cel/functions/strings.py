@@ -9,13 +9,7 @@ from __future__ import annotations
 from itertools import islice
 from typing import Any
 
-from kube32_sim.apimachinery.util.offload import report_work
-from kube32_sim.apis.apiextensions.structural.patterns import (
-    PatternError,
-    compile_matcher,
-    estimate_program_size,
-    find_all,
-)
+from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher, find_all
 from kube32_sim.apis.cel.budget import charge_work
 from kube32_sim.apis.cel.functions.declarations import Overload, declare_builtin, declare_function, declare_method
 from kube32_sim.apis.cel.functions.string_format import format_string
@@ -86,17 +80,12 @@ def _quote(text: str) -> str:
 
 
 def _matches(text: str, pattern: str) -> bool:
-    report_work(estimate_program_size(pattern))
     return compile_matcher(pattern)(text)
 
 
 def _find_all(text: str, pattern: str, maximum: int = -1) -> list[str]:
-    report_work(estimate_program_size(pattern))
-    matches = []
     try:
-        for match in islice(find_all(pattern, text), None if maximum < 0 else min(maximum, len(text) + 1)):
-            report_work(5 + len(text) // 500)  # Each search may scan the rest of the text.
-            matches.append(match)
+        matches = list(islice(find_all(pattern, text), None if maximum < 0 else min(maximum, len(text) + 1)))
     except PatternError as error:
         raise ValueError(f"Illegal regex: {error}") from None
     charge_work(len(matches))

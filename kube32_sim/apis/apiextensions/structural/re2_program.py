@@ -1,0 +1,43 @@
+"""Compile an RE2 program. When run as a script, this module is the child process of an `RE2Process`.
+
+It imports nothing from the simulator, so that the child process starts quickly.
+"""
+
+from __future__ import annotations
+
+import pickle
+import sys
+from contextlib import suppress
+from itertools import islice
+from typing import Any
+
+Span = tuple[int, int]  # the start and end offsets of a match
+
+
+def compile_program(pattern: bytes, max_memory: int) -> tuple[Any, str]:
+    """Return the compiled pattern and "", or None and RE2's error message."""
+    import re2  # imported lazily, because many clusters use no patterns
+
+    options = re2.Options()
+    options.log_errors, options.never_capture, options.max_mem = False, True, max_memory
+    try:
+        return re2.compile(pattern, options), ""
+    except re2.error as error:
+        return None, error.args[0].decode()
+    finally:
+        re2.purge()  # Callers have their own cache.
+
+
+def _serve() -> None:
+    """Respond to each request on stdin with the compile error, if any, and the first matches in a text."""
+    compiled, message = compile_program(*pickle.load(sys.stdin.buffer))
+    while True:
+        text, count = pickle.load(sys.stdin.buffer)
+        spans = [] if message else [match.span() for match in islice(compiled.finditer(text), count)]
+        pickle.dump((message, spans), sys.stdout.buffer)
+        sys.stdout.buffer.flush()
+
+
+if __name__ == "__main__":
+    with suppress(EOFError, BrokenPipeError, KeyboardInterrupt):
+        _serve()
