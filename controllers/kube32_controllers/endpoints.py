@@ -12,6 +12,7 @@ from kube32_controllers.topology_hints import (
     HintsUnavailableError,
     allocate_to_zones,
     is_topology_aware,
+    summarize_node,
     with_local_hints,
 )
 from kube32_controllers.util.ownership import build_controller_reference
@@ -39,6 +40,7 @@ from kube32_sim.client.runtime.controller import (
     Update,
     build_object_reference,
 )
+from kube32_sim.client.runtime.lister import prefetch_summaries
 
 ENDPOINTS = Resource("", "v1", "endpoints")
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
@@ -92,9 +94,10 @@ class _ServiceEndpointCache:
             by_family = {
                 family: [item for item in entries if item.family == family] for family in get_ip_families(service)
             }
+            nodes = lister.select(NODES, "")
             for family, members in by_family.items():
                 try:
-                    by_family[family], states[family] = allocate_to_zones(members, lister.list(NODES)), _HINTS_ENABLED
+                    by_family[family], states[family] = allocate_to_zones(members, nodes), _HINTS_ENABLED
                 except HintsUnavailableError as error:
                     states[family] = str(error)
             entries = [entry for members in by_family.values() for entry in members]
@@ -134,10 +137,12 @@ class EndpointsController(Controller):
         elif get_labels(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
             yield f"{namespace}/{get_labels(obj).get(SERVICE_LABEL, '')}"
 
-    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+    def prepare(self, key: str, lister: Lister) -> Iterator[object]:
         namespace, _, name = key.partition("/")
-        service = lister.get(SERVICES, namespace, name)
-        return () if service is None else self._get_endpoint_cache(service, lister).refresh(lister)
+        if (service := lister.get(SERVICES, namespace, name)) is not None:
+            yield from self._get_endpoint_cache(service, lister).refresh(lister)
+            if is_topology_aware(service):
+                yield from prefetch_summaries(lister.select(NODES, ""), summarize_node)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from kube32_controllers.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
@@ -21,8 +22,16 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     build_object_reference,
 )
+from kube32_sim.client.runtime.lister import LazyObject, prefetch_summaries
 
 COMPONENT = "firmware-controller"
+
+
+class _NodeFirmware(NamedTuple):
+    """The digests of the image that a node has confirmed and of the image that it has yet to install."""
+
+    confirmed: str | None
+    pending: str | None
 
 
 class FirmwareRolloutController(Controller):
@@ -42,16 +51,19 @@ class FirmwareRolloutController(Controller):
         relevant = resource == FIRMWARE_ROLLOUTS or any(map(is_rollout_active, lister.list(FIRMWARE_ROLLOUTS)))
         return ("rollouts",) if relevant else ()
 
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        return prefetch_summaries(lister.select(NODES, ""), _summarize_node)
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         rollouts = lister.list(FIRMWARE_ROLLOUTS)
         active = sorted(filter(is_rollout_active, rollouts), key=lambda rollout: "phase" not in rollout["status"])
-        nodes = sorted(lister.list(NODES), key=lambda n: CONTROL_PLANE_LABEL in n["metadata"].get("labels", ()))
+        nodes = sorted(lister.select(NODES, ""), key=lambda node: CONTROL_PLANE_LABEL in node.labels)
         digests = {rollout["metadata"]["uid"]: _get_digest(rollout) for rollout in rollouts}
         # Release the nodes of rollouts that were deleted or superseded.
         abandoned = {digest for uid, digest in self._digests.items() if active or uid not in digests}
         abandoned -= set(map(_get_digest, active[:1]))
-        if stale := [node for node in nodes if _get_pending_target(node) in abandoned]:
-            return ReconcileResult(tuple(_build_firmware_target_patch(node, None) for node in stale), now)
+        if stale := [node.name for node in nodes if node.summarize(_summarize_node).pending in abandoned]:
+            return ReconcileResult(tuple(_build_firmware_target_patch(name, None) for name in stale), now)
         self._digests = digests
         if not active:
             return ReconcileResult()
@@ -67,12 +79,11 @@ class FirmwareRolloutController(Controller):
         result = self._advance(rollout, nodes, lister, now)
         return replace(result, actions=(*actions, *result.actions))
 
-    def _advance(self, rollout: JsonObject, nodes: Sequence[JsonObject], lister: Lister, now: float) -> ReconcileResult:
+    def _advance(self, rollout: JsonObject, nodes: Sequence[LazyObject], lister: Lister, now: float) -> ReconcileResult:
         digest, current = _get_digest(rollout), rollout["status"].get("node")
         image = (lister.get(BLOBS, "", kube32.FIRMWARE_BLOB) or {}).get("status", {})
         staged = (image.get("phase"), image.get("sha256")) == ("Staged", digest)
-        confirmed = {kube32.FIRMWARE_SHA256: digest, kube32.FIRMWARE_STATE: "Confirmed"}
-        remaining = [node for node in nodes if not confirmed.items() <= get_annotations(node).items()]
+        remaining = [node for node in nodes if node.summarize(_summarize_node).confirmed != digest]
         status: JsonObject = {"updatedNodes": len(nodes) - len(remaining), "totalNodes": len(nodes)}
         if staged:
             status["version"] = image.get("version")
@@ -80,7 +91,7 @@ class FirmwareRolloutController(Controller):
             return ReconcileResult(
                 _build_completion_actions(rollout, "Complete", f"updated {len(nodes)} node(s)", node="", **status)
             )
-        node = next((node for node in remaining if get_name(node) == current), remaining[0])
+        node = next((node for node in remaining if node.name == current), remaining[0]).get_object()
         name, annotations, timeout = get_name(node), get_annotations(node), rollout["spec"]["nodeTimeoutSeconds"]
         attempt = rollout["metadata"]["uid"], name
         self._started_at = {attempt: self._started_at.get(attempt, now)}
@@ -96,14 +107,14 @@ class FirmwareRolloutController(Controller):
             return ReconcileResult(_build_completion_actions(rollout, "Failed", problem, **status))
         actions: tuple[Action, ...] = ()
         if failed:  # The failure is from an earlier rollout. The node clears it when its target is removed.
-            actions = (_build_firmware_target_patch(node, None),)
+            actions = (_build_firmware_target_patch(name, None),)
         elif annotations.get(kube32.FIRMWARE_TARGET) != digest:
             reference, text = (
                 build_object_reference("v1", "Node", node),
                 f"Updating the firmware to image {digest[:12]}",
             )
             actions = (
-                _build_firmware_target_patch(node, digest),
+                _build_firmware_target_patch(name, digest),
                 Emit(reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT),
             )
         status |= {"node": "" if failed else name, "message": f"updating node {name}{_describe_update(node)}"}
@@ -115,13 +126,15 @@ def _get_digest(rollout: JsonObject) -> str:
     return str(rollout["spec"].get("sha256", "")).lower()
 
 
-def _get_pending_target(node: JsonObject) -> str | None:
-    target: str | None = get_annotations(node).get(kube32.FIRMWARE_TARGET)
-    return None if target == get_annotations(node).get(kube32.FIRMWARE_SHA256) else target
+def _summarize_node(node: JsonObject) -> _NodeFirmware:
+    annotations = get_annotations(node)
+    running, target = annotations.get(kube32.FIRMWARE_SHA256), annotations.get(kube32.FIRMWARE_TARGET)
+    is_confirmed = annotations.get(kube32.FIRMWARE_STATE) == "Confirmed"
+    return _NodeFirmware(running if is_confirmed else None, None if target == running else target)
 
 
-def _build_firmware_target_patch(node: JsonObject, digest: str | None) -> Patch:
-    return Patch(NODES, "", get_name(node), {"metadata": {"annotations": {kube32.FIRMWARE_TARGET: digest}}})
+def _build_firmware_target_patch(node: str, digest: str | None) -> Patch:
+    return Patch(NODES, "", node, {"metadata": {"annotations": {kube32.FIRMWARE_TARGET: digest}}})
 
 
 def _describe_update(node: JsonObject) -> str:

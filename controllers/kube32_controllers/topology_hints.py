@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.discovery.endpoints import PodEndpoint
+from kube32_sim.client.runtime.lister import LazyObject
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
 MAX_LOAD = 1.2  # highest allowed traffic per endpoint, relative to an even distribution
@@ -35,7 +36,7 @@ def with_local_hints(entry: PodEndpoint, distribution: str) -> PodEndpoint:
     return _with_hints(entry, forZones=entry.endpoint.get("zone"), forNodes=node)
 
 
-def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[JsonObject]) -> list[PodEndpoint]:
+def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[LazyObject]) -> list[PodEndpoint]:
     """Return the endpoints, with the ready ones allocated to zones in proportion to the zones' CPU.
 
     Raises:
@@ -59,20 +60,25 @@ def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[JsonObject
     return hinted + [entry for entry in entries if not entry.serving]
 
 
-def _sum_cpu_by_zone(nodes: Iterable[JsonObject]) -> Counter[str]:
+def summarize_node(node: JsonObject) -> tuple[str, int] | None:
+    """Return the zone and the allocatable nanocores of a ready worker node, or None for any other node."""
+    labels = get_labels(node)
+    is_worker = labels.keys().isdisjoint((CONTROL_PLANE_LABEL, "node-role.kubernetes.io/master"))
+    if not is_worker or get_ready_condition(node).get("status") != "True":
+        return None
+    return labels.get(ZONE_LABEL, ""), quantity.parse(node["status"].get("allocatable", {}).get("cpu", "0")).nanos
+
+
+def _sum_cpu_by_zone(nodes: Iterable[LazyObject]) -> Counter[str]:
     """Return the total allocatable CPU of the ready worker nodes in each zone, in nanocores.
 
     The result is empty if any ready worker node lacks a zone label or allocatable CPU.
     """
     totals = Counter[str]()
-    for node in nodes:
-        labels = get_labels(node)
-        is_worker = labels.keys().isdisjoint((CONTROL_PLANE_LABEL, "node-role.kubernetes.io/master"))
-        if is_worker and get_ready_condition(node).get("status") == "True":
-            cpu = quantity.parse(node["status"].get("allocatable", {}).get("cpu", "0")).nanos
-            if not cpu or not labels.get(ZONE_LABEL):
-                return Counter()
-            totals[labels[ZONE_LABEL]] += cpu
+    for zone, cpu in filter(None, (node.summarize(summarize_node) for node in nodes)):
+        if not cpu or not zone:
+            return Counter()
+        totals[zone] += cpu
     return totals
 
 

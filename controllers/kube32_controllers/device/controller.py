@@ -10,7 +10,8 @@ from kube32_controllers.device.discovery import DISCOVERED_LABEL, iter_detected_
 from kube32_controllers.device.objects import HASH_ANNOTATION, build_pod, build_service
 from kube32_controllers.util.pod_control import get_controller_ref, is_namespace_terminating
 from kube32_controllers.util.status import build_status_patch
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_optional_time
@@ -73,7 +74,7 @@ class DeviceController(Controller):
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name, namespace = get_name(obj), obj["metadata"].get("namespace")
         if resource == NODES:
-            devices = (device for device in lister.list(DEVICES) if device["spec"].get("nodeName", name) == name)
+            devices = (device for device in lister.list(DEVICES) if _can_use_node(device, obj))
             return [f"{device['metadata']['namespace']}/{get_name(device)}" for device in devices]
         if resource != PODS:
             return (f"{namespace}/{name}",)
@@ -148,6 +149,16 @@ def _is_discovered(device: JsonObject) -> bool:
     return bool(device["metadata"].get("labels", {}).get(DISCOVERED_LABEL) == "true")
 
 
+def _can_use_node(device: JsonObject, node: JsonObject) -> bool:
+    if "nodeName" in device["spec"]:
+        return bool(device["spec"]["nodeName"] == get_name(node))
+    return bool(device["spec"].get("nodeSelector", {}).items() <= get_labels(node).items())
+
+
+def _is_node_ready(node: JsonObject) -> bool:
+    return get_condition_status(get_conditions(node), "Ready") == "True"
+
+
 def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
     """Return the node that should run the Device's driver, or None if there is none.
 
@@ -156,19 +167,12 @@ def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
     """
     if "nodeName" in device["spec"]:
         return lister.get(NODES, "", device["spec"]["nodeName"])
-
-    def matches(node: JsonObject) -> bool:
-        return bool(device["spec"]["nodeSelector"].items() <= node["metadata"].get("labels", {}).items())
-
     current = lister.get(NODES, "", device["status"].get("nodeName", ""))
-    if current is not None and matches(current):
+    if current is not None and _can_use_node(device, current):
         return current
-    ready = (node for node in lister.list(NODES) if get_condition_status(get_conditions(node), "Ready") == "True")
-    return min(
-        filter(matches, ready),
-        key=lambda node: "kube32.io/simulator" in node["metadata"].get("labels", ()),
-        default=None,
-    )
+    matching = lister.select(NODES, "", compile_map_selector(device["spec"]["nodeSelector"]))
+    nodes = sorted(matching, key=lambda node: "kube32.io/simulator" in node.labels)
+    return next((node.get_object() for node in nodes if node.summarize(_is_node_ready)), None)
 
 
 def _reconcile_driver(

@@ -1,22 +1,20 @@
 """Check that no event loop iteration decodes all pods of a large namespace."""
 
-import asyncio
 from contextlib import asynccontextmanager
 
 import pytest
 from kube32_controllers import namespace as namespace_controller
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apiserver.admission.plugins import pod_security
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, NAMESPACES, PODS, REPLICA_SETS, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
-from kube32_sim.storage.objects import StoredObject
 from tests.support import objects
+from tests.support.batches import run_in_small_steps
 from tests.support.snapshots import config_map, load_objects, owner_reference
 
-COUNT, MAX_PER_ITERATION = 700, 400
+COUNT = 700
 CONFIG_MAPS, QUOTAS = Resource("", "v1", "configmaps"), Resource("", "v1", "resourcequotas")
 BUDGETS, ENDPOINTS = Resource("policy", "v1", "poddisruptionbudgets"), Resource("", "v1", "endpoints")
 ROLES, BINDINGS = (Resource("rbac.authorization.k8s.io", "v1", plural) for plural in ("roles", "rolebindings"))
@@ -46,26 +44,6 @@ async def large_namespace(profile="kubernetes", others=(), **metadata):
         await load_objects(cluster, [*others, *pods], {"complete": True, "foreign": False, "profile": profile})
         await cluster.settle()
         yield cluster
-
-
-async def run_in_small_steps(cluster, work, wait=0):
-    """Await `work` and the reactions to it, check the pods decoded per iteration, and return the result of `work`."""
-
-    async def run():
-        result = await work
-        await cluster.advance(wait)
-        return result
-
-    decoded, decode, most = set(), StoredObject.get_object, 0
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(StoredObject, "get_object", lambda stored: decoded.add(stored) or decode(stored))
-        task = asyncio.ensure_future(run())
-        while not task.done():
-            await yield_to_loop()
-            most = max(most, sum(stored.group_resource == ("", "pods") for stored in decoded))
-            decoded.clear()
-    assert most < MAX_PER_ITERATION
-    return task.result()
 
 
 async def create(cluster, resource, wait=0, **fields):
