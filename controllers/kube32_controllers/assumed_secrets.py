@@ -36,10 +36,13 @@ def _iter_secret_creators(lister: Lister, namespace: str, bindings: Iterable[Jso
     for binding in bindings:
         role = binding["roleRef"]
         scope = (ROLES, namespace) if role["kind"] == "Role" else (CLUSTER_ROLES, "")
-        for subject in binding.get("subjects") or ():
-            local = subject["kind"] == "ServiceAccount" and (subject.get("namespace") or namespace) == namespace
-            if local and _allows_creating_secrets(lister.get(*scope, role["name"])):
-                yield subject["name"]
+        accounts = [
+            subject["name"]
+            for subject in binding.get("subjects") or ()
+            if subject["kind"] == "ServiceAccount" and (subject.get("namespace") or namespace) == namespace
+        ]
+        if accounts and _allows_creating_secrets(lister.get(*scope, role["name"])):
+            yield from accounts
 
 
 def _get_account_name(pod: JsonObject) -> str:

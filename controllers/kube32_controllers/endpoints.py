@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cache
 from itertools import product
 
 from kube32_controllers.topology_hints import (
@@ -222,19 +223,29 @@ def _repack_subsets(subsets: list[JsonObject]) -> list[JsonObject]:
     """Regroup Endpoints subsets so that ports with the same addresses share one subset."""
     if len(subsets) < 2:
         return subsets
-    by_port: dict[tuple[tuple[str, object], ...], dict[tuple[str, str], tuple[str, JsonObject]]] = {}
-    for section, subset in product(("addresses", "notReadyAddresses"), subsets):
-        for port, address in product(subset.get("ports") or [{}], subset.get(section) or ()):
-            identity = address["ip"], address.get("targetRef", {}).get("uid", "")
-            by_port.setdefault(tuple(sorted(port.items())), {})[identity] = section, address
+    sources: dict[tuple[tuple[str, object], ...], list[tuple[str, int]]] = {}  # the address lists of each port
+    for section, (index, subset) in product(("addresses", "notReadyAddresses"), enumerate(subsets)):
+        if subset.get(section):
+            for port in subset.get("ports") or [{}]:
+                sources.setdefault(tuple(sorted(port.items())), []).append((section, index))
     packed: dict[object, JsonObject] = {}
-    for fields, members in by_port.items():
-        key = frozenset((identity, section) for identity, (section, _) in members.items())
-        if key not in packed:
-            for section, address in members.values():
-                packed.setdefault(key, {}).setdefault(section, []).append(address)
+
+    @cache
+    def merge(*lists: tuple[str, int]) -> JsonObject:
+        members = {
+            (address["ip"], address.get("targetRef", {}).get("uid", "")): (section, address)
+            for section, index in lists
+            for address in subsets[index][section]
+        }
+        merged: JsonObject = {}
+        for section, address in members.values():
+            merged.setdefault(section, []).append(address)
+        return packed.setdefault(frozenset((identity, section) for identity, (section, _) in members.items()), merged)
+
+    for fields, lists in sources.items():
+        subset = merge(*lists)
         if fields:
-            packed[key].setdefault("ports", []).append(dict(fields))
+            subset.setdefault("ports", []).append(dict(fields))
     return list(packed.values())
 
 
@@ -252,12 +263,11 @@ def _build_mirrored_slices(endpoints: JsonObject) -> Iterator[JsonObject]:
     groups: dict[tuple[str, str], JsonObject] = {}
     for subset in _repack_subsets(endpoints.get("subsets") or []):
         ports = [{"name": "", **port} for port in subset.get("ports") or ()]
+        ports_key = repr(ports)
         for section in ("addresses", "notReadyAddresses"):
             for address in subset.get(section) or ():
                 family = "IPv6" if ":" in address["ip"] else "IPv4"
-                group = groups.setdefault(
-                    (family, repr(ports)), {"addressType": family, "ports": ports, "endpoints": []}
-                )
+                group = groups.setdefault((family, ports_key), {"addressType": family, "ports": ports, "endpoints": []})
                 endpoint = {"addresses": [address["ip"]], "conditions": {"ready": section == "addresses"}}
                 if len(group["endpoints"]) < MAX_ADDRESSES:
                     group["endpoints"].append(endpoint | {key: value for key, value in address.items() if key != "ip"})
