@@ -102,8 +102,8 @@ class Strategy:
     deleted_in_two_steps = False
     # The warning for a DELETE that orphans dependents by default.
     orphan_warning = ""
-    # Validation compiles or evaluates CEL, which can be slow even for a small object.
-    uses_cel = False
+    # Validation can be slow even for a small object, because it uses CEL or a client's patterns and subschemas.
+    has_expensive_validation = False
     # If all validation errors are for this field, the 422 response omits `details`.
     message_only_field: str | None = None
 

@@ -43,7 +43,7 @@ _GROUP = "admissionregistration.k8s.io"
 class WebhookConfigurationStrategy(Strategy):
     """Strategy for ValidatingWebhookConfiguration and MutatingWebhookConfiguration."""
 
-    uses_cel = True
+    has_expensive_validation = True
     allow_unconditional_update = False
 
     def __init__(self, *, mutating: bool) -> None:
@@ -62,7 +62,7 @@ class WebhookConfigurationStrategy(Strategy):
 class AdmissionPolicyStrategy(SpecStrategy):
     """Strategy for ValidatingAdmissionPolicy and MutatingAdmissionPolicy."""
 
-    uses_cel = True
+    has_expensive_validation = True
     allow_unconditional_update = False
     status_reset_metadata = ALL_METADATA
 

@@ -24,6 +24,7 @@ from kube32_sim.apis.apiextensions.version import CrdState, CustomVersion, list_
 from kube32_sim.apis.printers.helpers import NAME
 
 _RFC3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)")
+_EXPENSIVE_KEYWORDS = re.compile(rb'"(?:pattern|allOf|anyOf|oneOf)":')
 _CREATED = ".metadata.creationTimestamp"
 _AGE: JsonObject = {
     "name": "Age",
@@ -125,8 +126,9 @@ class CustomResourceStrategy(Strategy):
         self._version = version
 
     @cached_property
-    def uses_cel(self) -> bool:  # type: ignore[override]
-        return self._version.rules is not None
+    def has_expensive_validation(self) -> bool:  # type: ignore[override]
+        schema = orjson.dumps(self._version.openapi_schema)
+        return self._version.rules is not None or _EXPENSIVE_KEYWORDS.search(schema) is not None
 
     def set_status_defaults(self, obj: JsonObject) -> None:
         self.set_defaults(obj)

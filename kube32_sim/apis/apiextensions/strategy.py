@@ -18,7 +18,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
     """Strategy for CRDs. As in upstream, a write to the status subresource can also change metadata."""
 
     returns_deleted_object = True
-    uses_cel = True
+    has_expensive_validation = True
     deleted_in_two_steps = True
 
     def set_defaults(self, obj: JsonObject) -> None:

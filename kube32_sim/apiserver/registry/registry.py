@@ -124,7 +124,7 @@ class StoreObjectReader:
 
 
 def _may_offload(request: WriteRequest) -> bool:
-    return request.size >= LARGE_INPUT_BYTES or request.resource_type.strategy.uses_cel
+    return request.size >= LARGE_INPUT_BYTES or request.resource_type.strategy.has_expensive_validation
 
 
 YIELD_EVERY = 100  # deletions between yields to the event loop
@@ -259,7 +259,10 @@ class Registry:
             obj["metadata"]["name"] = request.name
         obj["metadata"]["uid"] = self.ids.generate_uid()
         may_yield = attempt is not None or _may_offload(request)
-        await run_step(self.pipeline.validate_create, request, obj, may_yield, size=request.size)
+        if may_yield:
+            await run_step(self.pipeline.validate_create, request, obj, may_yield, size=request.size)
+        else:
+            self.pipeline.validate_create(request, obj, may_yield)
         if attempt is not None:
             warnings += await attempt.validate(request.name, obj)
         if may_yield:

@@ -25,6 +25,7 @@ from kube32_sim.apimachinery.util.offload import (
     run_on_event_loop,
     run_step,
 )
+from kube32_sim.apis.apiextensions.resource_types import CustomResourceStrategy
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.openapi.documents import DocumentCache
@@ -32,7 +33,7 @@ from kube32_sim.apiserver.registry.steps import WritePipeline
 from kube32_sim.client import Resource
 from kube32_sim.features.preview import resource as previews
 from kube32_sim.features.snapshot.importer.validation import ImportValidator
-from tests.support import policies
+from tests.support import crds, policies
 from tests.support.objects import config_map, config_map_manifest, deployment, manifest, with_kind
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -171,6 +172,25 @@ async def test_only_expensive_cel_is_offloaded_to_worker_thread(count: int, offl
     program = Environment({}).compile(f"lists.range({count}).all(i, i >= 0)")
     result, thread = await run_step(lambda: (program.evaluate({}), threading.current_thread()))
     assert (result, thread is not threading.current_thread()) == (True, offloaded)
+
+
+@pytest.mark.parametrize(
+    "constraint", [{"pattern": "x|y{1000}"}, {"allOf": [{"minLength": 1}] * 20}], ids=["pattern", "allOf"]
+)
+async def test_expensive_schema_validation_of_a_small_object_is_offloaded(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, constraint: dict[str, Any]
+) -> None:
+    schema = crds.object_schema(texts={"type": "array", "items": {"type": "string", **constraint}})
+    await cluster.client.create(crds.CRDS, "", crds.definition("widgets", "Widget", crds.version(schema=schema)))
+    threads, validate = [], CustomResourceStrategy.validate_update
+    await cluster.client.create(crds.crd_resource(), "default", crds.custom_object("w"))
+    monkeypatch.setattr(
+        CustomResourceStrategy,
+        "validate_update",
+        lambda *args: threads.append(threading.current_thread()) or validate(*args),
+    )
+    await cluster.client.patch(crds.crd_resource(), "default", "w", {"texts": ["x" * 10] * 1000})
+    assert threads[-1] is not threading.current_thread()
 
 
 async def test_offloaded_step_calls_decorated_function_on_the_event_loop() -> None:

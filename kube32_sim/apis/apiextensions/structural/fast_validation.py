@@ -12,6 +12,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import selectors
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
 from kube32_sim.apis.apiextensions.structural.validation import (
@@ -62,6 +63,7 @@ class FastValidator:
         return predicates
 
     def is_valid(self, value: Any) -> bool:
+        report_work(3)  # Combinators can apply many schemas to each value.
         test = self.predicates[type(value)]
         return test is None or test(value)
 

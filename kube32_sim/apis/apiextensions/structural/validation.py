@@ -29,6 +29,7 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.managedfields.gotext import format_number, quote
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import report_work
 from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObject
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
@@ -439,6 +440,7 @@ def _validate_combinators(schema: JsonObject, value: Any, name: str) -> Validati
     result = ValidationResult()
     for key, combine in _COMBINATORS.items():
         if subschemas := schema.get(key):
+            report_work(10 * len(subschemas))
             results = [_validate_value(alternative, value, name, None) for alternative in subschemas]
             result.add(combine(results, name))
             result.visit_count += sum(alternative.visit_count for alternative in results)
