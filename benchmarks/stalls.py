@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterable, Iterator
+from hashlib import sha256
 from io import BytesIO
 from typing import Any, NamedTuple
 
@@ -22,7 +23,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 GOAL_SECONDS = 0.5
 PROBE_PATH, PROBE_INTERVAL = "/api/v1/namespaces/default", 0.01
-SIM = "/apis/sim.kube32.io/v1alpha1"
+SIM, KUBE32 = "/apis/sim.kube32.io/v1alpha1", "/apis/kube32.io/v1"
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmission"
 JSON, YAML, PROTOBUF = "application/json", "application/yaml", "application/vnd.kubernetes.protobuf"
@@ -84,6 +85,20 @@ def _iter_cel_cases(bench: Bench) -> Iterator[Case]:
         yield f"CEL policy, {name}", requests
 
 
+def _iter_pattern_cases(bench: Bench) -> Iterator[Case]:
+    digits = "".join(f"{number:b}" for number in range(bench.scale_count(2800)))
+    for title, kind, patterns, text in (
+        ("1 million instructions", "Wide", [r"^\pL{0,1000}$"], "x"),
+        ("40,000 optional characters", "Deep", ["x{0,1000}" * (bench.scale_count(40_000) // 1000)], "x"),
+        ("200 patterns in 12 KB", "Multiple", [rf"{n}|\pL{{0,40}}" for n in range(bench.scale_count(200))], "x"),
+        ("slow match on 30 KB", "Slow", ["1" + "[01]{1000}" * 4 + "x|y"], f"{digits}y"),
+    ):
+        properties = {f"p{number}": {"type": "string", "pattern": pattern} for number, pattern in enumerate(patterns)}
+        obj = _build_object("example.com/v1", kind, "a", **dict.fromkeys(properties, text))
+        create = Request("POST", f"/apis/example.com/v1/{kind.lower()}s", obj)
+        yield f"regular expression, {title}", [_build_crd_request(kind, properties), create]
+
+
 def _iter_body_cases(bench: Bench) -> Iterator[Case]:
     items = [{"name": f"e{number}"} for number in range(bench.scale_count(20_000))]
     item = {"type": "object", "required": ["name"], "properties": {"name": {"type": "string"}}}
@@ -105,8 +120,38 @@ def _iter_body_cases(bench: Bench) -> Iterator[Case]:
         [Request("POST", PODS, _build_pod("bad", [{}] * bench.scale_count(30_000)), fails=True)],
     )
     yield "CRD with 10,000 objects", [_build_crd_request("Huge", {entry["name"]: item for entry in items[::2]})]
+    bounded = {"type": "array", "items": {"type": "integer", "allOf": [{"minimum": -number} for number in range(100)]}}
+    numbers = _build_object("example.com/v1", "Bound", "a", numbers=[1] * bench.scale_count(10_000))
+    yield (
+        "100 subschemas for each of 10,000 numbers",
+        [_build_crd_request("Bound", {"numbers": bounded}), Request("POST", "/apis/example.com/v1/bounds", numbers)],
+    )
     v2 = Request("GET", "/openapi/v2", media_type="application/com.github.proto-openapi.spec.v2@v1.0+protobuf")
     yield "OpenAPI", [v2, Request("GET", "/openapi/v3/apis/example.com/v1")]
+
+
+def _iter_controller_cases(bench: Bench) -> Iterator[Case]:
+    """Yield cases in which a controller combines two long lists."""
+    path, metadata, count = "/api/v1/namespaces/default", {"name": "large"}, bench.scale_count(1000)
+    ports = [{"name": f"p{number}", "port": number + 1} for number in range(count)]
+    subsets = [
+        {"addresses": [{"ip": f"10.{subnet}.{n // 250}.{n % 250 + 1}"} for n in range(count)], "ports": ports}
+        for subnet in (1, 2)
+    ]
+    requests = [
+        Request("POST", f"{path}/services", {"metadata": metadata, "spec": {"ports": ports[:1]}}),
+        Request("POST", f"{path}/endpoints", {"metadata": metadata, "subsets": subsets}),
+    ]
+    yield "Endpoints with 2,000 addresses and 1,000 ports", requests
+    path = "/apis/rbac.authorization.k8s.io/v1/namespaces/default"
+    rules = [{"apiGroups": [""], "resources": [f"r{number}"], "verbs": ["get"]} for number in range(10 * count)]
+    subjects = [{"kind": "ServiceAccount", "name": f"s{number}"} for number in range(count)]
+    binding = {"metadata": metadata, "roleRef": {"kind": "Role", **metadata}, "subjects": subjects}
+    requests = [
+        Request("POST", f"{path}/roles", {"metadata": metadata, "rules": rules}),
+        Request("POST", f"{path}/rolebindings", binding),
+    ]
+    yield "binding 1,000 ServiceAccounts to 10,000 rules", requests
 
 
 def _iter_pod_cases(bench: Bench, profile: str) -> Iterator[Case]:
@@ -192,6 +237,34 @@ def _iter_large_namespace_cases(bench: Bench) -> Iterator[Case]:
         )
 
 
+def _build_create_requests(path: str, count: int, until: bytes, read: str, **content: Any) -> list[Request]:
+    """Return requests that create `count` objects and then wait until the last one is reconciled."""
+    metadata = content.pop("metadata", {})
+    bodies = [{"metadata": {"name": f"o{number}", **metadata}, **content} for number in range(count)]
+    return [*(Request("POST", path, body) for body in bodies), Request("GET", f"{read}o{count - 1}", until=until)]
+
+
+def _iter_topology_cases(bench: Bench) -> Iterator[Case]:
+    path, metadata = "/api/v1/namespaces/default", {"annotations": {"service.kubernetes.io/topology-mode": "Auto"}}
+    spec, events = {"selector": {"app": "web"}, "ports": [{"port": 80}]}, "events?fieldSelector=involvedObject.name="
+    requests = _build_create_requests(
+        f"{path}/services", bench.scale_count(200), b"Topology", f"{path}/{events}", metadata=metadata, spec=spec
+    )
+    yield "topology hints for 200 Services on 5,000 nodes", requests
+
+
+def _iter_board_cases(bench: Bench) -> Iterator[Case]:
+    path = f"{KUBE32}/namespaces/default/devices"
+    spec = {"driver": "chip-temp", "nodeSelector": {"kube32.io/simulator": "true"}}
+    requests = _build_create_requests(path, bench.scale_count(200), b'"nodeName":"', f"{path}/", spec=spec)
+    yield "200 Devices on 5,000 boards", requests
+    image = b"kube32-version:v2\0"
+    digest, path = sha256(image).hexdigest(), f"{KUBE32}/firmwarerollouts"
+    upload = Request("PUT", f"{KUBE32}/firmware/image?offset=0&size={len(image)}&sha256={digest}", image)
+    requests = _build_create_requests(path, 1, b"Progressing", f"{path}/", spec={"sha256": digest})
+    yield "starting a firmware rollout on 5,000 boards", [upload, *requests]
+
+
 async def _send(session: aiohttp.ClientSession, request: Request) -> None:
     headers = {
         "Accept" if request.method == "GET" else "Content-Type": request.media_type,
@@ -235,11 +308,15 @@ async def _measure(server: Process, session: aiohttp.ClientSession, title: str, 
 def _iter_cases_by_server(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
     """Yield server options with the cases to run on that server, which can depend on earlier cases."""
     yield "--profile=kubernetes", _iter_cel_cases(bench)
+    yield "--profile=kubernetes", _iter_pattern_cases(bench)
     yield "--profile=kubernetes", _iter_body_cases(bench)
+    yield "--profile=kubernetes", _iter_controller_cases(bench)
     for profile in ("kube32", "kubernetes"):
         yield f"--profile={profile} --board=linux --max-object-bytes=9000000", _iter_pod_cases(bench, profile)
     yield "--profile=kubernetes --nodes=30", _iter_cluster_cases(bench)
     yield "--profile=kubernetes --nodes=0 --controllers=*,-pod-garbage-collector", _iter_large_namespace_cases(bench)
+    yield f"--profile=kubernetes --nodes={bench.scale_count(5000)}", _iter_topology_cases(bench)
+    yield f"--nodes={bench.scale_count(5000)}", _iter_board_cases(bench)
     advance = Request("POST", ADVANCE, {"spec": {"duration": f"{bench.scale_count(3600)}s"}})
     yield "--clock=virtual --nodes=100", [("advancing 100 boards by an hour", [advance])]
 
