@@ -184,6 +184,7 @@ def test_main_forwards_arguments_to_command(
 def test_pytest_still_runs_if_programs_cannot_be_installed(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)  # Restores the variable, which `main` removes.
     monkeypatch.setattr(run, "ensure_dependencies", lambda group: None)
     monkeypatch.setattr(run, "execute", sys.exit)
     monkeypatch.setattr("subprocess.call", lambda command: 1)
