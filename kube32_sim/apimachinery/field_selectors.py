@@ -34,7 +34,10 @@ class FieldSelector:
         self.requirements = tuple(requirements)
         self.matches_all = not self.requirements
         self.text = ",".join(f"{path}{op}{value}" for path, op, value in self.requirements)
-        self.matches = combine_predicates([_build_predicate(requirement) for requirement in self.requirements])
+        values: dict[tuple[str, str], set[str]] = {}
+        for path, op, value in self.requirements:
+            values.setdefault((path, op), set()).add(value)
+        self.matches = combine_predicates([_build_predicate(path, op, values[path, op]) for path, op in values])
 
     def get_required_value(self, path: str) -> str | None:
         """Return the value that the selector requires `path` to equal, if any."""
@@ -52,11 +55,12 @@ class FieldSelector:
         return f"FieldSelector({self.text!r})"
 
 
-def _build_predicate(requirement: FieldRequirement) -> Callable[[Mapping[str, str]], bool]:
-    path, op, value = requirement
-    if op == "=":
-        return lambda fields: fields.get(path, "") == value
-    return lambda fields: fields.get(path, "") != value
+def _build_predicate(path: str, op: str, values: set[str]) -> Callable[[Mapping[str, str]], bool]:
+    """Return one predicate for all requirements that have the same path and operator."""
+    if op == "!=":
+        return lambda fields: fields.get(path, "") not in values
+    allowed = values if len(values) == 1 else ()  # A field cannot equal two different values.
+    return lambda fields: fields.get(path, "") in allowed
 
 
 ALL_FIELDS = FieldSelector(())

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
+from itertools import starmap
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, bad_request, format_aggregate, format_go_value
@@ -58,22 +59,41 @@ def _build_comparison_predicate(key: str, operator: str, threshold: int) -> Call
     return matches
 
 
-def _build_predicate(requirement: Requirement) -> Callable[[Labels], bool]:
-    key, operator, values = requirement
-    if operator == "exists":
-        return lambda labels: key in labels
-    if operator == "!":
-        return lambda labels: key not in labels
-    if operator in (">", "<"):
-        return _build_comparison_predicate(key, operator, parse_clamped(values[0]))
-    if operator in ("!=", "notin"):
-        excluded = frozenset(values)
-        return lambda labels: labels.get(key) not in excluded
-    if len(values) == 1:
-        expected = values[0]
-        return lambda labels: labels.get(key) == expected
-    allowed = frozenset(values)
+def _build_membership_predicate(key: str, allowed: frozenset[str]) -> Callable[[Labels], bool]:
     return lambda labels: labels.get(key) in allowed
+
+
+def _build_predicates(requirements: Iterable[Requirement]) -> list[Callable[[Labels], bool]]:
+    """Merge requirements into predicates whose cost depends on the number of labels, not of requirements.
+
+    A label satisfies at most three predicates for its key, and matching stops at the first predicate that fails.
+    Negative requirements also hold for missing labels, so they are merged across keys.
+    """
+    allowed: dict[str, frozenset[str]] = {}
+    thresholds: dict[tuple[str, str], int] = {}
+    present: set[str] = set()
+    absent: set[str] = set()
+    excluded: set[tuple[str, str]] = set()
+    for key, operator, values in requirements:
+        if operator in ("=", "==", "in"):
+            allowed[key] = allowed[key].intersection(values) if key in allowed else frozenset(values)
+        elif operator in ("!=", "notin"):
+            excluded.update((key, value) for value in values)
+        elif operator in (">", "<"):
+            threshold, strictest = parse_clamped(values[0]), max if operator == ">" else min
+            thresholds[key, operator] = strictest(threshold, thresholds.get((key, operator), threshold))
+        else:
+            (present if operator == "exists" else absent).add(key)
+    predicates = [*starmap(_build_membership_predicate, allowed.items())]
+    for (key, operator), threshold in thresholds.items():
+        predicates.append(_build_comparison_predicate(key, operator, threshold))
+    if present:
+        predicates.append(lambda labels: labels.keys() >= present)
+    if absent:
+        predicates.append(absent.isdisjoint)
+    if excluded:
+        predicates.append(lambda labels: labels.items().isdisjoint(excluded))
+    return predicates
 
 
 def combine_predicates(predicates: Sequence[Callable[[Any], bool]]) -> Callable[[Any], bool]:
@@ -98,7 +118,7 @@ class LabelSelector:
         self.requirements = tuple(sorted(requirements, key=lambda requirement: requirement.key))
         self.matches_all = not self.requirements
         self.text = ",".join(str(requirement) for requirement in self.requirements)
-        self.matches = combine_predicates([_build_predicate(requirement) for requirement in self.requirements])
+        self.matches = combine_predicates(_build_predicates(self.requirements))
 
     def __repr__(self) -> str:
         return f"LabelSelector({self.text!r})"

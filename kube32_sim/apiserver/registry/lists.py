@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import posixpath
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -62,8 +63,8 @@ def build_selection(
 
 def _find_exact_match_fields(fields: FieldSelector) -> dict[str, str]:
     """Return the required value of each field whose only requirement is an equality."""
-    paths = [requirement.path for requirement in fields.requirements]
-    return {path: value for path, op, value in fields.requirements if op == "=" and paths.count(path) == 1}
+    counts = Counter(requirement.path for requirement in fields.requirements)
+    return {path: value for path, op, value in fields.requirements if op == "=" and counts[path] == 1}
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+from itertools import product
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given
@@ -66,6 +68,36 @@ def test_numeric_operators_compare_integer_labels(text: str, names: str) -> None
     objects = {"a": {"n": "5"}, "b": {"n": "3"}, "c": {"n": "-7"}, "d": {"n": "many"}, "e": {}}
     selector = parse_label_selector(text)
     assert "".join(name for name, labels in objects.items() if selector.matches(labels)) == names
+
+
+LABEL_TERMS = ["{}", "!{}", "{}=1", "{}==2", "{}=", "{}!=1", "{} in (1,2)", "{} in (2,3)", "{} notin (2,)"]
+LABEL_TERMS += ["{}>1", "{}>2", "{}<2", "{}<3"]
+FIELD_TERMS = ["{}=1", "{}==2", "{}=", "{}!=1", "{}!=2", "{}!="]
+
+
+@pytest.mark.parametrize(
+    ("parse", "templates"), [(parse_label_selector, LABEL_TERMS), (parse_field_selector, FIELD_TERMS)]
+)
+def test_selector_matches_only_if_each_term_matches(parse, templates: list[str]) -> None:
+    terms = [template.format(key) for template in templates for key in "ab"]
+    objects = [{}, {"b": "1"}, *({"a": value, **rest} for value in ("", "1", "2", "3") for rest in ({}, {"b": "2"}))]
+    for first, second, values in product(terms, terms, objects):
+        expected = parse(first).matches(values) and parse(second).matches(values)
+        assert parse(f"{first},{second}").matches(values) is expected, (first, second, values)
+
+
+@pytest.mark.parametrize(
+    ("parse", "term"),
+    [
+        *((parse_label_selector, term) for term in ("!x{}", "x{}!=1", "a!={}", "a in (999,{})", "a>{}", "a=999")),
+        *((parse_field_selector, term) for term in ("a!={}", "a=999")),
+    ],
+)
+def test_long_selector_reads_an_object_once(parse, term: str) -> None:
+    content = {"a": "999"}
+    values = Mock(wraps=content, __iter__=Mock(side_effect=content.__iter__))
+    assert parse(",".join(map(term.format, range(100)))).matches(values)
+    assert len(values.mock_calls) == 1
 
 
 KEY_RULE = (
