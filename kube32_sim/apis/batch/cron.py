@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterable
 from functools import cache
 from typing import NamedTuple
 
@@ -36,8 +37,7 @@ _DESCRIPTORS = {
     "@hourly": "0 * * * *",
 }
 _UNITS = frozenset(("ns", "us", "µs", "μs", "ms", "s", "m", "h"))
-_AMOUNT = re.compile(r"(?=\.?[0-9])[0-9]*\.?[0-9]*").match
-_UNIT = re.compile(r"[^.0-9]*").match
+_DURATION_PART = re.compile(r"(?=\.?[0-9])[0-9]*\.?[0-9]*([^.0-9]*)").match  # an amount and its unit
 _ZONE_PART = re.compile(r"[A-Za-z._0-9+-]{1,14}").fullmatch
 _LOCAL_MSG = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
 
@@ -57,16 +57,19 @@ def expand_fields(schedule: str) -> list[CronField]:
     fields = []
     for text, (low, high, names) in zip(_DESCRIPTORS.get(schedule, schedule).split(), _FIELD_RANGES, strict=True):
         values, wildcard = set[int](), False
-        for part in filter(None, text.split(",")):
-            span, _, step = part.partition("/")
-            star = span[0] in "*?"
+        for part in _split_items(text):
+            span, _, step_text = part.partition("/")
+            star, step = span[0] in "*?", parse_clamped(step_text or "1")
             ends = [low, high] if star else [_parse_number(end, names)[0] for end in span.split("-")]
-            values.update(
-                range(ends[0], (high if step and len(ends) == 1 else ends[-1]) + 1, parse_clamped(step or "1"))
-            )
-            wildcard |= star and parse_clamped(step or "1") == 1
+            values.update(range(ends[0], (high if step_text and len(ends) == 1 else ends[-1]) + 1, step))
+            wildcard |= star and step == 1
         fields.append(CronField(values, wildcard))
     return fields
+
+
+def _split_items(field: str) -> Iterable[str]:
+    """Return the distinct, non-empty items of a cron field, in order."""
+    return filter(None, dict.fromkeys(field.split(",")))
 
 
 def validate_schedule(schedule: str, zone: str | None, *, allow_inline_zone: bool) -> list[str]:
@@ -96,8 +99,8 @@ def _find_schedule_error(schedule: str) -> str:
     if len(fields) != 5:
         return f"expected exactly 5 fields, found {len(fields)}: [{' '.join(fields)}]"
     for text, (low, high, names) in zip(fields, _FIELD_RANGES, strict=True):
-        for part in text.split(","):
-            if part and (reason := _find_list_item_error(part, low, high, names)):
+        for part in _split_items(text):
+            if reason := _find_list_item_error(part, low, high, names):
                 return reason
     return ""
 
@@ -120,18 +123,16 @@ def _find_duration_error(text: str) -> str:
         return ""
     if not rest:
         return f"invalid duration {quoted}"
-    while rest:
-        amount = _AMOUNT(rest)
-        if amount is None:
+    position = 0
+    while position < len(rest):
+        part = _DURATION_PART(rest, position)
+        if part is None:
             return f"invalid duration {quoted}"
-        rest = rest[amount.end() :]
-        unit = _UNIT(rest)
-        name = unit[0] if unit else ""
+        name, position = part[1], part.end()
         if not name:
             return f"missing unit in duration {quoted}"
         if name not in _UNITS:
             return f"unknown unit {json.dumps(name, ensure_ascii=False)} in duration {quoted}"
-        rest = rest[len(name) :]
     return ""
 
 
@@ -177,13 +178,16 @@ def _parse_number(text: str, names: dict[str, int]) -> tuple[int, str]:
     if text.lower() in names:
         return names[text.lower()], ""
     digits = text[1:] if text[:1] in ("-", "+") else text
-    error_prefix = f"failed to parse int from {text}: strconv.Atoi: parsing {json.dumps(text, ensure_ascii=False)}"
     if not digits.isascii() or not digits.isdigit():
-        return 0, f"{error_prefix}: invalid syntax"
-    if parse_clamped(digits) > _MAX_INT64:
-        return 0, f"{error_prefix}: value out of range"
-    number = -parse_clamped(digits) if text.startswith("-") else parse_clamped(digits)
+        return 0, _format_atoi_error(text, "invalid syntax")
+    number = parse_clamped(text)
+    if abs(number) > _MAX_INT64:
+        return 0, _format_atoi_error(text, "value out of range")
     return number, f"negative number ({number}) not allowed: {text}" if number < 0 else ""
+
+
+def _format_atoi_error(text: str, reason: str) -> str:
+    return f"failed to parse int from {text}: strconv.Atoi: parsing {json.dumps(text, ensure_ascii=False)}: {reason}"
 
 
 @cache

@@ -1,11 +1,13 @@
 """Test the computation of scheduled times."""
 
 from math import inf
+from unittest.mock import Mock
 
 import pytest
 from kube32_controllers.cronjob.schedule import find_most_recent_time, parse_schedule
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apis.batch import cron
 
 
 @pytest.mark.parametrize(
@@ -42,3 +44,11 @@ def test_search_stays_within_the_years_that_datetime_supports():
     schedule = parse_schedule("@daily", "America/New_York")
     assert schedule(parse_time("9999-12-31T23:59:59Z")) == inf
     assert schedule(parse_time("0001-01-01T00:00:01Z")) < parse_time("0001-02-01T00:00:00Z")
+
+
+def test_repeated_items_are_parsed_once(monkeypatch):
+    monkeypatch.setattr(cron, "_parse_number", parse := Mock(wraps=cron._parse_number))
+    schedule = "1,2," * 100 + " * * * *"
+    assert cron.validate_schedule(schedule, None, allow_inline_zone=False) == []
+    assert cron.expand_fields(schedule)[0].values == {1, 2}
+    assert parse.call_count == 4
