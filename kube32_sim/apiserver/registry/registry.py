@@ -44,6 +44,7 @@ from kube32_sim.apiserver.registry.admission_runner import (
 from kube32_sim.apiserver.registry.deletion import check_preconditions, default_to_background, plan_deletion
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission, SubresourceView
 from kube32_sim.apiserver.registry.field_manager import ManagerInfo
+from kube32_sim.apiserver.registry.hooks import PODS
 from kube32_sim.apiserver.registry.inline_images import (
     BLOBS,
     BlobStore,
@@ -249,6 +250,8 @@ class Registry:
             obj, warnings = await conversion.run_with_conversions(
                 self._begin_create_on_copy, request, obj, managed, size=request.size
             )
+        if resource_type.group_resource == PODS:  # LimitRange defaults can make a small pod very large.
+            request = request._replace(size=len(orjson.dumps(obj)))
         attempt = None
         if self.dynamic_admission.handles(resource_type, request.subresource, CREATE):
             attempt, new_warnings = await self._admission_runner.mutate_create(request, obj)

@@ -105,6 +105,16 @@ async def test_another_write_completes_during_an_expensive_request(
     assert await cluster.client.get(MAPS, "default", "other")
 
 
+async def test_validation_of_a_pod_with_large_defaults_is_offloaded(cluster: Cluster, interleave: Interleave) -> None:
+    limits = [{"type": "Container", "default": {f"example.com/r{number}": "1" for number in range(1000)}}]
+    limit_range = {"metadata": {"name": "large"}, "spec": {"limits": limits}}
+    await cluster.client.create(Resource("", "v1", "limitranges"), "default", limit_range)
+    interleave(WritePipeline, "validate_create", lambda: cluster.client.create(MAPS, "default", config_map("other")))
+    pod = {"metadata": {"name": "small"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+    await send(cluster, "POST", "/api/v1/namespaces/default/pods", pod)
+    assert await cluster.client.get(MAPS, "default", "other")
+
+
 @pytest.mark.parametrize("step", ["validate_create", "validate_update"])
 async def test_large_apply_merges_with_a_concurrent_apply(cluster: Cluster, interleave: Interleave, step: str) -> None:
     def apply(manager: str, value: str) -> Awaitable[Any]:
