@@ -154,6 +154,46 @@ def _iter_controller_cases(bench: Bench) -> Iterator[Case]:
     yield "binding 1,000 ServiceAccounts to 10,000 rules", requests
 
 
+def _iter_selector_cases(bench: Bench) -> Iterator[Case]:
+    numbers = range(bench.scale_count(3000))
+    metadata = [{"name": f"o{n}", "namespace": "default", "labels": {"a": "9999"}} for n in numbers]
+    objects = [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": entry} for entry in metadata]
+    yield "snapshot load of 3,000 ConfigMaps", _build_load_requests(objects)
+    for title, parameter, term in (
+        ("field inequalities", "fieldSelector", "metadata.name!=x{}"),
+        ("absent labels", "labelSelector", "!x{}"),
+        ("label inequalities", "labelSelector", "x{}!=a"),
+        ("label comparisons", "labelSelector", "a>{}"),
+    ):
+        path = f"{CONFIG_MAPS}?{parameter}={','.join(map(term.format, numbers))}"
+        requests = [Request("GET", path), Request("GET", f"{path}&watch=1&timeoutSeconds=1")]
+        yield f"list and watch of 3,000 objects with 3,000 {title}", requests
+
+
+def _iter_limit_range_cases(bench: Bench) -> Iterator[Case]:
+    defaults = {f"example.com/r{number}": "1" for number in range(bench.scale_count(1000))}
+    limit_range = {"metadata": {"name": "large"}, "spec": {"limits": [{"type": "Container", "default": defaults}]}}
+    pod = _build_pod("large", [{"name": f"c{number}", "image": "i"} for number in range(500)])
+    requests = [
+        Request("POST", "/api/v1/namespaces/default/limitranges", limit_range),
+        Request("POST", PODS, pod, fails=True),  # The annotation that lists the defaults is too long.
+    ]
+    yield "1,000 LimitRange defaults for 500 containers", requests
+
+
+def _iter_cron_cases(bench: Bench) -> Iterator[Case]:
+    size = bench.scale_count(1_000_000)
+    template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}}
+    for name, schedule in (
+        ("repeated-items", "1," * (size // 2) + " * * * *"),
+        ("distinct-items", ",".join(f"1-2/{step + 1}" for step in range(size // 10)) + " * * * *"),
+        ("duration", "@every " + "1s" * (size // 2)),
+    ):
+        spec = {"schedule": schedule, "jobTemplate": {"spec": {"template": template}}}
+        body = {"metadata": {"name": name}, "spec": spec}
+        yield f"cron schedule of 1 MB, {name}", [Request("POST", "/apis/batch/v1/namespaces/default/cronjobs", body)]
+
+
 def _iter_pod_cases(bench: Bench, profile: str) -> Iterator[Case]:
     pod = _build_pod("large", [{"name": f"c{number}", "image": "i"} for number in range(bench.scale_count(5000))])
     requests = [
@@ -311,6 +351,10 @@ def _iter_cases_by_server(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
     yield "--profile=kubernetes", _iter_pattern_cases(bench)
     yield "--profile=kubernetes", _iter_body_cases(bench)
     yield "--profile=kubernetes", _iter_controller_cases(bench)
+    yield "--profile=kubernetes", _iter_selector_cases(bench)
+    yield "--profile=kubernetes", _iter_limit_range_cases(bench)
+    for case in _iter_cron_cases(bench):  # A controller that pauses after one case would miss the next one.
+        yield "--profile=kubernetes", [case]
     for profile in ("kube32", "kubernetes"):
         yield f"--profile={profile} --board=linux --max-object-bytes=9000000", _iter_pod_cases(bench, profile)
     yield "--profile=kubernetes --nodes=30", _iter_cluster_cases(bench)
