@@ -99,15 +99,18 @@ class DynamicAdmissionRunner:
             return obj, pipeline.begin_update(request, obj, old, update)
 
         obj, warnings = await run_with_conversions(begin, size=request.size)
-        options = encode_write_options("PatchOptions" if update.patch else "UpdateOptions", request.options)
-        attempt = self._dynamic.create_attempt(request, UPDATE, obj, old, options, view=view)
-        warnings += await attempt.mutate(lambda changed: pipeline.mutate_update(request, changed, old))
-        validate = partial(pipeline.validate_update, defer_quota=True)
-        await run_step(validate, request, attempt.obj, old, size=request.size)
-        warnings += await attempt.validate(request.name, attempt.obj)
+        attempt = None
+        if self._dynamic.is_active:
+            options = encode_write_options("PatchOptions" if update.patch else "UpdateOptions", request.options)
+            attempt = self._dynamic.create_attempt(request, UPDATE, obj, old, options, view=view)
+            warnings += await attempt.mutate(lambda changed: pipeline.mutate_update(request, changed, old))
+            obj = attempt.obj
+        await run_step(partial(pipeline.validate_update, defer_quota=True), request, obj, old, size=request.size)
+        if attempt is not None:
+            warnings += await attempt.validate(request.name, obj)
         if converter is None:
-            return AdmissionResult(attempt.obj, old, current.revision, warnings)
-        obj = await converter.to_storage(attempt.obj)
+            return AdmissionResult(obj, old, current.revision, warnings)
+        obj = await converter.to_storage(obj)
         return AdmissionResult(obj, old, current.revision, warnings, converted=await converter.convert(obj))
 
     async def admit_delete(self, request: WriteRequest, options: DeleteOptions) -> AdmissionResult:
