@@ -1,7 +1,7 @@
 """Match regular expressions in linear time with RE2, and report syntax errors as Go does.
 
-Go's regexp package and RE2 share one syntax. Compiled patterns are cached. Large programs run in child processes, and
-only a few of them stay in the cache; the others are recompiled on demand.
+Go's regexp package and RE2 share one syntax. Compiled patterns are cached. Only a few large programs stay in the
+cache; the others are recompiled on demand. A program that is slow to compile runs in a child process.
 """
 
 from __future__ import annotations
@@ -121,6 +121,7 @@ def _get_group_name_prefix(text: str) -> str:
 
 _SMALL_MEMORY_LIMIT, _LARGE_MEMORY_LIMIT = 1 << 20, 1 << 26  # bytes per program; Go allows 128 MB
 _MAX_SMALL_LENGTH = 4096  # RE2's compile time can be quadratic in the length, even within the memory limit.
+_MAX_COMPILE_TIME = 0.4  # seconds for which a large pattern may hold this process's GIL
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
 _Program = Callable[[bytes], Iterator[Span]]
@@ -183,11 +184,15 @@ def _iter_spans(compiled: Any, instructions: int, text: bytes) -> Iterator[Span]
         report_work(work)
 
 
-@lru_cache(maxsize=16)
+@lru_cache(maxsize=32)
 def _compile_large_pattern(pattern: str) -> _Program:
+    """Compile a pattern in a child process. If that was quick, compile it here too, to avoid a round trip per match."""
     _check_limits(pattern)
     process = RE2Process(_encode(pattern), _LARGE_MEMORY_LIMIT)
-    message = process.compile()
+    message, seconds = process.compile()
     if error := translate_re2_error(message, pattern) if message else find_go_only_error(pattern):
         raise error
-    return process.iter_spans
+    if seconds > _MAX_COMPILE_TIME:
+        return process.iter_spans
+    compiled, _ = compile_program(_encode(pattern), _LARGE_MEMORY_LIMIT)
+    return partial(_iter_spans, compiled, compiled.programsize)

@@ -5,13 +5,18 @@ It imports nothing from the simulator, so that the child process starts quickly.
 
 from __future__ import annotations
 
+import os
 import pickle
+import signal
 import sys
+import time
 from contextlib import suppress
 from itertools import islice
 from typing import Any
 
 Span = tuple[int, int]  # the start and end offsets of a match
+
+_PR_SET_PDEATHSIG = 1
 
 
 def compile_program(pattern: bytes, max_memory: int) -> tuple[Any, str]:
@@ -28,16 +33,29 @@ def compile_program(pattern: bytes, max_memory: int) -> tuple[Any, str]:
         re2.purge()  # Callers have their own cache.
 
 
+def _exit_with_parent() -> None:
+    """Have Linux kill this process when the thread that started it exits. RE2 may hold the GIL at that time."""
+    if sys.platform == "linux":
+        import ctypes  # only the child process needs it
+
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
+        if os.getppid() != int(sys.argv[1]):
+            sys.exit()
+
+
 def _serve() -> None:
-    """Respond to each request on stdin with the compile error, if any, and the first matches in a text."""
-    compiled, message = compile_program(*pickle.load(sys.stdin.buffer))
+    """Respond to each request on stdin with the compile error, the compile time and the first matches in a text."""
+    program, started = pickle.load(sys.stdin.buffer), time.process_time()
+    compiled, message = compile_program(*program)
+    seconds = time.process_time() - started
     while True:
         text, count = pickle.load(sys.stdin.buffer)
         spans = [] if message else [match.span() for match in islice(compiled.finditer(text), count)]
-        pickle.dump((message, spans), sys.stdout.buffer)
+        pickle.dump((message, seconds, spans), sys.stdout.buffer)
         sys.stdout.buffer.flush()
 
 
 if __name__ == "__main__":
     with suppress(EOFError, BrokenPipeError, KeyboardInterrupt):
+        _exit_with_parent()
         _serve()
