@@ -21,9 +21,12 @@ MAX_ADDRESSES = 3
 def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) -> list[str]:
     """Return the lines of the banner. Scripts wait for the first line, so its format must not change."""
     scheme = url.partition("://")[0]
+    kubectl_hint = f"export KUBECONFIG={kubeconfig} && kubectl get nodes"
+    if options.token_file is not None and not options.tls:
+        kubectl_hint = "cannot authenticate, because it sends tokens only over HTTPS; add --tls-self-signed"
     lines = [
         f"kube32-sim is serving on {url}",
-        f"kubectl: export KUBECONFIG={kubeconfig}  and then  kubectl get nodes",
+        f"kubectl: {kubectl_hint}",
         f"Web UI:  {scheme}://{get_client_host(options.host)}:{port}/ui/  in a browser",
     ]
     if is_wildcard_address(options.host):

@@ -131,7 +131,7 @@ def _format_banner(fork: JsonObject, access: Access, child_access: Access, path:
     return "\n".join(
         [
             f"fork {name} of {access.server}, as of {status['forkedAt']}, is serving on {child_access.server}",
-            f"kubectl: export KUBECONFIG={path}  and then  kubectl get nodes",
+            f"kubectl: export KUBECONFIG={path} && kubectl get nodes",
             f"The clock is virtual. To advance it, run:  {program} clock advance 10s",
         ]
     )

@@ -52,7 +52,7 @@ def test_fork_can_be_created_used_listed_and_deleted(
     assert (code, err) == (0, "")
     first, kubectl_hint, clock = out.splitlines()
     assert first.startswith(f"fork one of {virtual_server.url}, as of 2026-01-01T00:0")
-    assert kubectl_hint == f"kubectl: export KUBECONFIG={kubeconfig}  and then  kubectl get nodes"
+    assert kubectl_hint == f"kubectl: export KUBECONFIG={kubeconfig} && kubectl get nodes"
     assert clock == "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s"
     assert kubeconfig.stat().st_mode & 0o777 == 0o600
 

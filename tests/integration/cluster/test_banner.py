@@ -35,9 +35,15 @@ def banner_lines(**options: Any) -> list[str]:
     )
 
 
+def test_banner_explains_that_kubectl_needs_tls_for_tokens(tmp_path: Path) -> None:
+    (tokens := tmp_path / "tokens.csv").write_text("secret,ann,1,system:masters\n")
+    assert banner_lines(token_file=tokens)[1].endswith("only over HTTPS; add --tls-self-signed")
+    assert banner_lines(token_file=tokens, tls_self_signed=True)[1].endswith("kubectl get nodes")
+
+
 def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     first = "kube32-sim is serving on http://127.0.0.1:1"
-    kubectl_line = "kubectl: export KUBECONFIG=/k  and then  kubectl get nodes"
+    kubectl_line = "kubectl: export KUBECONFIG=/k && kubectl get nodes"
     ui_line = "Web UI:  http://127.0.0.1:1/ui/  in a browser"
     assert banner_lines() == [first, kubectl_line, ui_line]
     clock_line = "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s"
