@@ -14,6 +14,8 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.util.terminal import pluralize
+
 _ABSENT = object()
 LIST_KEYS = ("name", "type")  # fields that identify list items
 MAX_DIFFERENCES = 20  # further differences are only counted
@@ -91,8 +93,8 @@ def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> It
     if len(expected) != len(actual):
         yield Difference(
             path or ".",
-            f"{len(expected)} items: {_format_value(expected)}",
-            f"{len(actual)} items: {_format_value(actual)}",
+            f"{pluralize(len(expected), 'item')}: {_format_value(expected)}",
+            f"{pluralize(len(actual), 'item')}: {_format_value(actual)}",
         )
         return
     for index, (entry, actual_entry) in enumerate(zip(expected, actual, strict=True)):

@@ -173,8 +173,10 @@ class ClusterOperations:
     ) -> JsonObject:
         """Apply a JSON merge patch to an object or to a subresource such as `status`, and return the result.
 
-        Unknown fields are rejected.
+        As with `kubectl patch --type=merge`, a list in the patch replaces the whole list. Unknown fields are rejected.
         """
+        if not isinstance(patch, Mapping):
+            raise TypeError(f"patch must be a mapping (a JSON merge patch), not {type(patch).__name__}")
         target = self._parse_reference(reference, namespace)
         await self._wait_until_idle()
         self._check_strict("patch", target.resource_type, dict(patch), subresource)

@@ -184,7 +184,8 @@ class _FieldReader:
         if value is None and not required:
             return ""
         if not isinstance(value, str) or not value:
-            raise ScenarioValidationError(f"{self.format_path(name)}: must be a non-empty string")
+            problem = "is required" if value is None else "must be a non-empty string"
+            raise ScenarioValidationError(f"{self.format_path(name)}: {problem}")
         return value
 
     def get_strings(self, name: str) -> list[str]:

@@ -252,6 +252,8 @@ class ListCheck:
             name, node = obj["metadata"]["name"], (obj.get("spec") or {}).get("nodeName") or ""
             phase = (obj.get("status") or {}).get("phase", "")
             placement = f"on {node}" if node else "unscheduled"
+            if "deletionTimestamp" in obj["metadata"]:
+                placement += " (terminating)"
             if (self.on and node not in self.on) or (node and node in self.not_on):
                 problems.append(f"{name} is {placement}")
             if self.phase and phase != self.phase:

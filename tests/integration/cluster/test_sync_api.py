@@ -153,6 +153,11 @@ def test_unknown_fields_are_rejected(cluster: BlockingCluster) -> None:
     assert cluster.list("pods") == []
 
 
+def test_patch_must_be_a_mapping(cluster: BlockingCluster) -> None:
+    with pytest.raises(TypeError, match=r"patch must be a mapping \(a JSON merge patch\), not list"):
+        cluster.patch("node/esp32-node-01", [{"op": "add", "path": "/spec/unschedulable", "value": True}])
+
+
 def test_patch_with_unknown_field_is_rejected(cluster: BlockingCluster) -> None:
     with pytest.raises(ApiError, match=r'unknown field "spec.unschedulabel"'):
         cluster.patch("node/esp32-node-01", {"metadata": {"labels": {"a": "b"}}, "spec": {"unschedulabel": True}})

@@ -143,6 +143,12 @@ async def test_failed_assertion_describes_mismatch(check: dict[str, Any], messag
     assert re.search(message, await last_failure(tmp_path, *steps))
 
 
+async def test_failed_check_marks_terminating_pods(tmp_path: Path) -> None:
+    held = {**POD, "metadata": {**POD["metadata"], "finalizers": ["example.com/hold"]}}
+    steps = {"create": held}, {"delete": "pod/web"}, {"assert": {"pods": "app=web", "notOn": "esp32-node-01"}}
+    assert "web is on esp32-node-01 (terminating)" in await last_failure(tmp_path, *steps)
+
+
 async def test_checks_can_name_deleted_objects(tmp_path: Path) -> None:
     node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "old"}}
     checks = [
@@ -216,7 +222,7 @@ async def test_step_time_in_the_past_fails(tmp_path: Path) -> None:
         ([{"fail": {"fault": "stopped"}}], r"spec.steps\[0\].fail.node: a node name is required"),
         ([{"fail": "esp32-node-01"}], r"spec.steps\[0\].fail: must be an object; valid fields: node, nodes, fault"),
         ([{"wait": {"object": "pod/a", "for": "sometime"}}], r"spec.steps\[0\].wait.for: "),
-        ([{"wait": {"object": "pod/a"}}], r"spec.steps\[0\].wait.for: must be a non-empty string"),
+        ([{"wait": {"object": "pod/a"}}], r"spec.steps\[0\].wait.for: is required"),
         ([{"patch": {"object": "pod/a"}}], r"spec.steps\[0\].patch.with: must be an object \(a JSON merge patch\)"),
         ([{"assert": []}], "must not be empty"),
         ([{"assert": {"has": {}}}], 'exactly one of the fields "object", "absent", "pods", "objects", "event"'),

@@ -62,7 +62,7 @@ def test_matching_accepts_subset_of_object(expected: Any) -> None:
             {"status": {"conditions": []}},
             ".status.conditions",
             "0 items: []",
-            '1 items: [{"type": "Ready", "status": "True"}]',
+            '1 item: [{"type": "Ready", "status": "True"}]',
         ),
     ],
 )
