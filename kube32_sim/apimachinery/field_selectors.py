@@ -14,6 +14,9 @@ from kube32_sim.apimachinery.errors import ApiError, bad_request, format_go_valu
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import combine_predicates
 
+_ESCAPED = frozenset("\\,=")
+_ESCAPES = {ord(character): f"\\{character}" for character in _ESCAPED}
+
 
 class FieldRequirement(NamedTuple):
     """One term of a field selector."""
@@ -33,7 +36,7 @@ class FieldSelector:
     def __init__(self, requirements: Iterable[FieldRequirement]) -> None:
         self.requirements = tuple(requirements)
         self.matches_all = not self.requirements
-        self.text = ",".join(f"{path}{op}{value}" for path, op, value in self.requirements)
+        self.text = ",".join(f"{path}{op}{value.translate(_ESCAPES)}" for path, op, value in self.requirements)
         values: dict[tuple[str, str], set[str]] = {}
         for path, op, value in self.requirements:
             values.setdefault((path, op), set()).add(value)
@@ -67,7 +70,6 @@ ALL_FIELDS = FieldSelector(())
 
 
 _TERM = re.compile(r"(.*?)(!=|==|=)(.*)", re.DOTALL).fullmatch
-_ESCAPED = frozenset("\\,=")
 
 
 def _split_terms(text: str) -> list[str]:

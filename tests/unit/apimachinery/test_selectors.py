@@ -268,3 +268,9 @@ def test_parsers_raise_only_api_errors_on_arbitrary_text(text: str) -> None:
     for parse in (parse_label_selector, parse_field_selector):
         with contextlib.suppress(ApiError):
             parse(text).matches({})
+
+
+@pytest.mark.parametrize("text", [r"a!=x\,b!\=y", "a!=x,b!=y", r"a=x\\"])
+def test_field_selector_text_keeps_escapes(text: str) -> None:
+    """Watches share their events if their selectors have the same text."""
+    assert parse_field_selector(text).text == text
