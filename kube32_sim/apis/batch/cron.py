@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from functools import cache
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.util.durations import UNITS
 from kube32_sim.apimachinery.util.integers import parse_clamped
 
 _MONTHS = {
@@ -36,8 +37,7 @@ _DESCRIPTORS = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
-_UNITS = frozenset(("ns", "us", "µs", "μs", "ms", "s", "m", "h"))
-_DURATION_PART = re.compile(r"(?=\.?[0-9])[0-9]*\.?[0-9]*([^.0-9]*)").match  # an amount and its unit
+_DURATION_PART = re.compile(r"(?=\.?[0-9])([0-9]*\.?[0-9]*)([^.0-9]*)").match  # an amount and its unit
 _ZONE_PART = re.compile(r"[A-Za-z._0-9+-]{1,14}").fullmatch
 _LOCAL_MSG = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
 
@@ -123,16 +123,19 @@ def _find_duration_error(text: str) -> str:
         return ""
     if not rest:
         return f"invalid duration {quoted}"
-    position = 0
+    position, seconds = 0, 0.0
     while position < len(rest):
         part = _DURATION_PART(rest, position)
         if part is None:
             return f"invalid duration {quoted}"
-        name, position = part[1], part.end()
+        name, position = part[2], part.end()
         if not name:
             return f"missing unit in duration {quoted}"
-        if name not in _UNITS:
+        if name not in UNITS:
             return f"unknown unit {json.dumps(name, ensure_ascii=False)} in duration {quoted}"
+        seconds += float(part[1]) * UNITS[name]
+        if seconds * 1e9 > _MAX_INT64:
+            return f"invalid duration {quoted}"
     return ""
 
 

@@ -274,6 +274,7 @@ def test_job_name_that_is_not_a_dns_label_causes_warning() -> None:
         ("0 0-6/2,12 1 jan-DEC MON-fri", ""),
         ("@daily", ""),
         ("@every 1h30m", ""),
+        ("@every 2562047h47m1μs", ""),
         ("* * * *", "expected exactly 5 fields, found 4: [* * * *]"),
         ("61 * * * *", "end of range (61) above maximum (59): 61"),
         ("0 0 0 * *", "beginning of range (0) below minimum (1): 0"),

@@ -192,6 +192,7 @@ def test_cron_job_time_zone_is_validated(zone: str, expected: list[str]) -> None
         ("@every", "unrecognized descriptor: @every"),
         ("@every 5", 'failed to parse duration @every 5: time: missing unit in duration "5"'),
         ("@every 5x", 'failed to parse duration @every 5x: time: unknown unit "x" in duration "5x"'),
+        ("@every 2562048h", 'failed to parse duration @every 2562048h: time: invalid duration "2562048h"'),
         ("@every x", 'failed to parse duration @every x: time: invalid duration "x"'),
         ("1-2-3 * * * *", "too many hyphens: 1-2-3"),
         ("1/2/3 * * * *", "too many slashes: 1/2/3"),
