@@ -39,6 +39,8 @@ ALLOWED = {
     "kube32_sim/apiserver/metrics/collector.py": {"kube32_sim.apimachinery.util.clock.RealClock", "os.times"},
     "kube32_sim/apimachinery/util/clock.py": {"time.time", "time.monotonic", "asyncio.sleep", "call_later"},
     "kube32_sim/apimachinery/util/ids.py": {"random.Random"},
+    # The compile time decides which process matches a pattern, and does not affect the result.
+    "kube32_sim/apis/apiextensions/structural/re2_program.py": {"time.process_time"},
     # Secrets must be unpredictable.
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},
