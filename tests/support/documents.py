@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WAIT_TIMEOUT
@@ -45,7 +46,9 @@ def user_environment(home: Path, kubeconfig: Path) -> dict[str, str]:
 
 def run(command: str, environment: dict[str, str]) -> str:
     """Run a shell command in the repository root, require success, and return stdout and stderr combined."""
-    command = command.replace("python3 run.py", f"{sys.executable} -m kube32_sim")
+    command = command.replace(
+        "python3 run.py", f"env {PROGRAM_ENV_VAR}='python3 run.py' {sys.executable} -m kube32_sim"
+    )
     command = command.replace(" wait --for", f" wait --timeout={WAIT_TIMEOUT}s --for")
     result = subprocess.run(
         ["sh", "-c", command],
