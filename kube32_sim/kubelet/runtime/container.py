@@ -1,0 +1,140 @@
+"""One attempt of a container, and the protocol of the sandbox that runs its command."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Literal, NamedTuple, Protocol
+
+from kube32_sim.apimachinery.types import JsonObject
+
+Stream = Literal["stdout", "stderr"]
+
+
+class ProbeResult(NamedTuple):
+    """The answer to a probe.
+
+    Attributes:
+        output: The text for the Unhealthy Event.
+        stable: The answer stays the same until the sandbox calls `PodHandle.notify_files_changed`. The kubelet does not
+            repeat a stable probe before then.
+    """
+
+    success: bool
+    output: str = ""
+    stable: bool = True
+
+
+class ScriptExit(NamedTuple):
+    """The exit code of a container's script, and the Unix time at which it exited."""
+
+    code: int
+    time: float
+
+
+class PodHandle(Protocol):
+    """A pod on a local node, as its containers and its sandbox see it."""
+
+    host_ip: str
+    pod_ip: str
+
+    @property
+    def pod(self) -> JsonObject:
+        """The latest revision of the pod. Do not modify it, and do not keep it: decoded pods are large."""
+
+    @property
+    def containers(self) -> Mapping[str, Container]:
+        """The latest attempt of each container that has started, by name and in start order."""
+
+    def write_log(self, container: Container, data: bytes, stream: Stream, time: float | None) -> None:
+        """Append a script's output to a container's log, unless another source sets the log."""
+
+    def wake(self) -> None:
+        """Make the kubelet sync the pod."""
+
+    def notify_files_changed(self) -> None:
+        """Report that the pod's files have changed, so that exec probes may have a different answer."""
+
+
+class Container:
+    """One attempt of a container. The sandbox reports what the container's script does through this object.
+
+    Attributes:
+        restart_count: The number of earlier attempts in this pod.
+        started_at: The Unix time at which the attempt started.
+        resumed: An earlier kubelet started the attempt, before a fork or a restart.
+        running: The attempt has not ended.
+        runs_script: No other source keeps the command from running, and the sandbox has not fallen back.
+        fallback_reason: Why the command is not run, as a clause such as "the sandbox has no program named curl".
+        script_exit: Set once the script has exited. A `ContainerBehavior` can keep the container running after that.
+        termination_message: The contents of the container's `terminationMessagePath`.
+    """
+
+    __slots__ = (
+        "fallback_reason",
+        "name",
+        "owner",
+        "restart_count",
+        "resumed",
+        "running",
+        "runs_script",
+        "script_exit",
+        "started_at",
+        "termination_message",
+    )
+
+    def __init__(
+        self, owner: PodHandle, name: str, restart_count: int, started_at: float, *, resumed: bool = False
+    ) -> None:
+        self.owner = owner
+        self.name = name
+        self.restart_count = restart_count
+        self.started_at = started_at
+        self.resumed = resumed
+        self.running = True
+        self.runs_script = False
+        self.fallback_reason = ""
+        self.script_exit: ScriptExit | None = None
+        self.termination_message = ""
+
+    @property
+    def spec(self) -> JsonObject:
+        """The container's entry in the pod's `containers`, `initContainers` or `ephemeralContainers`."""
+        pod_spec = self.owner.pod["spec"]
+        sections = ("containers", "initContainers", "ephemeralContainers")
+        return next(spec for section in sections for spec in pod_spec.get(section) or () if spec["name"] == self.name)
+
+    def write(self, data: bytes, stream: Stream = "stdout", time: float | None = None) -> None:
+        """Log the script's output. `time` defaults to the current time."""
+        self.owner.write_log(self, data, stream, time)
+
+    def exit(self, code: int, time: float, termination_message: str = "") -> None:
+        """Report that the script has exited. Do nothing if the attempt has already ended."""
+        if self.running and self.script_exit is None:
+            self.script_exit = ScriptExit(code, time)
+            self.termination_message = termination_message
+            self.owner.wake()
+
+    def fall_back(self, reason: str) -> None:
+        """Report that the script cannot be run, or cannot continue. The default behavior applies instead."""
+        self.runs_script = False
+        self.fallback_reason = reason
+        self.owner.wake()
+
+
+class Sandbox(Protocol):
+    """The shells and files of one pod. It is created when a command, an exec probe or an `exec` first needs it."""
+
+    def start(self, container: Container) -> None:
+        """Start a container's script without waiting for it, or call `container.fall_back`.
+
+        This is called only if `container.runs_script` is set.
+        """
+
+    def stop(self, container: Container) -> None:
+        """End the processes of an attempt that has ended, whether or not its script was run."""
+
+    async def run_probe(self, container: Container, command: Sequence[str], timeout: float) -> ProbeResult:
+        """Run an exec probe for at most `timeout` seconds. A probe that cannot be run succeeds."""
+
+    def close(self) -> None:
+        """Release everything, because the pod was removed or its kubelet is stopping."""
