@@ -44,7 +44,7 @@ from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.metrics.collector import MetricsCollector
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES, ComputedEndpoints
-from kube32_sim.apiserver.registry.custom_types import CRDController, CRDRecovery
+from kube32_sim.apiserver.registry.custom_types import CRDController
 from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.policies import (
     POLICIES,
@@ -361,10 +361,10 @@ class Cluster:
 
     async def _start_crd_controller(self) -> None:
         self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)
-        self.hooks.add_post_write_hook(CRD_RESOURCE, self._crd_controller.sync)
+        self.hooks.add_post_write_hook(CRD_RESOURCE, self._crd_controller.after_write)
         if self.store.is_optimistic:
             self.store.subscribe(self._crd_controller.handle_event, [CRD_RESOURCE])
-        self._crd_recovery = CRDRecovery(self.store, self.clock, self._crd_controller.resume)
+        self._crd_recovery = self._crd_controller.recovery
         if self.store.defers_durability:
             self.store.subscribe(self._crd_recovery.handle_event, [CRD_RESOURCE])
         self._stop_stack.append(self._crd_recovery)

@@ -34,7 +34,7 @@ from kube32_sim.apis.apiextensions.naming import (
 )
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.storage.interface import Store
+from kube32_sim.storage.interface import Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:
@@ -87,6 +87,7 @@ class CRDController:
         self._names: dict[str, JsonObject] = {}  # accepted names by CRD name
         self._used_names: dict[str, UsedNames] = {}  # by API group
         self._status_writes: dict[str, int] = {}  # nested status writes in progress, by CRD name
+        self.recovery = CRDRecovery(registry.store, registry.clock, self.resume)
 
     async def start(self) -> None:
         """Serve the stored CRDs and delete stale APIServices."""
@@ -107,12 +108,26 @@ class CRDController:
 
         API errors are logged rather than raised, so that an admission webhook cannot prevent startup.
         """
+        current = self._store.get(CRD_RESOURCE, stored.key)
         try:
-            if stored.deleting and is_condition_true(stored.get_object(), "Established"):
-                await self._serve(stored)  # needed to delete its custom resources
+            if current is not None and current.deleting and is_condition_true(current.get_object(), "Established"):
+                await self._serve(current)  # needed to delete its custom resources
             await self.sync(stored)
         except errors.ApiError as error:
-            log.warning("failed to sync CRD %s: %s", stored.name, error.message)
+            self.recovery.retry(stored, error)
+
+    async def after_write(self, stored: StoredObject) -> None:
+        """Reconcile a CRD before the request that wrote or deleted it returns.
+
+        The request's own write has succeeded. If admission rejects one of the follow-up writes, which upstream makes in
+        the background, that write is retried later and the request does not fail.
+        """
+        try:
+            await self.sync(stored)
+        except StoreUnavailableError:
+            raise
+        except errors.ApiError as error:
+            self.recovery.retry(stored, error)
 
     async def _prune_api_services(self, group: str) -> None:
         """Delete a group's auto-managed APIServices whose version is no longer served."""
@@ -337,12 +352,15 @@ class CRDController:
         await self._remove_finalizer(stored.name)
 
     async def _delete_objects(self, resource_type: ResourceType) -> int:
-        """Request the deletion of all objects of a type and return how many remain."""
+        """Request the deletion of all objects of a type and return how many remain.
+
+        As in upstream, these deletions bypass admission.
+        """
         for stored in self._store.list(resource_type.group_resource):
             if not stored.deleting:
                 request = WriteRequest(resource_type, stored.namespace, stored.name, manager=MANAGER)
                 try:
-                    await self._registry.delete(request, DeleteOptions(uid=stored.uid))
+                    await self._registry.delete(request, DeleteOptions(uid=stored.uid), admit=False)
                 except errors.ApiError as error:
                     log.info(
                         "failed to delete %s %s while deleting its CRD: %s",
@@ -360,18 +378,18 @@ class CRDController:
 
             def on_event(event: Event) -> None:
                 if event.type == "DELETED" and not self._store.count(group_resource):
-                    self._registry.clock.spawn(self._try_remove_finalizer(name), f"finalize CRD {name}")
+                    self._registry.clock.spawn(self._try_remove_finalizer(stored), f"finalize CRD {name}")
 
             served.unwatch = self._store.subscribe(on_event, [group_resource])
         if build_terminating_status(stored.get_object(), *condition, now) != stored.get_object().get("status"):
             await self._write_status(stored, lambda current: build_terminating_status(current, *condition, now))
 
-    async def _try_remove_finalizer(self, name: str) -> None:
-        """Remove a CRD's cleanup finalizer, logging an ApiError instead of raising it."""
+    async def _try_remove_finalizer(self, stored: StoredObject) -> None:
+        """Remove a CRD's cleanup finalizer, and retry later if that fails."""
         try:
-            await self._remove_finalizer(name)
+            await self._remove_finalizer(stored.name)
         except errors.ApiError as error:
-            log.warning("failed to remove the cleanup finalizer from CRD %s: %s", name, error.message)
+            self.recovery.retry(stored, error)
 
     async def _remove_finalizer(self, name: str) -> None:
         """Remove the cleanup finalizer from a CRD that has no custom resources left."""
@@ -385,8 +403,10 @@ class CRDController:
             metadata.pop("finalizers", None)
             return {**current, "metadata": {**metadata, "finalizers": remaining} if remaining else metadata}
 
+        # Like upstream, use the status subresource, so that webhooks and policies for CRD updates do not apply.
+        request = self._build_request(CRD_RESOURCE, "", name)._replace(subresource="status")
         try:
-            await self._registry.patch(self._build_request(CRD_RESOURCE, "", name), drop_finalizer)
+            await self._registry.patch(request, drop_finalizer)
         except errors.ApiError as error:
             if error.code != 404:
                 raise
@@ -426,7 +446,10 @@ class CRDRecovery:
     """
 
     def __init__(self, store: Store, clock: Clock, resume: Callable[[StoredObject], Awaitable[None]]) -> None:
-        self._store, self._clock, self._resume = store, clock, resume
+        self._store = store
+        self._clock = clock
+        self._resume = resume
+        self._failed: dict[str, StoredObject] = {}  # by name; these CRDs may look finished, or may no longer exist
         self._task: asyncio.Task[None] | None = None
 
     async def run(self) -> None:
@@ -436,7 +459,17 @@ class CRDRecovery:
 
     def handle_event(self, event: Event) -> None:
         """Start polling if a write or a rollback has left a CRD unfinished."""
-        if is_unfinished(event.stored) and (self._task is None or self._task.done()):
+        if is_unfinished(event.stored):
+            self._start_polling()
+
+    def retry(self, stored: StoredObject, error: errors.ApiError) -> None:
+        """Log that an operation on a CRD has failed, and resume it at the next poll."""
+        log.warning("failed to sync CRD %s: %s", stored.name, error.message)
+        self._failed[stored.name] = stored
+        self._start_polling()
+
+    def _start_polling(self) -> None:
+        if self._task is None or self._task.done():
             self._task = self._clock.spawn(self._poll_until_done(), "CRD recovery")
 
     async def stop(self) -> None:
@@ -449,9 +482,11 @@ class CRDRecovery:
             await self._poll()
 
     def _list_unfinished(self) -> list[StoredObject]:
-        return list(filter(is_unfinished, self._store.list(CRD_RESOURCE)))
+        unfinished = {stored.name: stored for stored in self._store.list(CRD_RESOURCE) if is_unfinished(stored)}
+        return list((self._failed | unfinished).values())
 
     async def _poll(self) -> None:
         await self._clock.sleep(CHECK_INTERVAL)
         for stored in self._list_unfinished():
+            self._failed.pop(stored.name, None)
             await self._resume(stored)

@@ -52,7 +52,7 @@ async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject)
         options = await _mark_disruption_target(registry, request, options)
         if registry.moves_evicted_pods and await _request_migration(registry, request, pod):
             return
-    await registry.delete(request, options)
+    await registry.delete(request, options, admit=False)  # The Eviction has already been admitted.
 
 
 async def _request_migration(registry: Registry, request: WriteRequest, pod: JsonObject) -> bool:

@@ -607,8 +607,11 @@ class Registry:
         suppressed = options.propagation_policy or self._cascade_by_default or not resource_type.strategy.orphan_warning
         return () if suppressed else (resource_type.strategy.orphan_warning,)
 
-    async def delete(self, request: WriteRequest, options: DeleteOptions) -> WriteResult:
-        """Delete an object, or mark it for deletion if it has finalizers or a grace period."""
+    async def delete(self, request: WriteRequest, options: DeleteOptions, *, admit: bool = True) -> WriteResult:
+        """Delete an object, or mark it for deletion if it has finalizers or a grace period.
+
+        Without `admit`, no webhook or policy sees the deletion.
+        """
         resource_type = request.resource_type
         self.reject_if_computed(resource_type, "delete")
         warnings = self.get_deletion_warnings(resource_type, options)
@@ -643,9 +646,8 @@ class Registry:
             return await write()
 
         try:
-            # Evictions have already passed admission.
-            needs_admission = resource_type.converter or (
-                not request.subresource and self.dynamic_admission.handles(resource_type, "", DELETE)
+            needs_admission = admit and (
+                resource_type.converter or self.dynamic_admission.handles(resource_type, "", DELETE)
             )
             stored = await (retry_on_conflict(request, admit_and_write) if needs_admission else write())
             if outcome.removed and not outcome.immediate and not options.dry_run:
