@@ -1,4 +1,8 @@
-"""Controllers, one module or package each.
+"""The control loops.
+
+- `kube32`: node lifecycle, Deployment, DaemonSet and Job as kube32 runs them, and the `kube32.io` controllers.
+- `upstream`: the controllers of the `kubernetes` profile.
+- `common`: the scheduler, and the other controllers and helpers that both profiles use.
 
 May import `client`, `scheduler` and the layers below them, but not `apiserver` or `kubelet`.
 """

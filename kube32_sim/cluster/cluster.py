@@ -11,7 +11,7 @@ from functools import partial
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from kube32_controllers.scheduler import Scheduler
+from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -298,7 +298,7 @@ class Cluster:
         self._stop_stack.append(webhooks)
 
     def _record_scheduling_events(self, pod: dict[str, object]) -> None:
-        from kube32_controllers.scheduler import build_creation_events
+        from kube32_controllers.common.scheduler import build_creation_events
 
         for event in build_creation_events(pod):
             self.recorder.record(event)

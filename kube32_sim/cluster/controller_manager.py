@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from kube32_controllers.disruption import DisruptionController
-from kube32_controllers.event_ttl import EventTTLController
-from kube32_controllers.garbage_collector import GarbageCollector
-from kube32_controllers.namespace import NamespaceController
-from kube32_controllers.node_lifecycle.controller import NodeTimeouts
-from kube32_controllers.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
-from kube32_controllers.resource_quota import ResourceQuotaController
-from kube32_controllers.scheduler import COMPONENT as SCHEDULER_COMPONENT
-from kube32_controllers.scheduler import Scheduler
-from kube32_controllers.serviceaccount import ServiceAccountController, ServiceAccountTokenController
-from kube32_controllers.volume_protection import VolumeProtectionController
+from kube32_controllers.common.disruption import DisruptionController
+from kube32_controllers.common.event_ttl import EventTTLController
+from kube32_controllers.common.garbage_collector import GarbageCollector
+from kube32_controllers.common.namespace import NamespaceController
+from kube32_controllers.common.node_monitor import NodeTimeouts
+from kube32_controllers.common.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
+from kube32_controllers.common.resource_quota import ResourceQuotaController
+from kube32_controllers.common.scheduler import COMPONENT as SCHEDULER_COMPONENT
+from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.common.serviceaccount import ServiceAccountController, ServiceAccountTokenController
+from kube32_controllers.common.volume_protection import VolumeProtectionController
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User, build_service_account_user
@@ -225,7 +225,7 @@ class ControllerManager:
             for controller in rules.load_node_lifecycle(self._clock.now, timeouts):
                 self._add(controller, None if controller.event_driven else timeouts.interval)
         if "root-ca-cert-publisher" in enabled:
-            from kube32_controllers.root_ca_publisher import RootCAPublisher
+            from kube32_controllers.upstream.root_ca_publisher import RootCAPublisher
 
             self._add(RootCAPublisher(ca))
         if "serviceaccount" in enabled:

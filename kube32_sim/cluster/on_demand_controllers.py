@@ -37,41 +37,43 @@ class LazyController(NamedTuple):
 
 UPSTREAM_ON_DEMAND = {
     "daemonset": LazyController(
-        "kube32_controllers.daemonset.controller:DaemonSetController", {("apps", "daemonsets"): ()}
+        "kube32_controllers.upstream.daemonset.controller:DaemonSetController", {("apps", "daemonsets"): ()}
     ),
     "job": LazyController(
-        "kube32_controllers.job.upstream:UpstreamJobController",
+        "kube32_controllers.upstream.job:UpstreamJobController",
         {("batch", "jobs"): (), ("", "pods"): (b"/job-tracking",)},
     ),
-    "cronjob": LazyController("kube32_controllers.cronjob.controller:CronJobController", {("batch", "cronjobs"): ()}),
-    "endpoints": LazyController("kube32_controllers.endpoints:EndpointsController", {("", "services"): ()}),
+    "cronjob": LazyController(
+        "kube32_controllers.upstream.cronjob.controller:CronJobController", {("batch", "cronjobs"): ()}
+    ),
+    "endpoints": LazyController("kube32_controllers.upstream.endpoints:EndpointsController", {("", "services"): ()}),
     "service-lb": LazyController(
-        "kube32_controllers.load_balancer:LoadBalancerController", {("", "services"): (b'"LoadBalancer"',)}
+        "kube32_controllers.upstream.load_balancer:LoadBalancerController", {("", "services"): (b'"LoadBalancer"',)}
     ),
     "serviceaccount": LazyController(
-        "kube32_controllers.assumed_secrets:AssumedSecretsController",
+        "kube32_controllers.upstream.assumed_secrets:AssumedSecretsController",
         {("rbac.authorization.k8s.io", "roles"): (b'"secrets"', b'"*"'), ("batch", "jobs"): (b'"serviceAccountName"',)},
     ),
     "horizontalpodautoscaling": LazyController(
-        "kube32_controllers.metrics_api_service:MetricsApiServiceController",
+        "kube32_controllers.upstream.metrics_api_service:MetricsApiServiceController",
         {("apiregistration.k8s.io", "apiservices"): (b'"metrics.k8s.io"',)},
     ),
     "statefulset": LazyController(
-        "kube32_controllers.statefulset.controller:StatefulSetController", {("apps", "statefulsets"): ()}
+        "kube32_controllers.upstream.statefulset.controller:StatefulSetController", {("apps", "statefulsets"): ()}
     ),
     "persistentvolume-binder": LazyController(
-        "kube32_controllers.volume.binder:PersistentVolumeBinder",
+        "kube32_controllers.upstream.volume.binder:PersistentVolumeBinder",
         {("", "persistentvolumes"): (), ("", "persistentvolumeclaims"): ()},
     ),
     "ephemeral-volume": LazyController(
-        "kube32_controllers.volume.ephemeral:EphemeralVolumeController", {("", "pods"): (b'"ephemeral":',)}
+        "kube32_controllers.upstream.volume.ephemeral:EphemeralVolumeController", {("", "pods"): (b'"ephemeral":',)}
     ),
 }
 BOARD_SCHEDULER_OVERRIDES = {
     name: UPSTREAM_ON_DEMAND[name]._replace(path=path)
     for name, path in {
-        "daemonset": "kube32_controllers.daemonset.controller:SelfBindingDaemonSetController",
-        "persistentvolume-binder": "kube32_controllers.volume.binder:ScheduledPodVolumeBinder",
+        "daemonset": "kube32_controllers.upstream.daemonset.controller:SelfBindingDaemonSetController",
+        "persistentvolume-binder": "kube32_controllers.upstream.volume.binder:ScheduledPodVolumeBinder",
     }.items()
 }
 """Replacement controllers for the schedulers that lack full node affinity and volume binding."""
@@ -85,7 +87,7 @@ KUBE32_GROUP_TRIGGERS: Triggers = {
 
 def load_autoscaler(table: ResourceTable) -> Iterable[Controller]:
     """Import and create the HorizontalPodAutoscaler controller, which reads simulated usage."""
-    from kube32_controllers.autoscaler.controller import AutoscalerController
+    from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
 
     from kube32_sim.kubelet.usage import is_reporting_usage, simulate_pod_usage
 
@@ -94,11 +96,11 @@ def load_autoscaler(table: ResourceTable) -> Iterable[Controller]:
 
 def load_kube32_group_controllers(framework: Framework | None) -> Iterable[Controller]:
     """Import and create the controllers of the `kube32.io` kinds and of kube32's Ingresses."""
-    from kube32_controllers.checkpoint import CheckpointController
-    from kube32_controllers.device.controller import DeviceController
-    from kube32_controllers.device.discovery import DeviceDiscoveryController
-    from kube32_controllers.firmware_rollout import FirmwareRolloutController
-    from kube32_controllers.ingress import IngressController
+    from kube32_controllers.kube32.checkpoint import CheckpointController
+    from kube32_controllers.kube32.device.controller import DeviceController
+    from kube32_controllers.kube32.device.discovery import DeviceDiscoveryController
+    from kube32_controllers.kube32.firmware_rollout import FirmwareRolloutController
+    from kube32_controllers.kube32.ingress import IngressController
 
     return (
         CheckpointController(framework),

@@ -10,7 +10,8 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from kube32_controllers.node_lifecycle.controller import NodeLifecycleController, NodeTimeouts
+from kube32_controllers.common.node_monitor import NodeTimeouts
+from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
 
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.client.runtime.controller import Controller
@@ -84,16 +85,16 @@ class ControllerRules:
 
 
 def _load_kube32_workloads() -> tuple[Controller, ...]:
-    from kube32_controllers.workloads.daemonset import Kube32DaemonSetController
-    from kube32_controllers.workloads.deployment import Kube32DeploymentController
-    from kube32_controllers.workloads.job import Kube32JobController
+    from kube32_controllers.kube32.daemonset import Kube32DaemonSetController
+    from kube32_controllers.kube32.deployment import Kube32DeploymentController
+    from kube32_controllers.kube32.job import Kube32JobController
 
     return Kube32DeploymentController(), Kube32DaemonSetController(), Kube32JobController()
 
 
 def _load_upstream_workloads() -> tuple[Controller, ...]:
-    from kube32_controllers.deployment.controller import DeploymentController
-    from kube32_controllers.replicaset import ReplicaSetController, ReplicationManager
+    from kube32_controllers.upstream.deployment.controller import DeploymentController
+    from kube32_controllers.upstream.replicaset import ReplicaSetController, ReplicationManager
 
     return DeploymentController(), ReplicaSetController(), ReplicationManager()
 
@@ -123,7 +124,7 @@ class Profile:
 
 
 def _load_upstream_node_lifecycle(now: Callable[[], float], timeouts: NodeTimeouts) -> tuple[Controller, ...]:
-    from kube32_controllers.node_lifecycle.upstream import NodeMonitor, NodeTaintController, TaintEvictionController
+    from kube32_controllers.upstream.node_lifecycle import NodeMonitor, NodeTaintController, TaintEvictionController
 
     return NodeMonitor(now, timeouts), NodeTaintController(timeouts), TaintEvictionController()
 

@@ -1,4 +1,4 @@
-"""Scheduling framework, cache and plugins. Performs no I/O; `kube32_controllers.scheduler` binds the pods.
+"""Scheduling framework, cache and plugins. Performs no I/O; `kube32_controllers.common.scheduler` binds the pods.
 
 `kube32`, `kestrel` and `kubernetes` each define a plugin set and convert API objects for it.
 

@@ -2,8 +2,8 @@
 
 from contextlib import asynccontextmanager
 
-from kube32_controllers.node_lifecycle.taint_eviction import UNBIND
-from kube32_controllers.scheduler import Scheduler, build_creation_events
+from kube32_controllers.common.scheduler import Scheduler, build_creation_events
+from kube32_controllers.common.util.unbinding import UNBIND
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apimachinery.util.ids import IdGenerator

@@ -36,7 +36,7 @@ BOUNDED = re.compile(
             "kube32_sim.kestrel.nodes.NodeTable._journal",  # 1,024 entries plus a few per node
             "kube32_sim.apimachinery.managedfields.shapes.Shape.element_cache",  # a size-limited cache
             "kube32_sim.apimachinery.resources.ResourceTable._removed",  # resources.MAX_REMOVED_TYPES
-            "kube32_controllers.garbage_collector.GarbageCollector._absent_owners",  # pruned at a threshold
+            "kube32_controllers.common.garbage_collector.GarbageCollector._absent_owners",  # pruned at a threshold
             "kube32_sim.client.runtime.recorder.EventRecorder._entries",  # one hour of events
             "kube32_sim.client.runtime.recorder._CachedEvent",
             "kube32_sim.client.runtime.controller.Emit",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import count
 
-from kube32_controllers.util.pod_control import compute_template_hash
+from kube32_controllers.common.util.pod_control import compute_template_hash
 
 from kube32_sim.apimachinery.selectors import EVERYTHING
 from kube32_sim.apimachinery.util.clock import format_rfc3339

@@ -1,6 +1,6 @@
 """Implement the pods/eviction subresource: a deletion that respects PodDisruptionBudgets.
 
-`kube32_controllers.disruption` computes how many disruptions a budget allows. Each eviction decrements that number and
+The disruption controller computes how many disruptions a budget allows. Each eviction decrements that number and
 records the pod in the budget's status, so concurrent evictions cannot both use the last allowed disruption.
 """
 

@@ -13,7 +13,7 @@ from copy import deepcopy
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from kube32_controllers.util.pod_control import get_controller_ref
+from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject

@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 
-from kube32_controllers.util.pod_control import get_controller_ref
+from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.util.pod_control import get_controller_ref
+from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
 from kube32_sim.features.preview.capacity import CapacityPlanner

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from kube32_controllers.daemonset.pods import build_daemon_pod, match_nodes
-from kube32_controllers.job.pods import build_job_pod, is_indexed
-from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, has_backoff_limit_per_index
-from kube32_controllers.statefulset.identity import build_stateful_pod
-from kube32_controllers.util.pod_control import build_pod_from_template, compute_template_hash
-from kube32_controllers.workloads import daemonset, deployment, job
+from kube32_controllers.common.job.pods import build_job_pod, is_indexed
+from kube32_controllers.common.job.policies import FAILURE_COUNT_ANNOTATION, has_backoff_limit_per_index
+from kube32_controllers.common.util.pod_control import build_pod_from_template, compute_template_hash
+from kube32_controllers.kube32 import daemonset, deployment, job
+from kube32_controllers.upstream.daemonset.pods import build_daemon_pod, match_nodes
+from kube32_controllers.upstream.statefulset.identity import build_stateful_pod
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.controller import build_object_reference

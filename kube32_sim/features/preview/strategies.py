@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_controllers.deployment.replica_sets import (
+from kube32_controllers.common.util.daemons import compute_max_unavailable
+from kube32_controllers.common.util.pod_control import resolve_int_or_percent
+from kube32_controllers.upstream.deployment.replica_sets import (
     compute_max_total_replicas,
     compute_min_available,
     uses_recreate_strategy,
 )
-from kube32_controllers.replicaset import rank_for_deletion
-from kube32_controllers.util.daemons import compute_max_unavailable
-from kube32_controllers.util.pod_control import resolve_int_or_percent
+from kube32_controllers.upstream.replicaset import rank_for_deletion
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time

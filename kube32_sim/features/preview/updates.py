@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from copy import deepcopy
 from typing import Any
 
-from kube32_controllers.deployment.replica_sets import HASH_LABEL, strip_hash_label
-from kube32_controllers.util.pod_control import compute_template_hash, get_controller_ref
-from kube32_controllers.workloads.common import has_hash, resize_hash
+from kube32_controllers.common.util.pod_control import compute_template_hash, get_controller_ref
+from kube32_controllers.kube32.workload_controller import has_hash, resize_hash
+from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL, strip_hash_label
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from itertools import count
 from typing import NamedTuple
 
-from kube32_controllers.util.pod_control import get_controller_ref
+from kube32_controllers.common.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
 from kube32_sim.apimachinery.resources import ResourceType

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from kube32_controllers.scheduler import CLAIMS, VOLUMES
+from kube32_controllers.common.scheduler import CLAIMS, VOLUMES
 
 from kube32_sim import Cluster
 from kube32_sim.client import EXPLANATIONS, NAMESPACES, PODS, SERVICES, Resource

@@ -3,7 +3,7 @@
 from contextlib import asynccontextmanager
 
 import pytest
-from kube32_controllers import namespace as namespace_controller
+from kube32_controllers.common import namespace as namespace_controller
 
 from kube32_sim import Cluster
 from kube32_sim.apiserver.admission.plugins import pod_security

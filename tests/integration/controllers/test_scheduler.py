@@ -1,13 +1,13 @@
 """Binding during pod creation, the Unschedulable condition and scheduling retries."""
 
-from kube32_controllers.scheduler import (
+from kube32_controllers.common.scheduler import (
     Scheduler,
     build_bind_actions,
     build_unschedulable_actions,
     build_unschedulable_condition,
     get_retry_period,
 )
-from kube32_controllers.util.pod_conditions import with_condition
+from kube32_controllers.common.util.pod_conditions import with_condition
 
 from kube32_sim.client import EVENTS, NODES, PODS
 from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
@@ -148,7 +148,7 @@ def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
 
 
 def test_sweep_limits_failures_per_pass_and_resumes(monkeypatch):
-    monkeypatch.setattr("kube32_controllers.scheduler.MAX_FAILURES_PER_PASS", 4)
+    monkeypatch.setattr("kube32_controllers.common.scheduler.MAX_FAILURES_PER_PASS", 4)
     scheduler = scheduler_with(node("a", allocatable=NODE_RESOURCES))
     for number in range(10):
         scheduler.cache.put_pod(pod(f"p{number}", {"memory": "1Mi"}), 10 + number)

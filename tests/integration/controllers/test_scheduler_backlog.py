@@ -4,8 +4,8 @@ import asyncio
 from collections import Counter
 
 import pytest
-from kube32_controllers import scheduler
-from kube32_controllers.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PASS, build_unschedulable_condition
+from kube32_controllers.common import scheduler
+from kube32_controllers.common.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PASS, build_unschedulable_condition
 
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import EVENTS, NODES, PODS

@@ -1,9 +1,9 @@
 """Test the StatefulSet controller with the scheduler, kubelets and garbage collector."""
 
 import pytest
-from kube32_controllers.statefulset.controller import STATEFUL_SETS as SETS
-from kube32_controllers.util.history import CONTROLLER_REVISIONS as REVISIONS
-from kube32_controllers.volume_protection import CLAIMS, VOLUMES
+from kube32_controllers.common.util.history import CONTROLLER_REVISIONS as REVISIONS
+from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES
+from kube32_controllers.upstream.statefulset.controller import STATEFUL_SETS as SETS
 
 from kube32_sim.client import DAEMONSETS, PODS, Resource
 from tests.integration.controllers.upstream_cluster import upstream_cluster

@@ -1,8 +1,8 @@
 """Test the binding, provisioning and reclaiming of volumes."""
 
 import pytest
-from kube32_controllers.volume.binder import STORAGE_CLASSES
-from kube32_controllers.volume_protection import CLAIMS, CLASSES, VOLUMES
+from kube32_controllers.common.volume_protection import CLAIMS, CLASSES, VOLUMES
+from kube32_controllers.upstream.volume.binder import STORAGE_CLASSES
 
 from kube32_sim import Cluster
 from kube32_sim.client import PODS

@@ -1,11 +1,11 @@
 """Check that a reconciliation does not decode the pods and nodes that it does not need."""
 
 import pytest
-from kube32_controllers.daemonset.controller import DaemonSetController
-from kube32_controllers.pod_garbage_collector import PodGarbageCollector
-from kube32_controllers.volume.binder import ScheduledPodVolumeBinder
-from kube32_controllers.volume_protection import CLAIMS, VolumeProtectionController
-from kube32_controllers.workloads.daemonset import Kube32DaemonSetController
+from kube32_controllers.common.pod_garbage_collector import PodGarbageCollector
+from kube32_controllers.common.volume_protection import CLAIMS, VolumeProtectionController
+from kube32_controllers.kube32.daemonset import Kube32DaemonSetController
+from kube32_controllers.upstream.daemonset.controller import DaemonSetController
+from kube32_controllers.upstream.volume.binder import ScheduledPodVolumeBinder
 
 from kube32_sim.client import DAEMONSETS, PODS
 from kube32_sim.client.runtime.lister import StoreLister

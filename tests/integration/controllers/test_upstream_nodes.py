@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from kube32_controllers.assumed_secrets import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES
-from kube32_controllers.node_lifecycle.zones import ZoneRateLimiter
+from kube32_controllers.upstream.assumed_secrets import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ROLE_BINDINGS, ROLES
+from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, FAULT, RUNS_AS

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 import pytest_asyncio
-from kube32_controllers.endpoints import ENDPOINTS, SLICES
-from kube32_controllers.root_ca_publisher import CONFIG_MAPS
+from kube32_controllers.upstream.endpoints import ENDPOINTS, SLICES
+from kube32_controllers.upstream.root_ca_publisher import CONFIG_MAPS
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource

@@ -4,13 +4,13 @@ from contextlib import asynccontextmanager
 from copy import deepcopy
 
 import pytest
-from kube32_controllers.daemonset.controller import SelfBindingDaemonSetController
-from kube32_controllers.deployment.controller import DeploymentController
-from kube32_controllers.garbage_collector import GarbageCollector
-from kube32_controllers.job.upstream import UpstreamJobController
-from kube32_controllers.namespace import NamespaceController
-from kube32_controllers.replicaset import ReplicaSetController
-from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
+from kube32_controllers.common.garbage_collector import GarbageCollector
+from kube32_controllers.common.namespace import NamespaceController
+from kube32_controllers.common.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
+from kube32_controllers.upstream.daemonset.controller import SelfBindingDaemonSetController
+from kube32_controllers.upstream.deployment.controller import DeploymentController
+from kube32_controllers.upstream.job import UpstreamJobController
+from kube32_controllers.upstream.replicaset import ReplicaSetController
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.builtin import build_builtin_table

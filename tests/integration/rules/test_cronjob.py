@@ -1,7 +1,7 @@
 """Test the CronJob controller of the `kubernetes` profile."""
 
 import pytest
-from kube32_controllers.cronjob.controller import SCHEDULED_TIMESTAMP
+from kube32_controllers.upstream.cronjob.controller import SCHEDULED_TIMESTAMP
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import CRON_JOBS, JOBS

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from kube32_controllers.workloads.daemonset import compute_revision_hash
+from kube32_controllers.kube32.daemonset import compute_revision_hash
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject

@@ -6,7 +6,7 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
-from kube32_controllers.util.history import CONTROLLER_REVISIONS
+from kube32_controllers.common.util.history import CONTROLLER_REVISIONS
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time

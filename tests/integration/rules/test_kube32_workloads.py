@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 import pytest
-from kube32_controllers.util.pod_control import compute_template_hash
+from kube32_controllers.common.util.pod_control import compute_template_hash
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DAEMONSETS, JOBS, NODES, PODS

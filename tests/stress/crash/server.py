@@ -16,7 +16,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from kube32_controllers import checkpoint
+from kube32_controllers.kube32 import checkpoint
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource

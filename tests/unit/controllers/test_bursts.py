@@ -1,17 +1,17 @@
 """Test that one reconcile creates or deletes at most a burst of pods, with accurate status and events."""
 
 import pytest
-from kube32_controllers.daemonset.controller import reconcile_daemonset
-from kube32_controllers.job.controller import JobController, reconcile_job
-from kube32_controllers.job.indexes import parse_indexes, to_index_set
-from kube32_controllers.replicaset import ReplicaSetController
-from kube32_controllers.util.pod_control import (
+from kube32_controllers.common.job.controller import JobController, reconcile_job
+from kube32_controllers.common.job.indexes import parse_indexes, to_index_set
+from kube32_controllers.common.util.pod_control import (
     BURST,
     PENDING_THRESHOLD,
     THROTTLE_SECONDS,
     compute_creation_budget,
     plan_orphan_deletions,
 )
+from kube32_controllers.upstream.daemonset.controller import reconcile_daemonset
+from kube32_controllers.upstream.replicaset import ReplicaSetController
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import PODS, REPLICA_SETS

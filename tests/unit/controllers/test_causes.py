@@ -1,17 +1,18 @@
 """Test the causes that controllers attach to their actions."""
 
 import pytest
-from kube32_controllers.daemonset.controller import reconcile_daemonset
-from kube32_controllers.job.controller import reconcile_job
-from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
-from kube32_controllers.node_lifecycle.controller import NodeObservation, reconcile_node
-from kube32_controllers.node_lifecycle.taint_eviction import build_eviction_actions
-from kube32_controllers.pod_garbage_collector import (
+from kube32_controllers.common.job.controller import reconcile_job
+from kube32_controllers.common.namespace import RemainingObjects, reconcile_namespace
+from kube32_controllers.common.node_monitor import NodeObservation
+from kube32_controllers.common.pod_garbage_collector import (
     plan_orphaned_pod_cleanup,
     plan_terminated_pod_cleanup,
     plan_unscheduled_pod_cleanup,
 )
-from kube32_controllers.scheduler import build_bind_actions, build_unschedulable_actions
+from kube32_controllers.common.scheduler import build_bind_actions, build_unschedulable_actions
+from kube32_controllers.kube32.eviction import build_eviction_actions
+from kube32_controllers.kube32.node_lifecycle import reconcile_node
+from kube32_controllers.upstream.daemonset.controller import reconcile_daemonset
 
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
 from kube32_sim.apis.builtin import build_builtin_table
@@ -51,7 +52,7 @@ def test_daemon_pod_creation_cause_references_node():
 
 
 def daemon_pod(owner, image, **options):
-    from kube32_controllers.util.pod_control import compute_template_hash
+    from kube32_controllers.common.util.pod_control import compute_template_hash
 
     from tests.support.workload_objects import template
 

@@ -4,7 +4,7 @@ from math import inf
 from unittest.mock import Mock
 
 import pytest
-from kube32_controllers.cronjob.schedule import find_most_recent_time, parse_schedule
+from kube32_controllers.upstream.cronjob.schedule import find_most_recent_time, parse_schedule
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.batch import cron

@@ -1,7 +1,7 @@
 """Tests for the controller that maintains the status of PodDisruptionBudgets."""
 
 import pytest
-from kube32_controllers.disruption import (
+from kube32_controllers.common.disruption import (
     BUDGETS,
     REPLICA_SETS,
     ControllerScale,

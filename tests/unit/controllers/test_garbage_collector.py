@@ -1,8 +1,8 @@
 """Tests for the garbage collector's propagation policies and its handling of invalid owners."""
 
 import pytest
-from kube32_controllers.garbage_collector import PRUNE_THRESHOLD, GarbageCollector
-from kube32_controllers.util.pod_control import BURST
+from kube32_controllers.common.garbage_collector import PRUNE_THRESHOLD, GarbageCollector
+from kube32_controllers.common.util.pod_control import BURST
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.util.clock import VirtualClock

@@ -1,9 +1,9 @@
 """Tests for the Job controller's pod creation, pod counting and conditions."""
 
 import pytest
-from kube32_controllers.job.controller import JobController, reconcile_job
-from kube32_controllers.job.indexes import format_indexes, parse_indexes, to_index_set
-from kube32_controllers.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
+from kube32_controllers.common.job.controller import JobController, reconcile_job
+from kube32_controllers.common.job.indexes import format_indexes, parse_indexes, to_index_set
+from kube32_controllers.common.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import JOBS, PODS

@@ -1,8 +1,12 @@
 """Tests for a Job's podFailurePolicy, backoffLimitPerIndex and successPolicy."""
 
 import pytest
-from kube32_controllers.job.pods import INDEX_ANNOTATION
-from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, IGNORED_COUNT_ANNOTATION, match_pod_failure_policy
+from kube32_controllers.common.job.pods import INDEX_ANNOTATION
+from kube32_controllers.common.job.policies import (
+    FAILURE_COUNT_ANNOTATION,
+    IGNORED_COUNT_ANNOTATION,
+    match_pod_failure_policy,
+)
 
 from kube32_sim.client.runtime.controller import Create, Delete
 from tests.unit.controllers.job_helpers import actions_of, conditions, job_pod, make_job, step

@@ -1,7 +1,7 @@
 """Check that controllers do not read each item of one long list for each item of another."""
 
-from kube32_controllers.assumed_secrets import ROLE_BINDINGS, ROLES, AssumedSecretsController
-from kube32_controllers.endpoints import ENDPOINTS, EndpointsController
+from kube32_controllers.upstream.assumed_secrets import ROLE_BINDINGS, ROLES, AssumedSecretsController
+from kube32_controllers.upstream.endpoints import ENDPOINTS, EndpointsController
 
 from kube32_sim.client import NAMESPACES, SERVICES
 from tests.support.workload_objects import FakeLister

@@ -1,8 +1,8 @@
 """Tests for namespace deletion and the creation of default ServiceAccounts."""
 
-from kube32_controllers import namespace as namespace_controller
-from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
-from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
+from kube32_controllers.common import namespace as namespace_controller
+from kube32_controllers.common.namespace import RemainingObjects, reconcile_namespace
+from kube32_controllers.common.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
 
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import NAMESPACES, PODS

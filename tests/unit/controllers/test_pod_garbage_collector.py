@@ -1,7 +1,7 @@
 """Tests for collecting orphaned, unscheduled terminating and excess finished pods."""
 
 import pytest
-from kube32_controllers.pod_garbage_collector import PodGarbageCollector, plan_unscheduled_pod_cleanup
+from kube32_controllers.common.pod_garbage_collector import PodGarbageCollector, plan_unscheduled_pod_cleanup
 
 from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS

@@ -3,7 +3,7 @@
 from unittest.mock import AsyncMock, Mock
 
 import pytest
-from kube32_controllers.replicaset import DELETION_COST, ReplicaSetController, rank_for_deletion
+from kube32_controllers.upstream.replicaset import DELETION_COST, ReplicaSetController, rank_for_deletion
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.client import PODS, REPLICA_SETS

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
-from kube32_controllers.resource_quota import QUOTAS, ResourceQuotaController, reconcile_quota
+from kube32_controllers.common.resource_quota import QUOTAS, ResourceQuotaController, reconcile_quota
 
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.quota_usage import get_usage_summarizer

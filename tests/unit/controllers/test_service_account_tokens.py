@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 
-from kube32_controllers.serviceaccount import (
+from kube32_controllers.common.serviceaccount import (
     NAME_ANNOTATION,
     SECRETS,
     SERVICE_ACCOUNTS,

@@ -1,7 +1,7 @@
 """Test the protection finalizers of claims, volumes and VolumeAttributesClasses."""
 
 import pytest
-from kube32_controllers.volume_protection import CLAIMS, CLASSES, VOLUMES, VolumeProtectionController
+from kube32_controllers.common.volume_protection import CLAIMS, CLASSES, VOLUMES, VolumeProtectionController
 
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Patch

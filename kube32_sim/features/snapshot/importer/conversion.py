@@ -11,10 +11,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 import orjson
-from kube32_controllers.deployment.replica_sets import HASH_LABEL as DEPLOYMENT_HASH_LABEL
-from kube32_controllers.deployment.replica_sets import compute_current_hash, strip_hash_label
-from kube32_controllers.util.daemons import HASH_LABEL as DAEMON_HASH_LABEL
-from kube32_controllers.util.pod_control import compute_template_hash, get_controller_ref
+from kube32_controllers.common.util.daemons import HASH_LABEL as DAEMON_HASH_LABEL
+from kube32_controllers.common.util.pod_control import compute_template_hash, get_controller_ref
+from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL as DEPLOYMENT_HASH_LABEL
+from kube32_controllers.upstream.deployment.replica_sets import compute_current_hash, strip_hash_label
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject

@@ -3,7 +3,7 @@
 from contextlib import asynccontextmanager
 
 import pytest
-from kube32_controllers.event_ttl import EventTTLController, get_last_observed_time
+from kube32_controllers.common.event_ttl import EventTTLController, get_last_observed_time
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock

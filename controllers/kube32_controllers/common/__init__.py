@@ -1,0 +1,1 @@
+"""The controllers and helpers that both profiles use."""

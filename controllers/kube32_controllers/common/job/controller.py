@@ -1,0 +1,386 @@
+"""Run a Job's pods until enough have succeeded or too many have failed.
+
+As in Kubernetes, FailureTarget or SuccessCriteriaMet is set as soon as the outcome is known. Failed or Complete follows
+once all pods have terminated and been counted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+
+from kube32_controllers.common.job.completion import (
+    JobCounts,
+    JobOutcome,
+    compute_active_deadline,
+    count_finished_pods,
+    determine_outcome,
+    find_true_condition,
+)
+from kube32_controllers.common.job.indexes import IndexSet, to_index_set
+from kube32_controllers.common.job.pods import (
+    COMPONENT,
+    JobPods,
+    build_job_pod,
+    build_remove_finalizer_patch,
+    classify_pods,
+    find_surplus_indexed_pods,
+    get_completion_index,
+    has_tracking_finalizer,
+    is_indexed,
+    plan_orphan_cleanup,
+    plan_uncounted_deletions,
+    replaces_only_failed_pods,
+    sort_for_deletion,
+)
+from kube32_controllers.common.job.policies import (
+    FAILURE_COUNT_ANNOTATION,
+    IGNORED_COUNT_ANNOTATION,
+    WHOLE_JOB,
+    compute_backoff_deadlines,
+    count_index_failures,
+    has_backoff_limit_per_index,
+)
+from kube32_controllers.common.util.pod_control import (
+    BURST,
+    build_owned_pods_query,
+    build_owner_deleted_cause,
+    build_pod_creation,
+    build_pod_deletion_with_event,
+    compute_creation_budget,
+    create_merge_patch,
+    filter_owned_pods,
+    find_earliest_after,
+    find_orphaned_pods,
+    get_controller_ref,
+    get_object_key,
+    get_owner_key,
+    is_namespace_terminating,
+)
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.client import JOBS, PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    build_object_reference,
+)
+
+CONTROLLER_NAME = "kubernetes.io/job-controller"
+
+
+def is_managed(job: JsonObject) -> bool:
+    """Return whether the Job's `spec.managedBy` is unset or names the built-in Job controller."""
+    return bool(job["spec"].get("managedBy", CONTROLLER_NAME) == CONTROLLER_NAME)
+
+
+def reconcile_job(
+    job: JsonObject, pods: Iterable[JsonObject], now: float, failed_pods: dict[str, JsonObject] | None = None
+) -> ReconcileResult:
+    """Compute the actions for a Job, given the pods that it owns.
+
+    Newly failed pods are added to `failed_pods` by UID, so that they still cause a backoff after their deletion.
+    """
+    if not is_managed(job):
+        return _reconcile_finished(job, (), now)  # The TTL applies to every Job.
+    owned = filter_owned_pods(pods, "Job", job["metadata"])
+    if find_finished_condition(job) is not None:
+        return _reconcile_finished(job, owned, now)
+    observed = classify_pods(job, owned, failing=bool(find_true_condition(job.get("status", {}), "FailureTarget")))
+    if failed_pods is not None:
+        failed_pods.update((pod["metadata"]["uid"], pod) for pod in observed.failed)
+        owned = [*(pod for pod in owned if pod["metadata"]["uid"] not in failed_pods), *failed_pods.values()]
+    counts = count_finished_pods(job, observed, owned)
+    reference = build_object_reference("batch/v1", "Job", job)
+    outcome = determine_outcome(job, observed, counts, owned, now)
+    status, events = _calculate_status(job, reference, observed, counts, outcome, now)
+    actions = _plan_status_and_finalizer_patches(job, reference, observed, counts, status)
+    if "deletionTimestamp" in job["metadata"] and not observed.finished:
+        actions += map(
+            build_remove_finalizer_patch, filter(has_tracking_finalizer, observed.active + observed.terminating)
+        )
+    requeue_times: list[float | None] = []
+    if outcome is not None:
+        actions += _plan_active_pod_deletions(job, reference, observed, outcome)
+    else:
+        requeue_times.append(compute_active_deadline(job, status))
+        if "deletionTimestamp" not in job["metadata"]:
+            pod_actions, resume_at = _plan_pod_actions(job, reference, observed, counts, owned, now)
+            actions += pod_actions
+            requeue_times += resume_at
+    return ReconcileResult((*actions, *events), find_earliest_after(now, requeue_times))
+
+
+def _plan_status_and_finalizer_patches(
+    job: JsonObject, reference: JsonObject, observed: JobPods, counts: JobCounts, status: JsonObject
+) -> list[Action]:
+    """Return the patches that update the Job's status and remove the finalizers of its finished pods.
+
+    To count each pod exactly once, the patches first record the pods as uncounted, then remove their finalizers, and
+    finally update the counters.
+    """
+    old = job.get("status", {})
+    actions: list[Action] = []
+    if observed.finished:
+        interim = {**old, **counts.build_tracking_status()}
+        actions += _build_status_patches(reference, old, interim)
+        actions += map(build_remove_finalizer_patch, observed.finished)
+        old = interim
+    return [*actions, *_build_status_patches(reference, old, status)]
+
+
+def _build_status_patches(reference: JsonObject, old: JsonObject, new: JsonObject) -> list[Patch]:
+    patch = create_merge_patch(old, new)
+    return [Patch(JOBS, reference["namespace"], reference["name"], {"status": patch}, "status")] if patch else []
+
+
+def find_finished_condition(job: JsonObject) -> JsonObject | None:
+    """Return the Job's Complete or Failed condition with status True, or None if the Job is unfinished."""
+    status = job.get("status", {})
+    return find_true_condition(status, "Complete") or find_true_condition(status, "Failed")
+
+
+def _reconcile_finished(job: JsonObject, pods: Sequence[JsonObject], now: float) -> ReconcileResult:
+    """Return the actions that remove the pods' tracking finalizers and delete a finished Job whose TTL has expired.
+
+    If the TTL is still running, the result requests a requeue at its expiry.
+    """
+    actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in pods if has_tracking_finalizer(pod)]
+    seconds = job["spec"].get("ttlSecondsAfterFinished")
+    condition = find_finished_condition(job)
+    metadata = job["metadata"]
+    if seconds is None or condition is None or "deletionTimestamp" in metadata:
+        return ReconcileResult(tuple(actions))
+    if not condition.get("lastTransitionTime"):
+        return ReconcileResult(tuple(actions))  # another client set the condition without a time
+    due = parse_time(condition["lastTransitionTime"]) + seconds
+    if now < due:
+        return ReconcileResult(tuple(actions), due)
+    cause = _build_job_cause(
+        job, "TTLAfterFinished", f"the Job has finished, and ttlSecondsAfterFinished ({seconds}) expired"
+    )
+    name, uid = metadata["name"], metadata["uid"]
+    deletion = Delete(JOBS, metadata["namespace"], name, uid, propagation="Foreground", cause=cause)
+    return ReconcileResult((*actions, deletion))
+
+
+def _plan_active_pod_deletions(
+    job: JsonObject, reference: JsonObject, observed: JobPods, outcome: JobOutcome
+) -> Iterator[Action]:
+    """Yield the actions that delete up to `BURST` active pods of a Job whose outcome is known.
+
+    The deleted pods count as failed unless the Job succeeded. Yield nothing if the Job itself is being deleted.
+    """
+    if "deletionTimestamp" in job["metadata"]:
+        return
+    result = "has already succeeded" if outcome.kind == "SuccessCriteriaMet" else f"has failed ({outcome.reason})"
+    cause = _build_job_cause(job, "JobEnded", f"Job {reference['name']} {result}")
+    if outcome.kind == "SuccessCriteriaMet":
+        yield from plan_uncounted_deletions(observed.active, reference, cause)
+        return
+    for pod in observed.active[:BURST]:
+        yield from build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
+
+
+def _plan_pod_actions(
+    job: JsonObject, reference: JsonObject, observed: JobPods, counts: JobCounts, pods: Sequence[JsonObject], now: float
+) -> tuple[list[Action], list[float | None]]:
+    """Return the actions that create missing pods and delete surplus ones, and the times at which any delays end."""
+    if job["spec"].get("suspend"):
+        cause = _build_job_cause(job, "Suspended", f"Job {reference['name']} is suspended")
+        return list(plan_uncounted_deletions(observed.active, reference, cause)), []
+    done = counts.completed | counts.failed_indexes
+    surplus = find_surplus_indexed_pods(job, observed.active, done) if is_indexed(job) else []
+    surplus_ids = {id(pod) for pod in surplus}
+    running = [pod for pod in observed.active if id(pod) not in surplus_ids]
+    desired = _compute_desired_active_count(job, counts, len(running))
+    if len(running) > desired:
+        surplus += sort_for_deletion(running)[: len(running) - desired]
+    existing = running + (observed.terminating if replaces_only_failed_pods(job) else [])
+    missing = max(0, desired - len(existing))
+    maximum, resume_at = compute_creation_budget(observed.active, now)
+    backoffs = compute_backoff_deadlines(job, pods, now) if missing else {}
+    if WHOLE_JOB in backoffs:
+        missing = 0
+    indexes = _find_first_pending_indexes(job, existing, min(maximum, missing), done | to_index_set(backoffs))
+    summary = f"Job {reference['name']} wants {desired} pod{'s' if desired != 1 else ''} to run and has {len(running)}"
+    details = f"{summary} ({counts.succeeded} succeeded, {counts.failed} failed)"
+    create_cause = _build_job_cause(job, "Missing", details)
+    creates = [
+        build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=create_cause)
+        for pod in _build_pods(job, reference, indexes, pods)
+    ]
+    deletes = plan_uncounted_deletions(surplus, reference, _build_job_cause(job, "ScaledDown", summary))
+    return [*deletes, *creates], [resume_at, *backoffs.values()]
+
+
+def _build_job_cause(job: JsonObject, reason: str, message: str) -> Cause:
+    return Cause(COMPONENT, reason, message, build_object_ref("Job", job))
+
+
+def _build_pods(
+    job: JsonObject, reference: JsonObject, indexes: Iterable[int], pods: Sequence[JsonObject]
+) -> Iterator[JsonObject]:
+    failures = count_index_failures(pods, job) if has_backoff_limit_per_index(job) else None
+    ignored = {} if failures is None else count_index_failures(pods, job, ignored=True)
+    for index in indexes:
+        annotations = {} if failures is None else {FAILURE_COUNT_ANNOTATION: str(failures.get(index, 0))}
+        if ignored.get(index):
+            annotations[IGNORED_COUNT_ANNOTATION] = str(ignored[index])
+        yield build_job_pod(job, reference, index, annotations)
+
+
+def _compute_desired_active_count(job: JsonObject, counts: JobCounts, active: int) -> int:
+    """Return how many pods should be active: the parallelism, capped at the remaining completions.
+
+    For a Job without `spec.completions`, return the parallelism until a pod has succeeded, and `active` afterwards.
+    """
+    parallelism: int = job["spec"].get("parallelism", 1)
+    if "completions" not in job["spec"]:  # A work queue starts no more pods after its first success.
+        return active if counts.succeeded else parallelism
+    completions: int = job["spec"]["completions"]
+    return min(parallelism, max(0, completions - counts.succeeded - len(counts.failed_indexes)))
+
+
+def _find_first_pending_indexes(
+    job: JsonObject, existing: Sequence[JsonObject], number: int, done: IndexSet
+) -> list[int]:
+    """Return up to `number` of the lowest completion indexes that are neither in `done` nor used by `existing` pods.
+
+    If the Job is not Indexed, return a list that contains -1 `number` times.
+    """
+    if not is_indexed(job):
+        return [-1] * number
+    unavailable = done | to_index_set(map(get_completion_index, existing))
+    return list(islice(unavailable.iter_missing(job["spec"]["completions"]), number))
+
+
+def _calculate_status(
+    job: JsonObject, reference: JsonObject, observed: JobPods, tally: JobCounts, outcome: JobOutcome | None, now: float
+) -> tuple[JsonObject, list[Emit]]:
+    """Compute the Job's status and the events for its condition changes."""
+    old = job.get("status", {})
+    status: JsonObject = {
+        "ready": sum(is_ready(pod) for pod in observed.active),
+        "terminating": len(observed.terminating),
+        "uncountedTerminatedPods": {},
+    }
+    counts = {"active": len(observed.active), "succeeded": tally.succeeded, "failed": tally.failed}
+    status |= {name: number for name, number in counts.items() if number} | tally.build_index_status()
+    if has_backoff_limit_per_index(job):
+        status.setdefault("failedIndexes", "")
+    conditions, events = list(old.get("conditions", [])), list[Emit]()
+    if outcome is None:
+        conditions, events = _update_suspended_condition(job, reference, conditions, now)
+    else:
+        conditions = ensure_condition(conditions, outcome.kind, "True", outcome.reason, outcome.message, now)
+    if outcome is not None and not observed.active and not observed.terminating:
+        final = "Failed" if outcome.kind == "FailureTarget" else "Complete"
+        conditions = ensure_condition(conditions, final, "True", outcome.reason, outcome.message, now)
+        events.append(_build_finished_event(reference, outcome))
+        if final == "Complete":
+            status["completionTime"] = format_rfc3339(now)
+    if conditions:
+        status["conditions"] = conditions
+    if outcome is not None or not job["spec"].get("suspend"):
+        status["startTime"] = old.get("startTime", format_rfc3339(now))
+    return status, events
+
+
+def ensure_condition(
+    conditions: list[JsonObject], kind: str, value: str, reason: str, message: str, now: float
+) -> list[JsonObject]:
+    """Return the conditions with the condition of type `kind` added or replaced.
+
+    If that condition already has the status `value`, return the list unchanged.
+    """
+    current = next((condition for condition in conditions if condition["type"] == kind), None)
+    if current is not None and current["status"] == value:
+        return conditions
+    timestamp = format_rfc3339(now)
+    added = {
+        "type": kind,
+        "status": value,
+        "lastProbeTime": timestamp,
+        "lastTransitionTime": timestamp,
+        "reason": reason,
+        "message": message,
+    }
+    return [added if condition["type"] == kind else condition for condition in conditions] + (
+        [added] if current is None else []
+    )
+
+
+def _update_suspended_condition(
+    job: JsonObject, reference: JsonObject, conditions: list[JsonObject], now: float
+) -> tuple[list[JsonObject], list[Emit]]:
+    suspended = any(condition["type"] == "Suspended" and condition["status"] == "True" for condition in conditions)
+    if bool(job["spec"].get("suspend")) == suspended:
+        return conditions, []
+    value, word = ("False", "resumed") if suspended else ("True", "suspended")
+    event = Emit(reference, "Normal", word.capitalize(), f"Job {word}", COMPONENT)
+    return ensure_condition(conditions, "Suspended", value, f"Job{word.capitalize()}", f"Job {word}", now), [event]
+
+
+def _build_finished_event(reference: JsonObject, outcome: JobOutcome) -> Emit:
+    if outcome.kind == "FailureTarget":
+        return Emit(reference, "Warning", outcome.reason, outcome.message, COMPONENT)
+    return Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)
+
+
+class JobController(Controller):
+    """Reconciles Jobs, and cleans up the pods that they leave behind.
+
+    The keys are `namespace/name` for a Job, `namespace/name/uid` for a deleted Job, and `namespace//name` for a pod
+    that has the tracking finalizer but no Job.
+    """
+
+    name = "job"
+    watches: tuple[Resource, ...] = (JOBS, PODS)
+    sync: staticmethod[[JsonObject, Iterable[JsonObject], float], ReconcileResult] = staticmethod(reconcile_job)
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == JOBS:
+            return (get_object_key(obj, JOBS, lister),)
+        key = get_owner_key(obj, JOBS, "batch", "Job", lister)
+        if key is not None:
+            return (key,)
+        metadata = obj["metadata"]
+        return (f"{metadata['namespace']}//{metadata['name']}",) if has_tracking_finalizer(obj) else ()
+
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+        return build_owned_pods_query(JOBS, key, lister)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, name, *rest = key.split("/")
+        if not name:
+            return self._reconcile_orphan(lister.get(PODS, namespace, rest[0]))
+        if rest:
+            return ReconcileResult(
+                tuple(
+                    plan_orphan_cleanup(find_orphaned_pods(lister, "Job", key), build_owner_deleted_cause("Job", key))
+                )
+            )
+        job = lister.get(JOBS, namespace, name)
+        if job is None:
+            return ReconcileResult()
+        pods = lister.list_owned(PODS, job["metadata"]["uid"])
+        if is_namespace_terminating(lister, namespace):
+            tracked = (pod for pod in pods if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"])
+            return ReconcileResult(tuple(map(build_remove_finalizer_patch, tracked)))
+        return self.sync(job, pods, now)
+
+    @staticmethod
+    def _reconcile_orphan(pod: JsonObject | None) -> ReconcileResult:
+        if pod is None or not has_tracking_finalizer(pod):
+            return ReconcileResult()
+        owner = get_controller_ref(pod)
+        has_job = owner is not None and owner.get("kind") == "Job"
+        return ReconcileResult(() if has_job else (build_remove_finalizer_patch(pod),))

@@ -1,0 +1,188 @@
+"""Evaluate a Job's failure and success policies, and the backoff before failed pods are replaced."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from kube32_controllers.common.job.indexes import NO_INDEXES, IndexSet, parse_indexes, to_index_set
+from kube32_controllers.common.job.pods import classify_pods, get_completion_index, is_indexed
+from kube32_controllers.common.util.pod_control import get_creation_time
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apis.core.pod.state import is_terminating
+
+FAILURE_COUNT_ANNOTATION = "batch.kubernetes.io/job-index-failure-count"  # earlier failures of the pod's index
+IGNORED_COUNT_ANNOTATION = "batch.kubernetes.io/job-index-ignored-failure-count"
+
+
+def match_pod_failure_policy(job: JsonObject, pod: JsonObject) -> tuple[str, str]:
+    """Return the (action, message) of the first podFailurePolicy rule that matches a failed pod.
+
+    Return ("Count", "") if no rule matches or the pod's phase is not Failed.
+    """
+    if pod.get("status", {}).get("phase") != "Failed":
+        return "Count", ""
+    for position, rule in enumerate(job["spec"].get("podFailurePolicy", {}).get("rules") or ()):
+        description = _match_on_exit_codes(rule, pod) or _match_on_pod_conditions(rule, pod)
+        if description:
+            return rule["action"], f"{description} matching {rule['action']} rule at index {position}"
+    return "Count", ""
+
+
+def _match_on_exit_codes(rule: JsonObject, pod: JsonObject) -> str:
+    required = rule.get("onExitCodes")
+    if required is None:
+        return ""
+    metadata = pod["metadata"]
+    for name, code in _iter_nonzero_exit_codes(pod):
+        listed = code in required.get("values", [])
+        if required.get("containerName", name) == name and listed == (required["operator"] == "In"):
+            return f"Container {name} for pod {metadata['namespace']}/{metadata['name']} failed with exit code {code}"
+    return ""
+
+
+def _iter_nonzero_exit_codes(pod: JsonObject) -> Iterator[tuple[str, int]]:
+    """Yield (name, exit code) for each container that exited with a non-zero code."""
+    status = pod.get("status", {})
+    for container in (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ())):
+        code = container.get("state", {}).get("terminated", {}).get("exitCode", 0)
+        if code:
+            yield container["name"], code
+
+
+def _match_on_pod_conditions(rule: JsonObject, pod: JsonObject) -> str:
+    states = {condition["type"]: condition.get("status") for condition in pod.get("status", {}).get("conditions", [])}
+    for required in rule.get("onPodConditions", []):
+        if states.get(required["type"]) == required.get("status", "True"):
+            metadata = pod["metadata"]
+            return f"Pod {metadata['namespace']}/{metadata['name']} has condition {required['type']}"
+    return ""
+
+
+def find_fail_job_message(job: JsonObject, pods: Iterable[JsonObject]) -> str:
+    """Return the message for the first pod that matches a FailJob rule, or ""."""
+    matches = (match_pod_failure_policy(job, pod) for pod in pods)
+    return next((message for action, message in matches if action == "FailJob"), "")
+
+
+def has_backoff_limit_per_index(job: JsonObject) -> bool:
+    return is_indexed(job) and job["spec"].get("backoffLimitPerIndex") is not None
+
+
+def count_index_failures(pods: Iterable[JsonObject], job: JsonObject, *, ignored: bool = False) -> dict[int, int]:
+    """Count the pod failures of each completion index.
+
+    Failures that match an Ignore rule of the podFailurePolicy are excluded, unless `ignored` is true, in which case
+    only they are counted.
+    """
+    counts: dict[int, int] = {}
+    annotation = IGNORED_COUNT_ANNOTATION if ignored else FAILURE_COUNT_ANNOTATION
+    for pod in pods:
+        index = get_completion_index(pod)
+        if index is not None and _has_failed(job, pod):
+            counted = (match_pod_failure_policy(job, pod)[0] == "Ignore") == ignored
+            counts[index] = max(counts.get(index, 0), _parse_count_annotation(pod, annotation) + counted)
+    return counts
+
+
+def _has_failed(job: JsonObject, pod: JsonObject) -> bool:
+    if is_terminating(pod):  # Without the finalizer, the pod was either surplus or has already been counted.
+        return bool(classify_pods(job, (pod,)).failed)
+    return _get_phase(pod) == "Failed"
+
+
+def _parse_count_annotation(pod: JsonObject, annotation: str) -> int:
+    text = pod["metadata"].get("annotations", {}).get(annotation, "")
+    return int(text) if text.isascii() and text.isdecimal() and len(text) < 10 else 0
+
+
+def find_failed_indexes(job: JsonObject, pods: Sequence[JsonObject]) -> IndexSet:
+    """Return the completion indexes that have exceeded backoffLimitPerIndex or matched a FailIndex rule."""
+    if not has_backoff_limit_per_index(job):
+        return NO_INDEXES
+    previous = parse_indexes(job.get("status", {}).get("failedIndexes", ""))
+    limit = job["spec"]["backoffLimitPerIndex"]
+    exhausted = {index for index, count in count_index_failures(pods, job).items() if count > limit}
+    failed_by_policy = {
+        get_completion_index(pod) for pod in pods if match_pod_failure_policy(job, pod)[0] == "FailIndex"
+    }
+    return (previous | to_index_set(exhausted | failed_by_policy)).select_below(job["spec"]["completions"])
+
+
+def match_success_policy(job: JsonObject, completed: IndexSet) -> str:
+    """Return the message for the first satisfied successPolicy rule, or ""."""
+    if not is_indexed(job):
+        return ""
+    for position, rule in enumerate(job["spec"].get("successPolicy", {}).get("rules", [])):
+        required = parse_indexes(rule["succeededIndexes"]) if "succeededIndexes" in rule else None
+        reached = completed if required is None else completed & required
+        count = rule.get("succeededCount")
+        if len(reached) >= (count if count is not None else len(required or NO_INDEXES)):
+            return f"Matched rules at index {position}"
+    return ""
+
+
+INITIAL_BACKOFF, MAX_BACKOFF = 10.0, 600.0
+WHOLE_JOB = -1
+
+
+def compute_backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: float) -> dict[int, float]:
+    """Return the Unix time at which the backoff ends for each index that is backing off.
+
+    Without backoffLimitPerIndex, all pods share one backoff under the key `WHOLE_JOB`.
+    """
+    failed = [pod for pod in pods if _has_failed(job, pod)]
+    if not failed:
+        return {}
+    succeeded = [pod for pod in pods if _get_phase(pod) == "Succeeded"]
+    per_index = has_backoff_limit_per_index(job)
+    last_success = _find_last_finish_times(succeeded, per_index)
+    failures: dict[int, list[float]] = {}
+    for pod in failed:
+        index, at = _get_backoff_key(pod, per_index), get_finish_time(pod)
+        # Also count pods created in the same second as the last success, or they would be replaced without a backoff.
+        if at > last_success.get(index, 0.0) or get_creation_time(pod) == last_success.get(index):
+            failures.setdefault(index, []).append(at)
+    until = {index: max(times) + _compute_backoff_delay(len(times)) for index, times in failures.items()}
+    return {index: at for index, at in until.items() if at > now}
+
+
+def _compute_backoff_delay(failures: int) -> float:
+    return min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(failures - 1, 10))
+
+
+def _find_last_finish_times(pods: Iterable[JsonObject], per_index: bool) -> dict[int, float]:
+    latest: dict[int, float] = {}
+    for pod in pods:
+        index = _get_backoff_key(pod, per_index)
+        latest[index] = max(latest.get(index, 0.0), get_finish_time(pod))
+    return latest
+
+
+def _get_backoff_key(pod: JsonObject, per_index: bool) -> int:
+    index = get_completion_index(pod) if per_index else None
+    return WHOLE_JOB if index is None else index
+
+
+def _get_phase(pod: JsonObject) -> str:
+    return str(pod.get("status", {}).get("phase", ""))
+
+
+def get_finish_time(pod: JsonObject) -> float:
+    """Return the Unix time of the pod's most recent container exit.
+
+    If no container has terminated, return the time at which deletion was requested for a terminating pod, and the
+    creation time for any other pod.
+    """
+    metadata, fallback = pod["metadata"], get_creation_time(pod)
+    if is_terminating(pod):
+        fallback = parse_time(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
+    return max(_iter_container_finish_times(pod), default=fallback)
+
+
+def _iter_container_finish_times(pod: JsonObject) -> Iterator[float]:
+    status = pod.get("status", {})
+    for container in (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ())):
+        timestamp = container.get("state", {}).get("terminated", {}).get("finishedAt")
+        if timestamp:
+            yield parse_time(timestamp)

@@ -1,0 +1,226 @@
+"""Delete the contents of terminating namespaces, including custom resources, and then finalize them.
+
+Condition types, reasons and messages match the Kubernetes namespace controller.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from kube32_controllers.common.util.source import AllResourcesSource, to_resource
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.client import NAMESPACES, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Delete,
+    Lister,
+    Patch,
+    ReconcileResult,
+    SweepingController,
+    Update,
+)
+from kube32_sim.client.runtime.lister import Event, LazyObject, Store, prefetch_summaries
+
+COMPONENT = "namespace-controller"
+FINALIZER = "kubernetes"
+NAMESPACE_RESOURCE, POD_RESOURCE = ("", "namespaces"), ("", "pods")
+_METADATA_FIELDS = ("name", "uid", "deletionTimestamp", "finalizers")
+DELETE_BATCH_SIZE = 1000  # objects per type and pass, so that requests are served in between
+
+
+@dataclass(frozen=True, slots=True)
+class RemainingObjects:
+    """The next batch of a namespace's objects of one type, with part of their metadata. `omitted` counts the others."""
+
+    resource_type: ResourceType
+    objects: Sequence[JsonObject]
+    omitted: int = 0
+
+    @property
+    def type_name(self) -> str:
+        """The type's name in condition messages, such as `pods.` or `deployments.apps`."""
+        return f"{self.resource_type.plural}.{self.resource_type.group}"
+
+
+def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObjects], now: float) -> ReconcileResult:
+    """Compute the actions for a terminating namespace, given the objects that remain in it."""
+    if "deletionTimestamp" not in namespace["metadata"] or FINALIZER not in namespace["spec"].get("finalizers", []):
+        return ReconcileResult()
+    name = namespace["metadata"]["name"]
+    if not content:
+        return ReconcileResult((_build_finalize_update(namespace),))
+    cause = Cause(
+        COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", build_object_ref("Namespace", namespace)
+    )
+    deletes: list[Action] = [
+        Delete(to_resource(kind.resource_type), name, meta["name"], meta["uid"], continue_on_error=True, cause=cause)
+        for kind in content
+        for obj in kind.objects
+        if "deletionTimestamp" not in (meta := obj["metadata"])
+    ]
+    old = namespace.get("status", {}).get("conditions", [])
+    if deletes:
+        on_failure = {"status": {"conditions": calculate_conditions(old, content, now, failed=True)}}
+        return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", failure_patch=on_failure)))
+    conditions = calculate_conditions(old, content, now)
+    if conditions == old:
+        return ReconcileResult()
+    return ReconcileResult((Patch(NAMESPACES, "", name, {"status": {"conditions": conditions}}, "status"),))
+
+
+def _build_finalize_update(namespace: JsonObject) -> Update:
+    remaining = [finalizer for finalizer in namespace["spec"]["finalizers"] if finalizer != FINALIZER]
+    obj = {**namespace, "apiVersion": "v1", "kind": "Namespace", "spec": {**namespace["spec"], "finalizers": remaining}}
+    return Update(NAMESPACES, "", obj, "finalize")
+
+
+def _describe_remaining_content(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
+    parts = (f"{kind.type_name} has {len(kind.objects) + kind.omitted} resource instances" for kind in content)
+    return "True", "SomeResourcesRemain", f"Some resources are remaining: {', '.join(parts)}"
+
+
+def _describe_remaining_finalizers(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
+    counts = Counter(name for kind in content for obj in kind.objects for name in obj["metadata"].get("finalizers", []))
+    if not counts:
+        return "False", "ContentHasNoFinalizers", "All content-preserving finalizers finished"
+    parts = ", ".join(f"{finalizer} in {count} resource instances" for finalizer, count in sorted(counts.items()))
+    return "True", "SomeFinalizersRemain", f"Some content in the namespace has finalizers remaining: {parts}"
+
+
+_CONTENT_DELETED = ("False", "ContentDeleted", "All content successfully deleted, may be waiting on finalization")
+
+
+def _describe_deletion_failure(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
+    """Return the (status, reason, message) of the condition that reports a failed deletion.
+
+    The message contains an `{error}` placeholder, which is filled in when the failure patch is applied.
+    """
+    return "True", "ContentDeletionFailed", f"Failed to delete all resource types, {len(content)} remaining: {{error}}"
+
+
+def calculate_conditions(
+    old: Sequence[JsonObject], content: Sequence[RemainingObjects], now: float, *, failed: bool = False
+) -> list[JsonObject]:
+    """Compute the namespace's deletion conditions, preserving conditions of other types."""
+    desired = {
+        "NamespaceDeletionDiscoveryFailure": ("False", "ResourcesDiscovered", "All resources successfully discovered"),
+        "NamespaceDeletionGroupVersionParsingFailure": (
+            "False",
+            "ParsedGroupVersions",
+            "All legacy kube types successfully parsed",
+        ),
+        "NamespaceDeletionContentFailure": _describe_deletion_failure(content) if failed else _CONTENT_DELETED,
+        "NamespaceContentRemaining": _describe_remaining_content(content),
+        "NamespaceFinalizersRemaining": _describe_remaining_finalizers(content),
+    }
+    before = {condition["type"]: condition for condition in old}
+    others = [condition for condition in old if condition["type"] not in desired]
+    return others + [_build_condition(before.get(kind), kind, *state, now) for kind, state in desired.items()]
+
+
+def _build_condition(
+    old: JsonObject | None, kind: str, status: str, reason: str, message: str, now: float
+) -> JsonObject:
+    since = format_rfc3339(now)
+    if old is not None and old["status"] == status:
+        since = old.get("lastTransitionTime", since)
+    return {"lastTransitionTime": since, "message": message, "reason": reason, "status": status, "type": kind}
+
+
+def _summarize_metadata(obj: JsonObject) -> JsonObject:
+    metadata = obj["metadata"]
+    return {"metadata": {key: metadata[key] for key in _METADATA_FIELDS if key in metadata}}
+
+
+class NamespaceController(SweepingController):
+    """Deletes the objects in each terminating namespace, and then finalizes the namespace.
+
+    The controller's runner must use the `source` attribute as its lister and must have no interval.
+    """
+
+    name = "namespace"
+    watches: tuple[Resource, ...] = ()
+
+    def __init__(
+        self,
+        store: Store,
+        table: ResourceTable,
+        computed: Iterable[tuple[str, str]] = (),
+        delay: float = 0,
+        *,
+        pods_first: bool = False,
+    ) -> None:
+        """Create the controller.
+
+        Args:
+            store: Store from which to read the contents of namespaces.
+            table: Resource types that the server serves.
+            computed: Read-only group-resources, whose objects are not deleted.
+            delay: Seconds to wait after a namespace's deletion timestamp before emptying the namespace.
+            pods_first: Delete other objects only once no pods remain.
+        """
+        self._delay, self._pods_first = delay, pods_first
+        self._computed = frozenset(computed)
+        self._store = store
+        self._table = table
+        self.source = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
+
+    def iter_initial_keys(self) -> Iterator[str]:
+        for stored in self._store.list(NAMESPACE_RESOURCE):
+            if stored.deleting:
+                yield stored.name
+
+    def map_event_to_keys(self, event: Event) -> Iterable[str]:
+        """Return a tuple with the name of the terminating namespace to reconcile after a store event, or ()."""
+        stored = event.stored
+        if stored.group_resource == NAMESPACE_RESOURCE:
+            return (stored.name,) if stored.deleting and event.type != "DELETED" else ()
+        if not stored.namespace or not (stored.deleting or event.type == "DELETED"):
+            return ()
+        namespace = self._store.get(NAMESPACE_RESOURCE, stored.namespace)
+        return (stored.namespace,) if namespace is not None and namespace.deleting else ()
+
+    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
+        return self.source.drain()
+
+    def prepare(self, key: str, lister: Lister) -> Iterator[object]:
+        for _, batch, _ in self._list_batches(key):
+            yield from prefetch_summaries(batch, _summarize_metadata)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace = lister.get(NAMESPACES, "", key)
+        if namespace is None:
+            return ReconcileResult()
+        deleted = namespace["metadata"].get("deletionTimestamp")
+        if self._delay and deleted and now < (start := parse_time(deleted) + self._delay):
+            return ReconcileResult(requeue_at=start)
+        content = [
+            RemainingObjects(resource_type, [obj.summarize(_summarize_metadata) for obj in batch], omitted)
+            for resource_type, batch, omitted in self._list_batches(key)
+        ]
+        return reconcile_namespace(namespace, content, now)
+
+    def _list_batches(self, namespace: str) -> Sequence[tuple[ResourceType, Sequence[LazyObject], int]]:
+        """Return the next batch of each type that has objects in a namespace, with the number of omitted objects."""
+        if self._pods_first and (pods := self._store.list(POD_RESOURCE, namespace)):
+            objects = {POD_RESOURCE: pods}
+        else:
+            keys = (key for key in self._table.list_group_resources() if key not in self._computed)
+            objects = {
+                key: self._store.list(key, namespace)
+                for key in keys
+                if self._table.get_by_group_resource(key).namespaced
+            }
+        batches = []
+        for key, remaining in objects.items():
+            batch = remaining
+            if len(remaining) > DELETE_BATCH_SIZE:
+                batch = [stored for stored in remaining if not stored.deleting][:DELETE_BATCH_SIZE] or remaining
+            if batch:
+                batches.append((self._table.get_by_group_resource(key), batch, len(remaining) - len(batch)))
+        return batches

@@ -1,0 +1,323 @@
+"""Track the Lease renewals of nodes, for the node lifecycle controllers of both profiles.
+
+Expiry counts from when the controller observed a renewal, because the node's clock may be wrong. A healthy node is
+checked once per lease duration.
+"""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from math import inf
+from typing import Any, NamedTuple
+
+from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
+from kube32_sim.client import LEASES, NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Emit,
+    Lister,
+    ReconcileResult,
+    Update,
+    build_object_reference,
+)
+
+COMPONENT = "node-controller"
+LEASE_NAMESPACE = "kube-node-lease"
+REASON_STATUS_UNKNOWN = "NodeStatusUnknown"
+STALL_THRESHOLD = 5.0
+"""If a check is late by two intervals plus this many seconds, the controller stalled (for example, the host slept)."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeTimeouts:
+    """Timing settings of the node lifecycle controller, in seconds.
+
+    Attributes:
+        not_ready: Time without a heartbeat after which a node becomes Unknown. In the kube32 profile, the Lease's own
+            duration takes precedence.
+        eviction: Delay before an Unknown node gets the NoExecute taint.
+        interval: Time between controller passes.
+        next_renewal_time: Maps a node name to the time at which its in-process kubelet is due to renew the Lease. The
+            time is infinity if the node has failed, and None if it is unknown.
+    """
+
+    not_ready: float = 15.0
+    eviction: float = 15.0
+    interval: float = 0.5
+    next_renewal_time: Callable[[str], float | None] | None = None
+
+
+class LeaseRenewal(NamedTuple):
+    """The last observed renewal of a node's Lease.
+
+    Attributes:
+        time: The Lease's renewTime.
+        duration: The Lease's duration in seconds, or None if it is unset.
+        at: The Unix time at which the renewal was observed.
+        fresh: Whether the renewal was observed after the controller's first reconciliation.
+    """
+
+    time: str
+    duration: float | None
+    at: float
+    fresh: bool
+
+
+@dataclass(frozen=True, slots=True)
+class NodeObservation:
+    """The observed state of a node, from which a controller computes its actions.
+
+    Attributes:
+        expires: The Unix time at which the node's lease expires.
+        unknown_since: The Unix time from which the eviction delay is counted, or None to count from now.
+        pods: The node's pods. Empty unless the node is down or recovering.
+    """
+
+    node: JsonObject
+    expires: float
+    unknown_since: float | None
+    pods: Sequence[JsonObject] = ()
+
+
+def _is_ready_condition(condition: JsonObject) -> bool:
+    return condition.get("type") == "Ready"
+
+
+def get_ready_condition(node: JsonObject) -> JsonObject:
+    return next(filter(_is_ready_condition, get_conditions(node)), {})
+
+
+def is_marked_unknown(node: JsonObject) -> bool:
+    """Return whether this controller has set the node's Ready condition to Unknown."""
+    condition = get_ready_condition(node)
+    return condition.get("status") == "Unknown" and condition.get("reason") == REASON_STATUS_UNKNOWN
+
+
+def _build_conditions_update(node: JsonObject, conditions: Sequence[JsonObject], cause: Cause) -> Update:
+    status = {**(node.get("status") or {}), "conditions": list(conditions)}
+    return Update(NODES, "", {**node, "status": status}, "status", cause)
+
+
+def build_node_cause(node: JsonObject, reason: str, message: str) -> Cause:
+    return Cause(COMPONENT, reason, message, build_object_ref("Node", node))
+
+
+def build_status_event(node: JsonObject, reason: str, kind: str = "Normal", suffix: str = "") -> Emit:
+    message = f"Node {node['metadata']['name']} status is now: {reason}{suffix}"
+    return Emit(build_object_reference("v1", "Node", node), kind, reason, message, COMPONENT)
+
+
+def build_unknown_status_update(
+    observed: NodeObservation,
+    now: float,
+    affected: Sequence[str] = ("Ready",),
+    missing_fields: JsonObject | None = None,
+) -> Action:
+    """Return the status update that sets the node's conditions of the `affected` types to Unknown.
+
+    If the node has no Ready condition, the missing conditions are added and `missing_fields` is merged into them.
+    """
+    node, expired = observed.node, observed.expires
+    unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
+    unknown["lastTransitionTime"] = format_rfc3339(now)
+    conditions = [old | unknown if old.get("type") in affected else old for old in get_conditions(node)]
+    if not get_ready_condition(node):
+        missing = {**unknown, **(missing_fields or {}), "message": "Kubelet never posted node status."}
+        present = {condition.get("type") for condition in conditions}
+        conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
+    when = f" at {format_rfc3339(expired)}" if expired > 0 else ""
+    message = f"the lease of node {node['metadata']['name']} expired{when} and was not renewed"
+    return _build_conditions_update(node, conditions, build_node_cause(node, "LeaseExpired", message))
+
+
+@dataclass(slots=True)
+class _NodeHealth:
+    """The controller's state for one node.
+
+    Missed renewals before `grace_start` are ignored. `lost_at` is when the lease expired, and `deadline` is the next
+    check. While `watched` is set, every change to the node's Lease or pods triggers a reconcile.
+    """
+
+    uid: str
+    grace_start: float
+    lost_at: float | None = None
+    deadline: float = inf
+    watched: bool = False
+
+
+class NodeMonitorBase(Controller):
+    """Tracks when each node's Lease expires. Subclasses decide what happens to the node and its pods."""
+
+    name = "node-lifecycle"
+    watches: tuple[Resource, ...] = (NODES, LEASES, PODS)
+    heartbeats: tuple[Resource, ...] = (LEASES,)
+
+    def __init__(
+        self,
+        now: Callable[[], float],
+        timeouts: NodeTimeouts | None = None,
+    ) -> None:
+        self._now = now
+        self._timeouts = timeouts or NodeTimeouts()
+        self._started = now()
+        self._has_reconciled = False
+        self._renewals: dict[str, LeaseRenewal] = {}
+        self._nodes: dict[str, _NodeHealth] = {}
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        name: str = obj["metadata"]["name"]
+        if resource == NODES:
+            return (name,)
+        if resource == PODS:
+            health = self._nodes.get((obj.get("spec") or {}).get("nodeName", ""))
+            return (obj["spec"]["nodeName"],) if health is not None and health.watched else ()
+        if obj["metadata"].get("namespace") != LEASE_NAMESPACE:
+            return ()
+        self._observe_lease(name, lister.get(LEASES, LEASE_NAMESPACE, name))
+        return (name,) if self._needs_reconcile(name) else ()
+
+    def _observe_lease(self, name: str, lease: JsonObject | None) -> None:
+        """Record the duration of a node's Lease and, if its renewTime has changed, a new renewal.
+
+        The previous renewal is retained if the Lease was deleted or has no renewTime.
+        """
+        if lease is None:
+            return
+        spec = lease.get("spec") or {}
+        time, duration = spec.get("renewTime") or "", spec.get("leaseDurationSeconds") or None
+        old = self._renewals.get(name)
+        if old is not None and time in ("", old.time):
+            self._renewals[name] = old._replace(duration=duration)
+        else:
+            self._renewals[name] = LeaseRenewal(
+                time, duration, self._get_renewal_time(parse_optional_time(time)), self._has_reconciled
+            )
+
+    def _get_renewal_time(self, reported: float | None) -> float:
+        """Return the Unix time to record for a Lease renewal.
+
+        The node's clock may be wrong, so its `reported` time is used only if it is at most one controller interval plus
+        one second old. Otherwise, return the current time.
+        """
+        now = self._now()
+        return reported if reported is not None and now - self._timeouts.interval - 1.0 <= reported <= now else now
+
+    def _needs_reconcile(self, name: str) -> bool:
+        """Return whether a change to the node's Lease requires reconciling the node.
+
+        A change that only extends the deadline of a healthy node does not.
+        """
+        health, renewal = self._nodes.get(name), self._renewals.get(name)
+        if health is None or health.watched or renewal is None:
+            return True
+        return renewal.at + self._get_lease_duration(renewal) < health.deadline
+
+    def _get_lease_duration(self, renewal: LeaseRenewal | None) -> float:
+        return (renewal.duration if renewal is not None else None) or self._timeouts.not_ready
+
+    def handle_heartbeat(self, event: Any) -> bool:
+        """Record a renewal, and return whether the node needs to be reconciled."""
+        stored = event.stored
+        if stored.namespace != LEASE_NAMESPACE:
+            return False
+        name: str = stored.name
+        old = self._renewals.get(name)
+        if old is None:
+            self._observe_lease(name, stored.get_object())
+        else:
+            self._renewals[name] = LeaseRenewal(event.heartbeat, old.duration, event.time, self._has_reconciled)
+        health = self._nodes.get(name)
+        return health is None or health.watched
+
+    def get_postponed_time(self, key: str, now: float) -> float | None:
+        """Return the Lease expiry time until which a healthy node's reconciliation can be postponed.
+
+        Return None if the node must be reconciled now.
+        """
+        health, renewal = self._nodes.get(key), self._renewals.get(key)
+        if health is None or health.watched or renewal is None or not renewal.time:
+            return None
+        if not health.deadline <= now <= health.deadline + 2 * self._timeouts.interval or renewal.at > now:
+            return None
+        due = renewal.at + self._get_lease_duration(renewal)
+        if due > now:
+            health.deadline = due
+        return due
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        self._has_reconciled = True
+        node = lister.get(NODES, "", key)
+        if node is None:
+            self._nodes.pop(key, None)
+            if lister.get(LEASES, LEASE_NAMESPACE, key) is None:
+                self._renewals.pop(key, None)
+            return ReconcileResult()
+        uid = node["metadata"].get("uid", "")
+        health = self._nodes.get(key)
+        if health is None or health.uid != uid:
+            health = self._nodes[key] = _NodeHealth(uid, self._started)
+        down = self._is_down(node)
+        expires = self._get_last_heartbeat(health, node, is_marked_unknown(node), now) + self._get_lease_duration(
+            self._renewals.get(key)
+        )
+        if (
+            now >= expires
+            and not is_marked_unknown(node)
+            and (due := self._get_next_renewal_time(key)) is not None
+            and due < expires
+        ):
+            expires = now + self._timeouts.interval  # This process stalled and delayed the renewal.
+        lost = now >= expires
+        if not lost:
+            health.lost_at = None
+        elif health.lost_at is not None:
+            health.lost_at = min(health.lost_at, now)  # the clock may have been set back
+        elif not is_marked_unknown(node) or (key in self._renewals and self._renewals[key].fresh):
+            health.lost_at = max(expires, now - self._timeouts.interval)
+        since = health.lost_at
+        if since is None:
+            since = parse_optional_time(get_ready_condition(node).get("lastTransitionTime"))
+        pods = lister.list_by_field(PODS, "spec.nodeName", key) if lost or down else ()
+        result = self._reconcile_node(NodeObservation(node, expires, since, pods), now)
+        health.watched, health.deadline = down or lost, inf if result.requeue_at is None else result.requeue_at
+        return result
+
+    def _get_next_renewal_time(self, name: str) -> float | None:
+        lookup = self._timeouts.next_renewal_time
+        return None if lookup is None else lookup(name)
+
+    @abstractmethod
+    def _is_down(self, node: JsonObject) -> bool:
+        """Return whether the Node object shows a failure, so that changes to its pods must be watched."""
+
+    @abstractmethod
+    def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
+        """Return the actions for a node and its pods, and the time of its next check."""
+
+    def _get_last_heartbeat(self, health: _NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
+        """Return the Unix time from which the node's lease duration is counted, usually its last Lease renewal.
+
+        After the controller starts or stalls, or the clock is set back, a node gets a full lease duration because
+        renewals may have been missed. A stall does not extend the lease of an in-process node that has failed. A node
+        that is already Unknown recovers only through a fresh renewal.
+        """
+        name = node["metadata"]["name"]
+        created = parse_optional_time(node["metadata"].get("creationTimestamp"))
+        times = [] if created is None or created > now else [created]
+        renewal = self._renewals.get(name)
+        if not unknown:
+            if renewal is not None and renewal.at > now:
+                renewal = self._renewals[name] = renewal._replace(at=now)
+            stalled = now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval
+            if health.grace_start > now or (stalled and self._get_next_renewal_time(name) != inf):
+                health.grace_start = now
+            times.append(health.grace_start)
+        if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):
+            times.append(renewal.at)
+        return max(times, default=-inf)

@@ -1,0 +1,148 @@
+"""Delete abandoned pods, with the rules and limits of the Kubernetes podgc controller.
+
+These are pods whose node has been missing for 40 s, terminating pods without a node, and finished pods in excess of
+12,500. The keys are `node/NAME`, `pod/NAMESPACE/NAME` and `finished`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from heapq import nsmallest
+
+from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
+from kube32_controllers.common.util.pod_control import get_creation_time
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
+from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import Action, Controller, Delete, Lister, Patch, ReconcileResult
+
+COMPONENT = "pod-garbage-collector"
+CHECK_PERIOD = 20.0  # seconds
+QUARANTINE_SECONDS = 40.0  # time for a deleted node to register again
+TERMINATED_POD_THRESHOLD = 12_500
+REASON, MESSAGE = "DeletionByPodGC", "PodGC: node no longer exists"
+
+_Rank = tuple[bool, float, str, str]
+
+
+def plan_orphaned_pod_cleanup(pods: Iterable[JsonObject], missing_since: float, now: float) -> ReconcileResult:
+    """Return the actions that fail and delete the pods of a node that no longer exists.
+
+    Until the node has been missing for `QUARANTINE_SECONDS`, the result only requests a requeue.
+    """
+    due = missing_since + QUARANTINE_SECONDS
+    bound = list(pods)
+    if not bound:
+        return ReconcileResult()
+    if now < due:
+        return ReconcileResult((), due)
+    actions: list[Action] = []
+    for pod in bound:
+        if not is_finished(pod):
+            actions.append(_build_failed_status_patch(pod, now))
+        if not _is_force_deleted(pod):
+            node = pod["spec"]["nodeName"]
+            actions.append(
+                _build_force_deletion(pod, "NodeGone", f"its node {node} no longer exists", ObjectRef("Node", "", node))
+            )
+    return ReconcileResult(tuple(actions))
+
+
+def _is_force_deleted(pod: JsonObject) -> bool:
+    """Return whether the pod is terminating with a grace period of zero."""
+    return is_terminating(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
+
+
+def _build_failed_status_patch(pod: JsonObject, now: float) -> Patch:
+    metadata = pod["metadata"]
+    target = build_disruption_condition(REASON, MESSAGE, format_rfc3339(now))
+    conditions = with_condition(pod.get("status") or {}, target)["conditions"]
+    # The UID guards against a recreated pod of the same name.
+    patch = {"metadata": {"uid": metadata["uid"]}, "status": {"phase": "Failed", "conditions": conditions}}
+    return Patch(PODS, metadata["namespace"], metadata["name"], patch, "status")
+
+
+def _build_force_deletion(pod: JsonObject, reason: str, message: str, trigger: ObjectRef | None = None) -> Delete:
+    metadata, cause = pod["metadata"], Cause(COMPONENT, reason, message, trigger)
+    return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause)
+
+
+def plan_unscheduled_pod_cleanup(pod: JsonObject | None) -> ReconcileResult:
+    """Return a result that force-deletes the pod if it is terminating, unscheduled and not yet force-deleted."""
+    if pod is None or not is_terminating(pod) or _is_force_deleted(pod) or pod["spec"].get("nodeName"):
+        return ReconcileResult()
+    return ReconcileResult((_build_force_deletion(pod, "NeverBound", "the pod was terminating and had no node"),))
+
+
+def plan_terminated_pod_cleanup(excess: Iterable[JsonObject], threshold: int) -> ReconcileResult:
+    """Return a result that force-deletes the pods in `excess`. `threshold` is used only in the cause's message."""
+    reason = f"the pod has finished, and the cluster has more than {threshold} finished pods"
+    return ReconcileResult(tuple(_build_force_deletion(pod, "TooManyEnded", reason) for pod in excess))
+
+
+def _rank_for_deletion(pod: JsonObject) -> _Rank:
+    """Return a sort key for finished pods that puts evicted pods first, then the oldest."""
+    metadata = pod["metadata"]
+    return pod["status"].get("reason") != "Evicted", get_creation_time(pod), metadata["name"], metadata["namespace"]
+
+
+class PodGarbageCollector(Controller):
+    """Deletes pods that no kubelet or owner will clean up."""
+
+    name = "pod-garbage-collector"
+    watches = (PODS, NODES)
+
+    def __init__(self, terminated_threshold: int = TERMINATED_POD_THRESHOLD) -> None:
+        self._terminated_threshold = terminated_threshold
+        self._missing_since: dict[str, float] = {}  # by node name
+        self._finished: dict[tuple[str, str], _Rank] = {}  # by namespace and name; omits terminating pods
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        metadata = obj["metadata"]
+        if resource == NODES:
+            return (f"node/{metadata['name']}",)
+        return self._iter_pod_keys(obj, lister.get(PODS, metadata["namespace"], metadata["name"]), lister)
+
+    def _iter_pod_keys(self, obj: JsonObject, current: JsonObject | None, lister: Lister) -> Iterable[str]:
+        namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        if current is None or not is_finished(current) or is_terminating(current):
+            self._finished.pop((namespace, name), None)
+        else:
+            self._finished[namespace, name] = _rank_for_deletion(current)
+            if len(self._finished) > self._terminated_threshold:
+                yield "finished"
+        if current is None:
+            node = (obj.get("spec") or {}).get("nodeName")
+            if node in self._missing_since:  # this may have been the node's last pod
+                yield f"node/{node}"
+            return
+        node = current["spec"].get("nodeName")
+        if node and not lister.exists(NODES, "", node):
+            yield f"node/{node}"
+        elif not node and is_terminating(current):
+            yield f"pod/{namespace}/{name}"
+
+    def _iter_excess_pods(self, lister: Lister) -> Iterable[JsonObject]:
+        """Yield the finished pods in excess of the threshold, choosing evicted pods first and then the oldest."""
+        finished = [key for key in self._finished if lister.exists(PODS, *key)]
+        for key in nsmallest(max(0, len(finished) - self._terminated_threshold), finished, self._finished.__getitem__):
+            if pod := lister.get(PODS, *key):
+                yield pod
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        kind, _, rest = key.partition("/")
+        if kind == "finished":
+            return plan_terminated_pod_cleanup(self._iter_excess_pods(lister), self._terminated_threshold)
+        if kind == "pod":
+            namespace, _, name = rest.partition("/")
+            return plan_unscheduled_pod_cleanup(lister.get(PODS, namespace, name))
+        if lister.exists(NODES, "", rest):
+            self._missing_since.pop(rest, None)
+            return ReconcileResult()
+        since = self._missing_since[rest] = min(now, self._missing_since.get(rest, now))  # the clock can go back
+        result = plan_orphaned_pod_cleanup(lister.list_by_field(PODS, "spec.nodeName", rest), since, now)
+        if result == ReconcileResult():
+            self._missing_since.pop(rest, None)
+        return result

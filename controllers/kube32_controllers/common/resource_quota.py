@@ -1,0 +1,137 @@
+"""Keep the status of ResourceQuotas up to date.
+
+Quota admission may increase the usage in the status, but only this controller lowers it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from kube32_controllers.common.util.source import AllResourcesSource, to_resource
+from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.core.quota_usage import (
+    ObjectUsage,
+    compute_scoped_usage,
+    compute_total_usage,
+    find_group_resource,
+    get_usage_summarizer,
+    parse_hard_limits,
+)
+from kube32_sim.client import Resource
+from kube32_sim.client.runtime.controller import Lister, ReconcileResult, SweepingController, Update
+from kube32_sim.client.runtime.lister import LazyObject, Store, prefetch_summaries
+
+QUOTAS = Resource("", "v1", "resourcequotas")
+QUOTA_RESOURCE = ("", "resourcequotas")
+
+
+def group_limits_by_resource(quota: JsonObject) -> dict[GroupResource, list[str]]:
+    """Group the quota's limit names by the resource type that they count."""
+    names_by_type: dict[GroupResource, list[str]] = {}
+    for name in parse_hard_limits(quota):
+        group_resource = find_group_resource(name)
+        if group_resource is not None:
+            names_by_type.setdefault(group_resource, []).append(name)
+    return names_by_type
+
+
+def reconcile_quota(quota: JsonObject, usages: Mapping[GroupResource, Sequence[ObjectUsage]]) -> ReconcileResult:
+    """Return a result that updates a ResourceQuota's status, or an empty result if the status is up to date.
+
+    `usages` holds the usage of the namespace's objects by group-resource. No usage is reported for types that it omits.
+    """
+    used: dict[str, str] = {}
+    for group_resource, names in group_limits_by_resource(quota).items():
+        if group_resource in usages:
+            amounts = compute_total_usage(quota["spec"], names, group_resource, usages[group_resource])
+            used |= {name: amount.text for name, amount in amounts.items()}
+    hard = {name: limit.text for name, limit in parse_hard_limits(quota).items()}
+    status = {key: value for key, value in (("hard", hard), ("used", used)) if value}
+    if status == (quota.get("status") or {}):
+        return ReconcileResult()
+    return ReconcileResult((Update(QUOTAS, quota["metadata"]["namespace"], {**quota, "status": status}, "status"),))
+
+
+class ResourceQuotaController(SweepingController):
+    """Keeps `status.hard` and `status.used` of each ResourceQuota up to date.
+
+    The controller's runner must use the `source` attribute as its lister and must have no interval.
+    """
+
+    name = "resourcequota"
+    watches: tuple[Resource, ...] = ()
+
+    def __init__(self, store: Store, table: ResourceTable) -> None:
+        self._table = table
+        self._quotas: dict[str, dict[str, JsonObject]] = {}  # by namespace and name
+        initial = [self._cache_quota(stored) for stored in store.list(QUOTA_RESOURCE)]
+        self.source = AllResourcesSource(store, self.map_event_to_keys, initial)
+
+    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
+        return self.source.drain()
+
+    def map_event_to_keys(self, event: Any) -> Iterator[str]:
+        """Yield the keys of the quotas that a store event affects."""
+        stored = event.stored
+        if stored.group_resource == QUOTA_RESOURCE:
+            if event.type == "DELETED":
+                self._drop_quota(stored)
+            else:
+                yield self._cache_quota(stored)
+        for name, quota in self._quotas.get(stored.namespace, {}).items():
+            if self._has_usage_changed(quota, event):
+                yield f"{stored.namespace}/{name}"
+
+    def _cache_quota(self, stored: Any) -> str:
+        self._quotas.setdefault(stored.namespace, {})[stored.name] = stored.get_object()
+        return f"{stored.namespace}/{stored.name}"
+
+    def _drop_quota(self, stored: Any) -> None:
+        quotas = self._quotas.get(stored.namespace, {})
+        quotas.pop(stored.name, None)
+        if not quotas:
+            self._quotas.pop(stored.namespace, None)
+
+    @staticmethod
+    def _has_usage_changed(quota: JsonObject, event: Any) -> bool:
+        """Return whether the event changes the object's usage under the quota."""
+        group_resource = event.stored.group_resource
+        names = group_limits_by_resource(quota).get(group_resource)
+        if not names:
+            return False
+
+        def compute_usage(stored: Any) -> dict[str, Any]:
+            return (
+                compute_scoped_usage(quota["spec"], names, group_resource, stored.get_object())
+                if stored is not None
+                else {}
+            )
+
+        return compute_usage(event.previous) != compute_usage(None if event.type == "DELETED" else event.stored)
+
+    def prepare(self, key: str, lister: Lister) -> Iterator[object]:
+        namespace, _, name = key.partition("/")
+        if (quota := lister.get(QUOTAS, namespace, name)) is not None:
+            for group_resource, objects in self._list_counted_objects(quota, lister).items():
+                yield from prefetch_summaries(objects, get_usage_summarizer(group_resource))
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        quota = lister.get(QUOTAS, namespace, name)
+        if quota is None:
+            return ReconcileResult()
+        usages = {}
+        for group_resource, objects in self._list_counted_objects(quota, lister).items():
+            summarize_usage = get_usage_summarizer(group_resource)
+            usages[group_resource] = [obj.summarize(summarize_usage) for obj in objects]
+        return reconcile_quota(quota, usages)
+
+    def _list_counted_objects(self, quota: JsonObject, lister: Lister) -> dict[GroupResource, Sequence[LazyObject]]:
+        served = frozenset(self._table.list_group_resources())
+        return {
+            key: lister.select(to_resource(self._table.get_by_group_resource(key)), quota["metadata"]["namespace"])
+            for key in group_limits_by_resource(quota)
+            if key in served
+        }

@@ -1,0 +1,159 @@
+"""Adopt and release dependents by label, as upstream's ControllerRefManager does."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from kube32_controllers.common.util.pod_control import BURST, build_owned_pods_query, get_creation_time
+from kube32_sim.apimachinery.meta import get_labels
+from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector, compile_map_selector
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.client import PODS, REPLICATION_CONTROLLERS, Resource
+from kube32_sim.client.runtime.controller import Action, Controller, Create, Lister, Patch, ReconcileResult
+
+MIN_AGE = 1.0
+"""Age in seconds below which controllers may postpone releasing or replacing a dependent.
+
+If admission alters every dependent so that it no longer matches, immediate replacement would stall a virtual clock.
+"""
+
+
+def get_controller_of(obj: JsonObject) -> JsonObject | None:
+    """Return the object's controlling owner reference, if any."""
+    return next((owner for owner in obj["metadata"].get("ownerReferences") or () if owner.get("controller")), None)
+
+
+def is_controlled_by(obj: JsonObject, owner: JsonObject) -> bool:
+    """Return whether `owner` is the object's controller and is in the same namespace."""
+    reference, metadata = get_controller_of(obj), owner["metadata"]
+    return (
+        reference is not None
+        and reference["uid"] == metadata["uid"]
+        and obj["metadata"]["namespace"] == metadata["namespace"]
+    )
+
+
+def build_controller_reference(api_version: str, kind: str, owner: JsonObject) -> JsonObject:
+    """Build the owner reference that makes `owner` an object's controller."""
+    identity = {key: owner["metadata"][key] for key in ("name", "uid")}
+    return {"apiVersion": api_version, "kind": kind, **identity, "controller": True, "blockOwnerDeletion": True}
+
+
+class AdoptingController(Controller):
+    """Base class for controllers that adopt and release dependents according to the owner's selector.
+
+    `map_to_keys` maintains an index of orphaned dependents, so that adoption does not decode a whole namespace.
+    """
+
+    event_driven = True
+    watches: tuple[Resource, ...]
+    resource: Resource
+    dependents: Resource
+    api_version: str
+    kind: str
+    component: str
+
+    def __init__(self) -> None:
+        self.watches = (self.resource, self.dependents)
+        self._orphans: dict[str, dict[str, Mapping[str, str]]] = {}  # namespace -> name -> labels
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        if resource == self.resource:
+            return (f"{namespace}/{name}",)
+        if (owner := get_controller_of(obj)) is not None:
+            return (f"{namespace}/{owner['name']}",) if owner["kind"] == self.kind else ()
+        orphans = self._orphans.setdefault(namespace, {})
+        current = lister.get(resource, namespace, name)
+        if current is None or not _is_adoptable(current):
+            orphans.pop(name, None)
+            if not orphans:
+                del self._orphans[namespace]
+            return ()
+        if orphans.get(name) == (labels := get_labels(current)):
+            return ()
+        orphans[name] = labels
+        owners = lister.list(self.resource, namespace)
+        return [
+            f"{namespace}/{item['metadata']['name']}" for item in owners if self._get_selector(item).matches(labels)
+        ]
+
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, *tuple[str, ...]] | None:
+        return build_owned_pods_query(self.resource, key, lister) if self.dependents == PODS else None
+
+    def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
+        """Return the dependents whose controller is `owner`."""
+        return [
+            obj for obj in lister.list_owned(self.dependents, owner["metadata"]["uid"]) if is_controlled_by(obj, owner)
+        ]
+
+    def find_ownership_changes(
+        self, owner: JsonObject, controlled: Iterable[JsonObject], lister: Lister
+    ) -> tuple[list[JsonObject], list[JsonObject]]:
+        """Return the orphans that match the owner's selector, and the controlled dependents that do not.
+
+        Both lists are empty if the owner is being deleted.
+        """
+        if "deletionTimestamp" in owner["metadata"]:
+            return [], []
+        matches, namespace = self._get_selector(owner).matches, owner["metadata"]["namespace"]
+        names = sorted(name for name, labels in self._orphans.get(namespace, {}).items() if matches(labels))
+        orphans = [obj for name in names if (obj := lister.get(self.dependents, namespace, name))]
+        return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(get_labels(obj))]
+
+    def build_pod_ownership_patches(
+        self, owner: JsonObject, orphans: list[JsonObject], mismatched: list[JsonObject], now: float
+    ) -> tuple[Patch, ...]:
+        """Return up to `BURST` patches that adopt orphans and release mismatched pods.
+
+        A pod is released only if it is at least `MIN_AGE` seconds old. Orphans are adopted at any age.
+        """
+        pods = orphans + [pod for pod in mismatched if get_creation_time(pod) + MIN_AGE <= now]
+        return tuple(self.build_ownership_patch(owner, pod) for pod in pods[:BURST])
+
+    def build_ownership_patch(self, owner: JsonObject, obj: JsonObject) -> Patch:
+        """Return the patch that adopts `obj` if it is an orphan, and otherwise releases it."""
+        metadata, title = obj["metadata"], f"{self.kind} {owner['metadata']['name']}"
+        references = [ref for ref in metadata.get("ownerReferences") or () if ref["uid"] != owner["metadata"]["uid"]]
+        if get_controller_of(obj) is None:
+            references.append(build_controller_reference(self.api_version, self.kind, owner))
+            reason, message = "Adopted", f"adopted by {title}, whose selector matches its labels"
+        else:
+            reason, message = "Released", f"released by {title}, whose selector no longer matches its labels"
+        preconditions = {key: metadata[key] for key in ("uid", "resourceVersion") if key in metadata}
+        patch = {"metadata": {**preconditions, "ownerReferences": references or None}}
+        cause = Cause(self.component, reason, message, build_object_ref(self.kind, owner))
+        return Patch(self.dependents, metadata["namespace"], metadata["name"], patch, cause=cause)
+
+    def reject_mismatched_creations(self, owner: JsonObject, result: ReconcileResult) -> ReconcileResult:
+        """Make each creation of a dependent fail if the dependent does not match the owner's selector.
+
+        This happens if the selector uses a label that the controller sets, such as `pod-template-hash`. Upstream
+        creates, releases and replaces such dependents forever, which would fill the memory as a virtual clock advances.
+        """
+        matches = self._get_selector(owner).matches
+        message = (
+            f"`selector` conflicts with a label that the {self.kind} controller sets; "
+            f"Kubernetes would create {self.dependents.plural} without limit"
+        )
+
+        def check(action: Action) -> Action:
+            if isinstance(action, Create) and action.resource == self.dependents:
+                return action if matches(get_labels(action.obj)) else replace(action, rejection=message)
+            return action
+
+        return replace(result, actions=tuple(map(check, result.actions)))
+
+    def _get_selector(self, owner: JsonObject) -> LabelSelector:
+        selector = owner["spec"].get("selector")
+        return (
+            compile_map_selector(selector)
+            if self.resource == REPLICATION_CONTROLLERS
+            else compile_label_selector(selector)
+        )
+
+
+def _is_adoptable(obj: JsonObject) -> bool:
+    return get_controller_of(obj) is None and "deletionTimestamp" not in obj["metadata"]

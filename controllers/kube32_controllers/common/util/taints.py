@@ -1,0 +1,34 @@
+"""Match pod tolerations against node taints."""
+
+from __future__ import annotations
+
+from math import inf
+
+from kube32_sim.apimachinery.types import JsonObject
+
+UNREACHABLE = "node.kubernetes.io/unreachable"
+NO_SCHEDULE = "NoSchedule"
+NO_EXECUTE = "NoExecute"
+
+
+def tolerates(toleration: JsonObject, taint_key: str, value: str, effect: str = NO_EXECUTE) -> bool:
+    """Return whether the toleration matches the taint with the given key, value and effect."""
+    if toleration.get("effect") not in (None, "", effect):
+        return False
+    key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
+    if key not in ("", taint_key):
+        return False
+    return operator == "Exists" or (operator == "Equal" and key != "" and (toleration.get("value") or "") == value)
+
+
+def compute_tolerated_seconds(pod: JsonObject, key: str = UNREACHABLE, value: str = "") -> float:
+    """Return the number of seconds for which the pod tolerates the NoExecute taint with the given key and value.
+
+    The first matching toleration applies. Return 0 if none matches, and infinity if the matching toleration has no
+    tolerationSeconds.
+    """
+    for toleration in (pod.get("spec") or {}).get("tolerations") or ():
+        if tolerates(toleration, key, value):
+            seconds = toleration.get("tolerationSeconds")
+            return inf if seconds is None else max(0.0, float(seconds))
+    return 0.0

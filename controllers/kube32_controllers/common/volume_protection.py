@@ -1,0 +1,168 @@
+"""Remove the protection finalizers that admission adds to storage objects, once they are unused.
+
+    PersistentVolumeClaim     in use while a scheduled pod refers to it
+    PersistentVolume          in use while it is Bound
+    VolumeAttributesClass     in use while a claim or volume refers to it
+
+The rules match Kubernetes. The keys are `claim/NAMESPACE/NAME`, `volume/NAME` and `class/NAME`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_controllers.common.util.ownership import is_controlled_by
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.client import PODS, Resource
+from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
+
+CLAIMS = Resource("", "v1", "persistentvolumeclaims")
+VOLUMES = Resource("", "v1", "persistentvolumes")
+CLASSES = Resource("storage.k8s.io", "v1", "volumeattributesclasses")
+_FINALIZERS = {
+    CLAIMS: "kubernetes.io/pvc-protection",
+    VOLUMES: "kubernetes.io/pv-protection",
+    CLASSES: "kubernetes.io/vac-protection",
+}
+
+
+def _is_deletion_candidate(resource: Resource, obj: JsonObject | None) -> bool:
+    """Return whether the object is terminating and still has its protection finalizer."""
+    return obj is not None and is_terminating(obj) and _FINALIZERS[resource] in obj["metadata"].get("finalizers", ())
+
+
+def _plan_finalizer_removal(resource: Resource, obj: JsonObject) -> ReconcileResult:
+    metadata = obj["metadata"]
+    others = [name for name in metadata["finalizers"] if name != _FINALIZERS[resource]]
+    changes = {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"], "finalizers": others}
+    return ReconcileResult((Patch(resource, metadata.get("namespace", ""), metadata["name"], {"metadata": changes}),))
+
+
+def iter_pod_claim_names(pod: JsonObject) -> Iterable[str]:
+    """Yield the names of the pod's claims, including those for ephemeral volumes."""
+    for volume in (pod.get("spec") or {}).get("volumes") or ():
+        if "persistentVolumeClaim" in volume:
+            yield volume["persistentVolumeClaim"]["claimName"]
+        elif "ephemeral" in volume:
+            yield f"{pod['metadata']['name']}-{volume['name']}"
+
+
+class PodsByClaim:
+    """An index of pods by the claims that they refer to."""
+
+    def __init__(self) -> None:
+        self._pod_names: dict[tuple[str, str], set[str]] = {}  # by namespace and claim name
+
+    def observe(self, pod: JsonObject, lister: Lister) -> None:
+        """Update the index after a pod was created, changed or deleted.
+
+        `pod` may be outdated, so each of its claims is checked against the current pod in `lister`.
+        """
+        namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
+        if not (claims := set(iter_pod_claim_names(pod))):
+            return
+        current_claims = set(iter_pod_claim_names(lister.get(PODS, namespace, name) or {}))
+        for claim in claims:
+            names = self._pod_names.setdefault((namespace, claim), set())
+            if claim in current_claims:
+                names.add(name)
+            else:
+                names.discard(name)
+            if not names:
+                del self._pod_names[namespace, claim]
+
+    def iter_pods(self, namespace: str, claim: str, lister: Lister) -> Iterable[JsonObject]:
+        """Yield the pods that refer to a claim, ordered by name."""
+        for name in sorted(self._pod_names.get((namespace, claim), ())):
+            if (pod := lister.get(PODS, namespace, name)) and claim in iter_pod_claim_names(pod):
+                yield pod
+
+
+def _is_shut_down(pod: JsonObject) -> bool:
+    """Return whether the pod was deleted with no grace period, as a kubelet does once the containers have stopped."""
+    return bool(pod["metadata"].get("deletionGracePeriodSeconds") == 0)
+
+
+def _uses_claim(pod: JsonObject, claim: JsonObject) -> bool:
+    """Return whether the pod uses a PersistentVolumeClaim.
+
+    A claim that a `persistentVolumeClaim` volume names always counts as used. The claim of an ephemeral volume counts
+    only if the pod owns it and has not shut down. Otherwise, a pod in foreground deletion and its claim would wait for
+    each other forever.
+    """
+    name, volumes = claim["metadata"]["name"], pod["spec"].get("volumes") or ()
+    named = any(volume.get("persistentVolumeClaim", {}).get("claimName") == name for volume in volumes)
+    return named or (name in iter_pod_claim_names(pod) and is_controlled_by(claim, pod) and not _is_shut_down(pod))
+
+
+def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
+    """Return a result that removes a terminating claim's protection finalizer if no scheduled pod uses the claim."""
+    if claim is None or not _is_deletion_candidate(CLAIMS, claim):
+        return ReconcileResult()
+    used = any(pod["spec"].get("nodeName") and _uses_claim(pod, claim) for pod in pods)
+    return ReconcileResult() if used else _plan_finalizer_removal(CLAIMS, claim)
+
+
+def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
+    """Return a result that removes a terminating volume's protection finalizer if the volume is not Bound."""
+    if volume is None or not _is_deletion_candidate(VOLUMES, volume):
+        return ReconcileResult()
+    used = (volume.get("status") or {}).get("phase") == "Bound"
+    return ReconcileResult() if used else _plan_finalizer_removal(VOLUMES, volume)
+
+
+def list_attributes_class_names(obj: JsonObject) -> list[str]:
+    """Return the VolumeAttributesClasses that a claim or volume requests, has, or is being changed to."""
+    status = obj.get("status") or {}
+    target = status.get("modifyVolumeStatus", {}).get("targetVolumeAttributesClassName")
+    names = obj["spec"].get("volumeAttributesClassName"), status.get("currentVolumeAttributesClassName"), target
+    return [name for name in names if name]
+
+
+def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
+    """Return a result that removes the protection finalizer of a terminating, unused VolumeAttributesClass.
+
+    `users` holds the claims and volumes that may refer to the class.
+    """
+    if volume_class is None or not _is_deletion_candidate(CLASSES, volume_class):
+        return ReconcileResult()
+    name = volume_class["metadata"]["name"]
+    used = any(name in list_attributes_class_names(user) for user in users)
+    return ReconcileResult() if used else _plan_finalizer_removal(CLASSES, volume_class)
+
+
+class VolumeProtectionController(Controller):
+    """Lets terminating claims, volumes and attribute classes be deleted once they are unused."""
+
+    name = "volume-protection"
+    watches = (CLAIMS, VOLUMES, CLASSES, PODS)
+
+    def __init__(self) -> None:
+        self._pods = PodsByClaim()
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        metadata = obj["metadata"]
+        if resource == PODS:
+            self._pods.observe(obj, lister)
+            names = list(iter_pod_claim_names(obj))
+            if names and (_is_shut_down(obj) or lister.get(PODS, metadata["namespace"], metadata["name"]) is None):
+                yield from (f"claim/{metadata['namespace']}/{name}" for name in names)
+        elif resource == CLASSES:
+            yield f"class/{metadata['name']}"
+        else:
+            prefix = f"claim/{metadata['namespace']}" if resource == CLAIMS else "volume"
+            yield f"{prefix}/{metadata['name']}"
+            yield from (f"class/{name}" for name in list_attributes_class_names(obj))
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        kind, _, rest = key.partition("/")
+        if kind == "claim":
+            namespace, _, name = rest.partition("/")
+            claim = lister.get(CLAIMS, namespace, name)
+            return reconcile_claim(claim, self._pods.iter_pods(namespace, name, lister))
+        if kind == "volume":
+            return reconcile_volume(lister.get(VOLUMES, "", rest))
+        volume_class = lister.get(CLASSES, "", rest)
+        users = (*lister.list(CLAIMS), *lister.list(VOLUMES)) if _is_deletion_candidate(CLASSES, volume_class) else ()
+        return reconcile_attributes_class(volume_class, users)

@@ -1,0 +1,156 @@
+"""Run one DaemonSet pod on each matching node, as kube32 does.
+
+Each pod is pinned to its node by a `kubernetes.io/hostname` node selector. A finished pod is replaced only if it is
+deleted or the template changes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from kube32_controllers.common.util.daemons import (
+    COMPONENT,
+    HASH_LABEL,
+    NodeTracker,
+    build_creation_cause,
+    build_deletion_cause,
+    compute_max_unavailable,
+)
+from kube32_controllers.common.util.pod_control import (
+    BURST,
+    build_pod_creation,
+    build_pod_deletion_with_event,
+    build_pod_from_template,
+    compute_template_hash,
+)
+from kube32_controllers.kube32.workload_controller import (
+    Kube32WorkloadController,
+    build_status_patches,
+    drop_zero_counts,
+    has_hash,
+    is_running_and_ready,
+    list_sorted_owned_pods,
+    resize_hash,
+)
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import build_object_ref
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult, build_object_reference
+
+HOSTNAME_LABEL = "kubernetes.io/hostname"
+TOLERATED_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")  # tolerated indefinitely
+
+
+def compute_revision_hash(daemonset: JsonObject) -> str:
+    return resize_hash(compute_template_hash(daemonset["spec"]["template"]), 10)
+
+
+def find_matching_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> list[str]:
+    """Return the sorted names of the nodes that match the template's nodeSelector."""
+    selector = daemonset["spec"]["template"]["spec"].get("nodeSelector", {}).items()
+    return sorted(
+        node["metadata"]["name"] for node in nodes if selector <= (node["metadata"].get("labels") or {}).items()
+    )
+
+
+def build_pod(daemonset: JsonObject, reference: JsonObject, node: str) -> JsonObject:
+    """Build a DaemonSet pod that is pinned to `node` by a node selector. A nodeName in the template is ignored."""
+    labels = {HASH_LABEL: compute_revision_hash(daemonset)}
+    pod = build_pod_from_template(daemonset["spec"]["template"], reference, f"{daemonset['metadata']['name']}-", labels)
+    spec = pod["spec"]
+    spec["nodeSelector"] = {**spec.get("nodeSelector", {}), HOSTNAME_LABEL: node}
+    spec["tolerations"] = _build_tolerations(spec.get("tolerations", []))
+    spec.pop("nodeName", None)
+    return pod
+
+
+def _build_tolerations(existing: Sequence[JsonObject]) -> list[JsonObject]:
+    """Return the tolerations, changed so that the pod tolerates `TOLERATED_TAINTS` (NoExecute) indefinitely."""
+    added = [{"key": key, "operator": "Exists", "effect": "NoExecute"} for key in TOLERATED_TAINTS]
+    return [toleration for toleration in existing if not _is_node_failure_toleration(toleration)] + added
+
+
+def _is_node_failure_toleration(toleration: JsonObject) -> bool:
+    return toleration.get("key") in TOLERATED_TAINTS and toleration.get("effect") == "NoExecute"
+
+
+def _get_target_node(pod: JsonObject) -> str:
+    return str(pod["spec"].get("nodeSelector", {}).get(HOSTNAME_LABEL) or pod["spec"].get("nodeName", ""))
+
+
+def reconcile_daemonset(
+    daemonset: JsonObject, pods: Iterable[JsonObject], nodes: Sequence[JsonObject]
+) -> ReconcileResult:
+    """Compute the actions for a DaemonSet, given the pods that it owns and all nodes."""
+    if is_terminating(daemonset):
+        return ReconcileResult()
+    eligible, owned = set(find_matching_nodes(daemonset, nodes)), list_sorted_owned_pods(pods, "DaemonSet", daemonset)
+    by_node: dict[str, JsonObject] = {}
+    to_delete = []
+    for pod in (pod for pod in owned if not is_terminating(pod)):
+        if (node := _get_target_node(pod)) not in eligible:
+            to_delete.append((pod, "NotWanted"))
+        elif by_node.setdefault(node, pod) is not pod:
+            to_delete.append((pod, "TooMany"))
+    revision, ready = compute_revision_hash(daemonset), sum(map(is_running_and_ready, by_node.values()))
+    stale = [pod for _, pod in sorted(by_node.items()) if not has_hash(pod, HASH_LABEL, revision)]
+    to_delete += (
+        (pod, "OldTemplate") for pod in _select_pods_to_replace(daemonset["spec"], stale, len(eligible), ready)
+    )
+    reference, owner = (
+        build_object_reference("apps/v1", "DaemonSet", daemonset),
+        build_object_ref("DaemonSet", daemonset),
+    )
+    actions: list[Action] = []
+    for node in sorted(eligible.difference(map(_get_target_node, owned)))[:BURST]:
+        pod = build_pod(daemonset, reference, node)
+        actions.append(
+            build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=build_creation_cause(owner, node))
+        )
+    for pod, reason in to_delete[:BURST]:
+        actions += build_pod_deletion_with_event(pod, reference, COMPONENT, build_deletion_cause(owner, reason))
+    status = {
+        "desiredNumberScheduled": len(eligible),
+        "currentNumberScheduled": sum(pod["spec"].get("nodeName") == node for node, pod in by_node.items()),
+        "numberMisscheduled": sum(reason == "NotWanted" and "nodeName" in pod["spec"] for pod, reason in to_delete),
+        "numberReady": ready,
+    } | drop_zero_counts(
+        observedGeneration=daemonset["metadata"].get("generation", 0),
+        updatedNumberScheduled=len(by_node) - len(stale),
+        numberAvailable=ready,
+        numberUnavailable=len(eligible) - ready,
+    )
+    return ReconcileResult((*actions, *build_status_patches(DAEMONSETS, daemonset, status)))
+
+
+def _select_pods_to_replace(
+    spec: JsonObject, stale: Sequence[JsonObject], desired: int, ready: int
+) -> list[JsonObject]:
+    """Return all unready outdated pods, plus as many ready outdated pods as maxUnavailable allows.
+
+    Return [] if the update strategy is OnDelete.
+    """
+    if spec.get("updateStrategy", {}).get("type") == "OnDelete":
+        return []
+    budget = max(0, compute_max_unavailable(spec, desired) - (desired - ready))
+    return [pod for pod in stale if not is_running_and_ready(pod)] + list(filter(is_running_and_ready, stale))[:budget]
+
+
+class Kube32DaemonSetController(Kube32WorkloadController):
+    """Reconciles DaemonSets as kube32 does."""
+
+    name = "daemonset"
+    resource, kind = DAEMONSETS, "DaemonSet"
+    watches = (DAEMONSETS, PODS, NODES)
+
+    def __init__(self) -> None:
+        self._nodes = NodeTracker()
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == NODES:
+            return self._nodes.observe_node(obj, lister)
+        return super().map_to_keys(resource, obj, lister)
+
+    def sync(self, workload: JsonObject, pods: Iterable[JsonObject], lister: Lister, now: float) -> ReconcileResult:
+        return reconcile_daemonset(workload, pods, self._nodes.list_nodes(lister))

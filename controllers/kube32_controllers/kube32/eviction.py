@@ -1,0 +1,63 @@
+"""Evict the pods of an unreachable node as kube32 does.
+
+When a pod's toleration of `node.kubernetes.io/unreachable:NoExecute` expires, the pod is unbound and rescheduled
+rather than deleted. No other taint causes evictions.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from kube32_controllers.common.node_monitor import COMPONENT
+from kube32_controllers.common.util.pod_conditions import build_disruption_condition
+from kube32_controllers.common.util.taints import NO_EXECUTE, UNREACHABLE, compute_tolerated_seconds
+from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
+from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.client import PODS
+from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, build_object_reference
+
+
+def is_eviction_exempt(pod: JsonObject) -> bool:
+    """Return whether the pod belongs to a DaemonSet, or has finished and is not being deleted."""
+    return is_daemon_pod(pod) or (is_finished(pod) and not is_terminating(pod))
+
+
+def compute_eviction_time(pod: JsonObject, time_added: float) -> float:
+    """Return the Unix time at which to evict the pod, or infinity for never."""
+    return inf if is_eviction_exempt(pod) else time_added + compute_tolerated_seconds(pod)
+
+
+def build_evicted_pod(pod: JsonObject, reason: str, message: str, now: str) -> JsonObject:
+    """Return an unbound copy of the pod whose only condition is DisruptionTarget with the given reason."""
+    evicted = build_unbound_pod(pod)
+    evicted["status"] |= {
+        "reason": "Evicted",
+        "message": message,
+        "conditions": [build_disruption_condition(reason, message, now)],
+    }
+    return evicted
+
+
+def build_eviction_actions(pod: JsonObject, node: str, reason: str, now: float) -> tuple[Action, ...]:
+    """Return the actions that evict a pod from an unreachable node by unbinding the pod.
+
+    A terminating pod is force-deleted instead, unless its grace period is already zero.
+    """
+    metadata = pod["metadata"]
+    namespace, name, uid = metadata["namespace"], metadata["name"], metadata["uid"]
+    node_ref = ObjectRef("Node", "", node)
+    if is_terminating(pod):
+        force_deleted = metadata.get("deletionGracePeriodSeconds") == 0
+        cause = Cause(
+            COMPONENT, "NodeUnreachable", f"the pod was terminating, and node {node} is unreachable", node_ref
+        )
+        return () if force_deleted else (Delete(PODS, namespace, name, uid, grace_period_seconds=0, cause=cause),)
+    message = f"Node {node} is unreachable and the pod does not tolerate {UNREACHABLE}:{NO_EXECUTE} any longer"
+    cause = Cause(COMPONENT, "Evicted", message, node_ref)
+    return (
+        Update(PODS, namespace, build_evicted_pod(pod, reason, message, format_rfc3339(now)), UNBIND, cause),
+        Emit(build_object_reference("v1", "Pod", pod), "Warning", "Evicted", message, COMPONENT),
+    )

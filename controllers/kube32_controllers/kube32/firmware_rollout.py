@@ -1,0 +1,154 @@
+"""Update nodes to the staged firmware one at a time, starting with the workers and ending with the control plane."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from kube32_controllers.common.util.status import build_status_patch
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis import kube32
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
+from kube32_sim.apis.kube32.strategy import is_rollout_active
+from kube32_sim.client import BLOBS, FIRMWARE_ROLLOUTS, NODES, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    build_object_reference,
+)
+from kube32_sim.client.runtime.lister import LazyObject, prefetch_summaries
+
+COMPONENT = "firmware-controller"
+
+
+class _NodeFirmware(NamedTuple):
+    """The digests of the image that a node has confirmed and of the image that it has yet to install."""
+
+    confirmed: str | None
+    pending: str | None
+
+
+class FirmwareRolloutController(Controller):
+    """Updates the firmware of nodes as requested by FirmwareRollouts.
+
+    Only one rollout can be active at a time, so all rollouts share one reconcile key.
+    """
+
+    name = "firmware-rollout"
+    watches = (FIRMWARE_ROLLOUTS, NODES)
+
+    def __init__(self) -> None:
+        self._digests: dict[str, str] = {}  # image digest by rollout UID, as of the last reconciliation
+        self._started_at: dict[tuple[str, str], float] = {}  # start of the current update, by (rollout UID, node name)
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        relevant = resource == FIRMWARE_ROLLOUTS or any(map(is_rollout_active, lister.list(FIRMWARE_ROLLOUTS)))
+        return ("rollouts",) if relevant else ()
+
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        return prefetch_summaries(lister.select(NODES, ""), _summarize_node)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        rollouts = lister.list(FIRMWARE_ROLLOUTS)
+        active = sorted(filter(is_rollout_active, rollouts), key=lambda rollout: "phase" not in rollout["status"])
+        nodes = sorted(lister.select(NODES, ""), key=lambda node: CONTROL_PLANE_LABEL in node.labels)
+        digests = {rollout["metadata"]["uid"]: _get_digest(rollout) for rollout in rollouts}
+        # Release the nodes of rollouts that were deleted or superseded.
+        abandoned = {digest for uid, digest in self._digests.items() if active or uid not in digests}
+        abandoned -= set(map(_get_digest, active[:1]))
+        if stale := [node.name for node in nodes if node.summarize(_summarize_node).pending in abandoned]:
+            return ReconcileResult(tuple(_build_firmware_target_patch(name, None) for name in stale), now)
+        self._digests = digests
+        if not active:
+            return ReconcileResult()
+        rollout, actions = active[0], list[Action]()
+        for other in active[1:]:
+            actions += _build_completion_actions(
+                other, "Failed", f"FirmwareRollout {get_name(rollout)} is already in progress"
+            )
+        if "phase" not in rollout["status"]:
+            actions.append(
+                _build_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {_get_digest(rollout)[:12]}")
+            )
+        result = self._advance(rollout, nodes, lister, now)
+        return replace(result, actions=(*actions, *result.actions))
+
+    def _advance(self, rollout: JsonObject, nodes: Sequence[LazyObject], lister: Lister, now: float) -> ReconcileResult:
+        digest, current = _get_digest(rollout), rollout["status"].get("node")
+        image = (lister.get(BLOBS, "", kube32.FIRMWARE_BLOB) or {}).get("status", {})
+        staged = (image.get("phase"), image.get("sha256")) == ("Staged", digest)
+        remaining = [node for node in nodes if node.summarize(_summarize_node).confirmed != digest]
+        status: JsonObject = {"updatedNodes": len(nodes) - len(remaining), "totalNodes": len(nodes)}
+        if staged:
+            status["version"] = image.get("version")
+        if not remaining:
+            return ReconcileResult(
+                _build_completion_actions(rollout, "Complete", f"updated {len(nodes)} node(s)", node="", **status)
+            )
+        node = next((node for node in remaining if node.name == current), remaining[0]).get_object()
+        name, annotations, timeout = get_name(node), get_annotations(node), rollout["spec"]["nodeTimeoutSeconds"]
+        attempt = rollout["metadata"]["uid"], name
+        self._started_at = {attempt: self._started_at.get(attempt, now)}
+        deadline, failed = self._started_at[attempt] + timeout, annotations.get(kube32.FIRMWARE_FAILED) == digest
+        problem = ""
+        if failed and name == current:
+            problem = f"node {name} failed to update{_describe_update(node)}"
+        elif now >= deadline:
+            problem = f"node {name} did not confirm the image within {timeout}s{_describe_update(node)}"
+        elif not staged and annotations.get(kube32.FIRMWARE_SHA256) != digest:
+            problem = f"image {digest[:12]} is not staged; upload it and create the rollout again"
+        if problem:
+            return ReconcileResult(_build_completion_actions(rollout, "Failed", problem, **status))
+        actions: tuple[Action, ...] = ()
+        if failed:  # The failure is from an earlier rollout. The node clears it when its target is removed.
+            actions = (_build_firmware_target_patch(name, None),)
+        elif annotations.get(kube32.FIRMWARE_TARGET) != digest:
+            reference, text = (
+                build_object_reference("v1", "Node", node),
+                f"Updating the firmware to image {digest[:12]}",
+            )
+            actions = (
+                _build_firmware_target_patch(name, digest),
+                Emit(reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT),
+            )
+        status |= {"node": "" if failed else name, "message": f"updating node {name}{_describe_update(node)}"}
+        progress = build_status_patch(FIRMWARE_ROLLOUTS, rollout, phase="Progressing", **status)
+        return ReconcileResult((progress, *actions), deadline)
+
+
+def _get_digest(rollout: JsonObject) -> str:
+    return str(rollout["spec"].get("sha256", "")).lower()
+
+
+def _summarize_node(node: JsonObject) -> _NodeFirmware:
+    annotations = get_annotations(node)
+    running, target = annotations.get(kube32.FIRMWARE_SHA256), annotations.get(kube32.FIRMWARE_TARGET)
+    is_confirmed = annotations.get(kube32.FIRMWARE_STATE) == "Confirmed"
+    return _NodeFirmware(running if is_confirmed else None, None if target == running else target)
+
+
+def _build_firmware_target_patch(node: str, digest: str | None) -> Patch:
+    return Patch(NODES, "", node, {"metadata": {"annotations": {kube32.FIRMWARE_TARGET: digest}}})
+
+
+def _describe_update(node: JsonObject) -> str:
+    """Return ": <message>" for the node's firmware condition, or "" if it is absent or UpToDate."""
+    conditions = (item for item in get_conditions(node) if item["type"] == kube32.FIRMWARE_CONDITION)
+    return "".join(f": {item.get('message', '')}" for item in conditions if item.get("reason") != "UpToDate")
+
+
+def _build_completion_actions(rollout: JsonObject, phase: str, message: str, **status: object) -> tuple[Action, ...]:
+    patch = build_status_patch(FIRMWARE_ROLLOUTS, rollout, phase=phase, message=message, **status)
+    return patch, _build_event(rollout, phase, message)
+
+
+def _build_event(rollout: JsonObject, outcome: str, message: str) -> Emit:
+    reference = build_object_reference(kube32.API_VERSION, "FirmwareRollout", rollout)
+    kind = "Warning" if outcome == "Failed" else "Normal"
+    return Emit(reference, kind, f"FirmwareRollout{outcome}", message, COMPONENT)

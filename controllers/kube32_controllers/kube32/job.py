@@ -1,0 +1,105 @@
+"""Run Jobs as kube32 does, honoring `completions`, `parallelism` and `backoffLimit`.
+
+Only existing pods are counted, so deleting a finished pod lowers its Job's succeeded or failed count.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_controllers.common.job.completion import BACKOFF_LIMIT_EXCEEDED, COMPLETIONS_REACHED
+from kube32_controllers.common.job.controller import JobController, ensure_condition, find_finished_condition
+from kube32_controllers.common.job.pods import COMPONENT, build_remove_finalizer_patch, has_tracking_finalizer
+from kube32_controllers.common.util.pod_control import (
+    BURST,
+    build_pod_creation,
+    build_pod_deletion,
+    build_pod_from_template,
+    compute_creation_budget,
+    filter_owned_pods,
+)
+from kube32_controllers.kube32.workload_controller import build_status_patches, drop_zero_counts, is_running_and_ready
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apis.core.pod.state import is_active, is_terminating
+from kube32_sim.client import JOBS
+from kube32_sim.client.runtime.controller import Action, Emit, ReconcileResult, build_object_reference
+
+
+def _get_completions(job: JsonObject) -> int:
+    return int(job["spec"].get("completions") or 1)
+
+
+def compute_desired_active_count(job: JsonObject, succeeded: int = 0) -> int:
+    """Return the parallelism, capped at the number of remaining completions."""
+    return int(min(job["spec"].get("parallelism", 1), _get_completions(job) - succeeded))
+
+
+def build_pod(job: JsonObject, reference: JsonObject) -> JsonObject:
+    """Build a pod from the Job's template. A nodeName in the template is ignored."""
+    name = reference["name"]
+    labels = {"job-name": name, "batch.kubernetes.io/job-name": name, "controller-uid": reference["uid"]}
+    pod = build_pod_from_template(job["spec"]["template"], reference, f"{name}-", labels)
+    pod["spec"].pop("nodeName", None)
+    return pod
+
+
+def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
+    """Compute the actions for a Job, given the pods that it owns."""
+    owned = filter_owned_pods(pods, "Job", job["metadata"])
+    active = list(filter(is_active, owned))
+    phases = [pod.get("status", {}).get("phase") for pod in owned if not is_terminating(pod)]
+    succeeded, failed = phases.count("Succeeded"), phases.count("Failed")
+    reference, owner = build_object_reference("batch/v1", "Job", job), build_object_ref("Job", job)
+    status = {
+        key: value for key, value in job.get("status", {}).items() if key not in ("active", "succeeded", "failed")
+    }
+    # kube32 does not use the tracking finalizer, but imported pods and pods stored by older versions may have it.
+    actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
+    events = [] if find_finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
+    outcome, created, resume_at = find_finished_condition({"status": status}), 0, None
+    if outcome is None and not is_terminating(job):
+        desired, (budget, resume_at) = (
+            compute_desired_active_count(job, succeeded),
+            compute_creation_budget(active, now),
+        )
+        created = max(0, min(desired - len(active), budget))
+        summary = f"Job {owner.name} wants {pluralize(desired, 'pod')} to run and has {len(active)}"
+        cause = Cause(COMPONENT, "Missing", f"{summary} ({succeeded} succeeded, {failed} failed)", owner)
+        for _ in range(created):
+            actions.append(
+                build_pod_creation(build_pod(job, reference), reference, COMPONENT, emit_success=True, cause=cause)
+            )
+    elif outcome is not None and outcome["type"] == "Failed":
+        cause = Cause(COMPONENT, "JobEnded", f"Job {owner.name} has failed ({outcome.get('reason', '')})", owner)
+        actions += (build_pod_deletion(pod, cause) for pod in active[:BURST])
+        active = []
+    status |= drop_zero_counts(active=len(active), succeeded=succeeded, failed=failed)
+    status["ready"] = sum(map(is_running_and_ready, active))
+    return ReconcileResult((*actions, *build_status_patches(JOBS, job, status, "active", created), *events), resume_at)
+
+
+def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed: int, now: float) -> list[Emit]:
+    """Update an unfinished Job's `status` in place, and return the events to record.
+
+    Set the start time if it is missing. Add the Complete condition if enough pods have succeeded, or the Failed
+    condition if the failures exceed `backoffLimit`.
+    """
+    reference, conditions = build_object_reference("batch/v1", "Job", job), status.get("conditions", [])
+    status.setdefault("startTime", format_rfc3339(now))
+    if succeeded >= _get_completions(job):
+        status["conditions"] = ensure_condition(conditions, "Complete", "True", *COMPLETIONS_REACHED, now)
+        status["completionTime"] = format_rfc3339(now)
+        return [Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)]
+    if failed > job["spec"].get("backoffLimit", 6):
+        status["conditions"] = ensure_condition(conditions, "Failed", "True", *BACKOFF_LIMIT_EXCEEDED, now)
+        return [Emit(reference, "Warning", *BACKOFF_LIMIT_EXCEEDED, COMPONENT)]
+    return []
+
+
+class Kube32JobController(JobController):
+    """Reconciles Jobs as kube32 does."""
+
+    sync = staticmethod(reconcile_job)

@@ -1,0 +1,149 @@
+"""Mark and taint nodes that stop renewing their Lease, and restore them when they resume, as kube32 does.
+
+lease expires           Ready=Unknown, taint unreachable:NoSchedule, event NodeNotReady
++ eviction delay        taint unreachable:NoExecute with timeAdded
++ pod's toleration      eviction (see `eviction`)
+lease is renewed        both taints removed, event NodeReady
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from kube32_controllers.common.node_monitor import (
+    NodeMonitorBase,
+    NodeObservation,
+    build_node_cause,
+    build_status_event,
+    build_unknown_status_update,
+    is_marked_unknown,
+)
+from kube32_controllers.common.util.taints import NO_EXECUTE, NO_SCHEDULE, UNREACHABLE
+from kube32_controllers.kube32.eviction import build_eviction_actions, compute_eviction_time
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
+from kube32_sim.client import NODES
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Patch,
+    ReconcileResult,
+)
+
+
+def find_unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
+    for taint in (node.get("spec") or {}).get("taints") or ():
+        if taint.get("key") == UNREACHABLE and taint.get("effect") == effect:
+            return taint  # type: ignore[no-any-return]
+    return None
+
+
+def has_unreachable_taint(node: JsonObject) -> bool:
+    return any(find_unreachable_taint(node, effect) for effect in (NO_SCHEDULE, NO_EXECUTE))
+
+
+def get_taint_time_added(node: JsonObject) -> float | None:
+    """Return the timeAdded of the unreachable:NoExecute taint, or None."""
+    return parse_optional_time((find_unreachable_taint(node, NO_EXECUTE) or {}).get("timeAdded"))
+
+
+def _build_taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: Cause) -> tuple[Patch, ...]:
+    """Return a tuple with the patch that replaces the node's unreachable taints with those in `effects`.
+
+    The tuple is empty if the taints already match.
+    """
+    old = (node.get("spec") or {}).get("taints") or []
+    others = [taint for taint in old if taint.get("key") != UNREACHABLE]
+    new = [*others, *effects.values()]
+    if sorted(map(repr, new)) == sorted(map(repr, old)):
+        return ()
+    return (Patch(NODES, "", node["metadata"]["name"], {"spec": {"taints": new or None}}, cause=cause),)
+
+
+def _plan_recovery(node: JsonObject) -> tuple[Action, ...]:
+    """Return the actions that untaint a node after its lease is renewed."""
+    cause = build_node_cause(node, "LeaseRenewed", f"node {node['metadata']['name']} resumed renewing its lease")
+    return *_build_taint_patch(node, {}, cause), build_status_event(node, "NodeReady")
+
+
+def _build_desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, JsonObject]:
+    """Return the taints that an unreachable node should have, by effect.
+
+    NoExecute is included if `execute` is true or the node already has that taint with a timeAdded. A timeAdded in the
+    future, caused by a clock change, is reset to `now`.
+    """
+    taints = {NO_SCHEDULE: find_unreachable_taint(node, NO_SCHEDULE) or {"key": UNREACHABLE, "effect": NO_SCHEDULE}}
+    added = get_taint_time_added(node)
+    if added is not None and added <= now:
+        taints[NO_EXECUTE] = find_unreachable_taint(node, NO_EXECUTE) or {}
+    elif execute or added is not None:
+        taints[NO_EXECUTE] = {"key": UNREACHABLE, "effect": NO_EXECUTE, "timeAdded": format_rfc3339(now)}
+    return taints
+
+
+def _get_toleration_start(taint: JsonObject | None, due: float, now: float) -> float:
+    """Return the time from which tolerationSeconds count, or infinity if there is no taint.
+
+    This is the taint's timeAdded, or `now` if that is missing. Because timeAdded is truncated to seconds, `due` (the
+    exact time for which the taint was scheduled) is returned instead if it falls in the same second.
+    """
+    if taint is None:
+        return inf
+    added = parse_optional_time(taint.get("timeAdded"))
+    if added is None:
+        return now
+    return due if added < due < added + 1 else added
+
+
+def _plan_pod_actions(observed: NodeObservation, added: float, now: float) -> tuple[tuple[Action, ...], float]:
+    """Return the actions for the evictions that are due on an unreachable node, and the time of the next eviction.
+
+    Tolerations are counted from the Unix time `added`. The returned time is infinity if no eviction is pending.
+    """
+    actions: list[Action] = []
+    next_eviction = inf
+    name = observed.node["metadata"]["name"]
+    due = [(compute_eviction_time(pod, added), pod) for pod in observed.pods]
+    for when, pod in sorted(due, key=lambda entry: entry[0]):
+        if when <= now:
+            actions += build_eviction_actions(pod, name, "EvictionByNodeLifecycleController", now)
+        else:
+            next_eviction = min(next_eviction, when)
+    return tuple(actions), next_eviction
+
+
+def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: float) -> ReconcileResult:
+    """Compute the actions for a node and the time of its next check.
+
+    A node whose lease has expired is marked Unknown and tainted NoSchedule. After `eviction_timeout` seconds, it is
+    also tainted NoExecute, which starts the eviction of its pods. Renewing the lease removes both taints.
+    """
+    node = observed.node
+    if now < observed.expires:
+        return ReconcileResult(_plan_recovery(node) if has_unreachable_taint(node) else (), observed.expires)
+    unknown = is_marked_unknown(node)
+    since = now if observed.unknown_since is None else min(now, observed.unknown_since)
+    due = since + eviction_timeout
+    taints = _build_desired_taints(node, now >= due, now)
+    name, effects = node["metadata"]["name"], " and ".join(taints)
+    cause = build_node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
+    actions = (
+        *(() if unknown else (build_unknown_status_update(observed, now),)),
+        *_build_taint_patch(node, taints, cause),
+    )
+    if not unknown or not has_unreachable_taint(node):
+        actions += (build_status_event(node, "NodeNotReady", "Warning", " (lease not renewed)"),)
+    added = _get_toleration_start(taints.get(NO_EXECUTE), due, now)
+    pod_actions, next_eviction = _plan_pod_actions(observed, added, now)
+    requeue_at = next_eviction if NO_EXECUTE in taints else due
+    return ReconcileResult(actions + pod_actions, None if requeue_at == inf else requeue_at)
+
+
+class NodeLifecycleController(NodeMonitorBase):
+    """Taints the nodes whose Lease has expired, and evicts their pods."""
+
+    def _is_down(self, node: JsonObject) -> bool:
+        return is_marked_unknown(node) or has_unreachable_taint(node)
+
+    def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
+        return reconcile_node(observed, self._timeouts.eviction, now)

@@ -1,0 +1,94 @@
+"""Provide the base class, template hashes and status updates of kube32's workload controllers."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Iterable
+
+from kube32_controllers.common.util.pod_control import (
+    build_owned_pods_query,
+    create_merge_patch,
+    filter_owned_pods,
+    get_object_key,
+    get_owner_key,
+    is_namespace_terminating,
+    plan_orphan_deletions,
+)
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.client import PODS, Resource
+from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
+
+
+def resize_hash(value: str, length: int) -> str:
+    """Pad or truncate a template hash to `length` characters."""
+    return value.rjust(length, "b")[-length:]
+
+
+def has_hash(pod: JsonObject, label: str, value: str) -> bool:
+    """Return whether the pod's label `label` matches the template hash `value`.
+
+    The label is first padded or truncated to the length of `value`, because imported pods and pods stored by older
+    versions carry the full hash.
+    """
+    return resize_hash(pod["metadata"].get("labels", {}).get(label, ""), len(value)) == value
+
+
+def list_sorted_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
+    return sorted(filter_owned_pods(pods, kind, owner["metadata"]), key=lambda pod: pod["metadata"]["name"])
+
+
+def is_running_and_ready(pod: JsonObject) -> bool:
+    return is_ready(pod) and pod["status"].get("phase") == "Running"
+
+
+def drop_zero_counts(**counts: int) -> JsonObject:
+    """Return the non-zero counts as a dict, because the API omits zero counts from a status."""
+    return {name: count for name, count in counts.items() if count}
+
+
+def build_status_patches(
+    resource: Resource, owner: JsonObject, status: JsonObject, counter: str = "", created: int = 0
+) -> list[Patch]:
+    """Return a list with the patch that sets the owner's status, or [] if nothing changes.
+
+    The patch adds `created`, the number of pods being created, to the status field `counter`. If the API rejects a new
+    pod, the status is written without that addition.
+    """
+
+    def diff(new: JsonObject) -> JsonObject:
+        changes = create_merge_patch(owner.get("status", {}), new)
+        return {"status": changes} if changes else {}
+
+    namespace, name, observed = owner["metadata"]["namespace"], owner["metadata"]["name"], diff(status)
+    expected = diff(status | {counter: status.get(counter, 0) + created}) if created else observed
+    return [Patch(resource, namespace, name, expected, "status", observed)] if expected or observed else []
+
+
+class Kube32WorkloadController(Controller):
+    """Reconciles a workload of the apps group that owns its pods directly, and deletes the pods of deleted ones."""
+
+    resource: Resource
+    kind: str
+
+    @abstractmethod
+    def sync(self, workload: JsonObject, pods: Iterable[JsonObject], lister: Lister, now: float) -> ReconcileResult:
+        """Return the actions that reconcile an existing workload, given the pods that refer to its UID."""
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == self.resource:
+            return (get_object_key(obj, self.resource, lister),)
+        key = get_owner_key(obj, self.resource, "apps", self.kind, lister)
+        return (key,) if key is not None else ()
+
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+        return build_owned_pods_query(self.resource, key, lister)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, name, *deleted_uid = key.split("/")
+        if deleted_uid:
+            return plan_orphan_deletions(lister, self.kind, key)
+        workload = lister.get(self.resource, namespace, name)
+        if workload is None or is_namespace_terminating(lister, namespace):
+            return ReconcileResult()
+        return self.sync(workload, lister.list_owned(PODS, workload["metadata"]["uid"]), lister, now)

@@ -1,1 +1,0 @@
-"""The node lifecycle controller: lease expiry, taints and taint-based eviction."""

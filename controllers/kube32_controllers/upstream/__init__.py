@@ -1,0 +1,1 @@
+"""The controllers of the `kubernetes` profile, which follow kube-controller-manager."""

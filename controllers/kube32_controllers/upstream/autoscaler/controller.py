@@ -1,0 +1,279 @@
+"""Scale workloads by their pods' simulated resource usage, following kube-controller-manager."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+
+from kube32_controllers.common.util.pod_conditions import with_condition
+from kube32_controllers.common.util.source import to_resource
+from kube32_controllers.common.util.status import build_status_patch
+from kube32_controllers.upstream.autoscaler.behavior import ScalingHistory
+from kube32_controllers.upstream.autoscaler.replicas import (
+    MetricError,
+    PodUsage,
+    ReplicaCalculator,
+    ReplicaProposal,
+    summarize_pod,
+)
+from kube32_sim.apimachinery.errors import ApiError, qualify_resource
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.selectors import LabelSelector, parse_label_selector
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apis.autoscaling.scale import to_scale
+from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
+from kube32_sim.client import AUTOSCALERS, NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    build_object_reference,
+)
+from kube32_sim.client.runtime.lister import LazyObject, prefetch_summaries
+
+COMPONENT, KIND = "horizontal-pod-autoscaler", "HorizontalPodAutoscaler"
+SYNC_PERIOD = 15.0
+_MESSAGES = {
+    "FailedGetScale": "the HPA controller was unable to get the target's current scale: {}",
+    "SucceededGetScale": "the HPA controller was able to get the target's current scale",
+    "SucceededRescale": "the HPA controller was able to update the target scale to {}",
+    "ReadyForNewScale": "recommended size matches current size",
+    "ScaleDownStabilized": (
+        "recent recommendations were higher than current one, applying the highest recent recommendation"
+    ),
+    "ScaleUpStabilized": (
+        "recent recommendations were lower than current one, applying the lowest recent recommendation"
+    ),
+    "ScalingDisabled": "scaling is disabled since the replica count of the target is zero",
+    "InvalidSelector": "the HPA target's scale is missing a selector",
+    "AmbiguousSelector": "{}",
+    "ValidMetricFound": "the HPA was able to successfully calculate a replica count from {}",
+    "DesiredWithinRange": "the desired count is within the acceptable range",
+    "TooFewReplicas": "the desired replica count is less than the minimum replica count",
+    "TooManyReplicas": "the desired replica count is more than the maximum replica count",
+    "ScaleUpLimit": "the desired replica count is increasing faster than the maximum scale rate",
+    "ScaleDownLimit": "the desired replica count is decreasing faster than the maximum scale rate",
+}
+_USAGE_HINT = f"; simulated pods use 100% of their requests unless {CPU_USAGE} or {MEMORY_USAGE} is set"
+_METRIC_ERROR_MSG = "the HPA was unable to compute the replica count: {}"
+
+
+class ScalingError(Exception):
+    """Raised when an autoscaler cannot be evaluated.
+
+    The arguments are the type, reason and message detail of the status condition to set to False.
+    """
+
+
+@dataclass(slots=True)
+class AutoscalerEvaluation:
+    """One evaluation of an autoscaler, which collects the new status and the actions."""
+
+    autoscaler: JsonObject
+    now: float
+    history: ScalingHistory
+    status: JsonObject
+    actions: list[Action] = field(default_factory=list)
+    selector: LabelSelector | None = None
+
+    def set_condition(self, kind: str, value: bool, reason: str, detail: object = "") -> None:
+        message = _MESSAGES.get(reason, _METRIC_ERROR_MSG).format(detail)
+        condition = {"type": kind, "status": str(value), "reason": reason, "message": message}
+        self.status = with_condition(self.status, {**condition, "lastTransitionTime": format_rfc3339(self.now)})
+
+    def emit(self, event_type: str, reason: str, message: str) -> None:
+        reference = build_object_reference("autoscaling/v2", KIND, self.autoscaler)
+        self.actions.append(Emit(reference, event_type, reason, message, COMPONENT))
+
+
+class AutoscalerController(Controller):
+    """Evaluates each HorizontalPodAutoscaler when its spec changes, and every `SYNC_PERIOD` seconds."""
+
+    name = "horizontalpodautoscaling"
+    watches = (AUTOSCALERS,)
+    event_driven = True
+
+    def __init__(
+        self,
+        table: ResourceTable,
+        read_usage: Callable[[JsonObject], PodUsage],
+        is_reporting: Callable[[JsonObject], bool],
+    ) -> None:
+        """Create the controller. A pod's `read_usage` counts only if `is_reporting` is true for its node."""
+        self._table, self._read_usage, self._is_reporting = table, read_usage, is_reporting
+        self._latest: dict[str, AutoscalerEvaluation] = {}
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        return (f"{obj['metadata']['namespace']}/{get_name(obj)}",)
+
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        namespace, name = key.split("/")
+        if (autoscaler := lister.get(AUTOSCALERS, namespace, name)) is None:
+            return ()
+        try:
+            selector = _parse_selector(self._get_scale(autoscaler["spec"]["scaleTargetRef"], namespace, lister)[1])
+        except ScalingError:
+            return ()
+        return prefetch_summaries(lister.select(PODS, namespace, selector), summarize_pod, self._read_usage)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        autoscaler = lister.get(AUTOSCALERS, *key.split("/"))
+        if autoscaler is None:
+            self._latest.pop(key, None)
+            return ReconcileResult()
+        last, history, status = self._latest.get(key), ScalingHistory(), autoscaler.get("status", {})
+        if last is not None and last.autoscaler["metadata"]["uid"] == autoscaler["metadata"]["uid"]:
+            if last.autoscaler["spec"] == autoscaler["spec"] and last.now <= now < last.now + SYNC_PERIOD:
+                return ReconcileResult((), last.now + SYNC_PERIOD)
+            history = last.history
+            if last.status.get("lastScaleTime") != status.get("lastScaleTime"):
+                del history.changes[-1:]  # The API rejected the change.
+        run = self._latest[key] = AutoscalerEvaluation(autoscaler, now, history, dict(status))
+        try:
+            self._evaluate(run, lister)
+        except ScalingError as error:
+            kind, reason, detail = error.args
+            run.set_condition(kind, False, reason, detail)
+            run.emit("Warning", reason, detail)
+        return ReconcileResult(
+            (*run.actions, build_status_patch(AUTOSCALERS, autoscaler, **run.status)), now + SYNC_PERIOD
+        )
+
+    def _evaluate(self, run: AutoscalerEvaluation, lister: Lister) -> None:
+        spec, metadata = run.autoscaler["spec"], run.autoscaler["metadata"]
+        resource, scale = self._get_scale(spec["scaleTargetRef"], metadata["namespace"], lister)
+        current = scale["spec"].get("replicas", 0)
+        run.set_condition("AbleToScale", True, "SucceededGetScale")
+        run.status |= {"currentReplicas": current or None, "currentMetrics": None}
+        run.history.recommendations = run.history.recommendations or [(run.now, current)]
+        if current == 0:
+            desired, reason = 0, ""
+            run.set_condition("ScalingActive", False, "ScalingDisabled")
+        elif current > spec["maxReplicas"]:
+            desired, reason = spec["maxReplicas"], "Current number of replicas above Spec.MaxReplicas"
+        elif current < spec["minReplicas"]:
+            desired, reason = spec["minReplicas"], "Current number of replicas below Spec.MinReplicas"
+        else:
+            proposal = self._propose_replicas(run, self._select_pods(run, scale, lister), current, lister)
+            desired = _normalize_desired_replicas(run, current, proposal.replicas)
+            reason = f"{proposal.description} above target" if desired > current else "All metrics below target"
+        run.status["desiredReplicas"] = desired
+        if desired != current:
+            message = f"{KIND} {metadata['name']} wants {desired} instead of {current} replicas ({reason})"
+            message += _USAGE_HINT if desired > current >= spec["minReplicas"] else ""
+            cause = Cause(COMPONENT, "Rescaled", message, build_object_ref(KIND, run.autoscaler))
+            patch = {"spec": {"replicas": desired}}
+            run.actions.append(Patch(resource, metadata["namespace"], get_name(scale), patch, "scale", cause=cause))
+            run.emit("Normal", "SuccessfulRescale", f"New size: {desired}; reason: {reason}")
+            run.set_condition("AbleToScale", True, "SucceededRescale", desired)
+            run.status["lastScaleTime"] = format_rfc3339(run.now)
+            run.history.changes.append((run.now, desired - current))
+
+    def _get_scale(self, target: JsonObject, namespace: str, lister: Lister) -> tuple[Resource, JsonObject]:
+        group, _, version = target.get("apiVersion", "v1").rpartition("/")
+        resource_type = self._table.get_by_kind(group, version, target["kind"]) or self._table.get_by_kind(
+            group, "v1", target["kind"]
+        )
+        if resource_type is None:
+            detail = f'no matches for kind "{target["kind"]}" in group "{group}"'
+        elif resource_type.get_subresource("scale") is None:
+            detail = "the server could not find the requested resource"
+        elif (obj := lister.get(to_resource(resource_type), namespace, target["name"])) is None:
+            detail = f'{qualify_resource(group, resource_type.plural)} "{target["name"]}" not found'
+        else:
+            try:
+                return to_resource(resource_type), to_scale(resource_type, obj)
+            except ApiError as error:
+                detail = error.message
+        raise ScalingError("AbleToScale", "FailedGetScale", detail)
+
+    def _select_pods(self, run: AutoscalerEvaluation, scale: JsonObject, lister: Lister) -> Sequence[LazyObject]:
+        text, namespace = scale["status"].get("selector"), run.autoscaler["metadata"]["namespace"]
+        run.selector = _parse_selector(scale)
+        pods = lister.select(PODS, namespace, run.selector)
+        owners = sorted(
+            key
+            for key, other in self._latest.items()
+            if key.startswith(f"{namespace}/")
+            and other.selector is not None
+            and any(other.selector.matches(pod.labels) for pod in pods)
+        )
+        if len(owners) > 1:
+            detail = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(owners)}]"
+            raise ScalingError("ScalingActive", "AmbiguousSelector", detail)
+        return pods
+
+    def _propose_replicas(
+        self, run: AutoscalerEvaluation, pods: Sequence[LazyObject], current: int, lister: Lister
+    ) -> ReplicaProposal:
+        """Evaluate the autoscaler's metrics and return the proposal with the most replicas.
+
+        Raises:
+            ScalingError: All metrics failed, or some failed and the others propose scaling down.
+        """
+        spec = run.autoscaler["spec"]
+        summaries = [pod.summarize(summarize_pod) for pod in pods]
+        nodes = {summary.node for summary in summaries}
+        reporting = {name for name in nodes if (node := lister.get(NODES, "", name)) and self._is_reporting(node)}
+        usage = {
+            pod.name: pod.summarize(self._read_usage)
+            for pod, summary in zip(pods, summaries, strict=True)
+            if summary.node in reporting
+        }
+        calculator = ReplicaCalculator(summaries, usage, current, spec.get("behavior", {}), run.now)
+        proposals, failures, statuses = [], [], []
+        for metric in spec["metrics"]:
+            try:
+                proposals.append(calculator.propose(metric))
+                statuses.append(proposals[-1].status)
+            except MetricError as error:
+                failures.append((f"FailedGet{metric['type']}Metric", str(error)))
+                statuses.append({"type": ""})
+        run.status["currentMetrics"] = statuses
+        best = max(proposals, key=lambda proposal: proposal.replicas, default=None)
+        if best is None or (failures and best.replicas < current):
+            metric = _describe_metric(spec["metrics"][statuses.index({"type": ""})])
+            summary = f"invalid metrics ({len(failures)} invalid out of {len(statuses)}), first error is"
+            message = f"{summary}: failed to get {metric} metric value: {failures[0][1]}"
+            run.emit("Warning", "FailedComputeMetricsReplicas", message)
+            raise ScalingError("ScalingActive", *failures[0])
+        for failure in failures:
+            run.emit("Warning", *failure)
+        run.set_condition("ScalingActive", True, "ValidMetricFound", best.description)
+        return best
+
+
+def _parse_selector(scale: JsonObject) -> LabelSelector:
+    if not (text := scale["status"].get("selector")):
+        raise ScalingError("ScalingActive", "InvalidSelector", "selector is required")
+    try:
+        return parse_label_selector(text)
+    except ApiError as error:
+        raise ScalingError("ScalingActive", "InvalidSelector", error.message) from None
+
+
+def _describe_metric(metric: JsonObject) -> str:
+    if metric["type"] == "Resource":
+        return f"{metric['resource']['name']} resource"
+    if metric["type"] == "ContainerResource":
+        return f"{metric['containerResource']['container']} container"
+    return str(metric["type"]).lower()
+
+
+def _normalize_desired_replicas(run: AutoscalerEvaluation, current: int, proposed: int) -> int:
+    """Return the proposed replica count after applying the stabilization windows and scaling limits.
+
+    Also set the AbleToScale and ScalingLimited conditions.
+    """
+    stable = run.history.stabilize(run.autoscaler["spec"], current, proposed, run.now)
+    reason = "ScaleDownStabilized" if stable > proposed else "ScaleUpStabilized"
+    run.set_condition("AbleToScale", True, "ReadyForNewScale" if stable == proposed else reason)
+    desired, reason = run.history.limit(run.autoscaler["spec"], current, stable, run.now)
+    run.set_condition("ScalingLimited", desired != stable, reason)
+    return desired

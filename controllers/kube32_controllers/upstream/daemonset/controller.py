@@ -1,0 +1,287 @@
+"""Run one pod on every eligible node and roll out template changes, following kube-controller-manager."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+
+from kube32_controllers.common.util.daemons import (
+    COMPONENT,
+    HASH_LABEL,
+    NodeTracker,
+    build_creation_cause,
+    build_deletion_cause,
+    compute_max_unavailable,
+)
+from kube32_controllers.common.util.history import CONTROLLER_REVISIONS, RevisionHistory
+from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.common.util.pod_control import (
+    BURST,
+    build_pod_creation,
+    build_pod_deletion_with_event,
+    compute_available_time,
+    compute_template_hash,
+    find_earliest_after,
+    get_creation_time,
+    get_workload,
+    is_available,
+    resolve_int_or_percent,
+)
+from kube32_controllers.common.util.status import build_status_patch
+from kube32_controllers.upstream.daemonset.pods import (
+    build_daemon_pod,
+    build_revision_labels,
+    get_target_node,
+    match_nodes,
+)
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import build_object_ref
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Create,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    build_object_reference,
+)
+
+MAX_BACKOFF = 900.0
+MAX_CREATIONS = 10
+"""Maximum number of pods that a DaemonSet creates on one node per second.
+
+Without a limit, a pod that is always evicted immediately would stall a virtual clock.
+"""
+
+
+@dataclass(slots=True)
+class NodeBackoff:
+    """Per-node state that limits how quickly one DaemonSet deletes and recreates pods.
+
+    Attributes:
+        failures: Maps a node name to the time of the last deletion of a finished pod and the delay before the next.
+        creations: Maps a node name to the number of attempts to create a pod during the Unix second `second`.
+    """
+
+    failures: dict[str, tuple[float, float]] = field(default_factory=dict)
+    creations: Counter[str] = field(default_factory=Counter)
+    second: int = 0
+
+    def expire(self, now: float) -> None:
+        self.failures = {node: entry for node, entry in self.failures.items() if now - entry[0] <= 2 * MAX_BACKOFF}
+        if self.second != int(now):
+            self.second, self.creations = int(now), Counter()
+
+
+def reconcile_daemonset(
+    daemonset: JsonObject,
+    pods: Sequence[JsonObject],
+    nodes: Sequence[JsonObject],
+    now: float,
+    revision_hash: str | None = None,
+    backoff: NodeBackoff | None = None,
+) -> ReconcileResult:
+    """Compute the actions for a DaemonSet, given the pods that it controls and all nodes."""
+    revision_hash = revision_hash or compute_template_hash(daemonset["spec"]["template"])
+    return _DaemonSetSync(daemonset, pods, nodes, now, revision_hash, backoff or NodeBackoff()).run()
+
+
+class _DaemonSetSync:
+    """One reconciliation of a DaemonSet."""
+
+    def __init__(
+        self,
+        daemonset: JsonObject,
+        pods: Sequence[JsonObject],
+        nodes: Sequence[JsonObject],
+        now: float,
+        revision_hash: str,
+        backoff: NodeBackoff,
+    ) -> None:
+        self._daemonset, self._now, self._hash, self._backoff = daemonset, now, revision_hash, backoff
+        self._reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
+        self._labels = build_revision_labels(daemonset, revision_hash).items()
+        self._nodes, self._matching = set(map(get_name, nodes)), match_nodes(daemonset, nodes)
+        self._desired = [node for node, should_run in self._matching.items() if should_run]
+        self._pods: dict[str, list[JsonObject]] = {node: [] for node in self._desired}
+        for pod in sorted(pods, key=lambda pod: ("nodeName" not in pod["spec"], get_creation_time(pod), get_name(pod))):
+            if not (is_terminating(pod) and is_finished(pod)):
+                self._pods.setdefault(get_target_node(pod), []).append(pod)
+        strategy = daemonset["spec"].get("updateStrategy", {})
+        self._rolling = strategy.get("type") != "OnDelete"
+        surge = strategy.get("rollingUpdate", {}).get("maxSurge", 0) if self._rolling else 0
+        self._max_surge = resolve_int_or_percent(surge, len(self._desired), up=True)
+        self._min_ready = daemonset["spec"].get("minReadySeconds", 0)
+        self._due = [compute_available_time(pod, self._min_ready) for pod in pods]
+        self._to_create: list[str] = []
+        self._to_delete: list[tuple[JsonObject, str]] = []
+
+    def run(self) -> ReconcileResult:
+        self._backoff.expire(self._now)
+        for node, pods in self._pods.items():
+            self._manage_node(node, pods)
+        if self._rolling and not self._to_delete:
+            self._roll_out()
+        actions = self._build_pod_actions()
+        if (status := self._build_status_patch()).patch:
+            actions.append(status)
+        return ReconcileResult(tuple(actions), find_earliest_after(self._now, self._due))
+
+    def _is_updated(self, pod: JsonObject) -> bool:
+        return not self._labels.isdisjoint(pod["metadata"].get("labels", {}).items())
+
+    def _is_available(self, pod: JsonObject) -> bool:
+        return is_available(pod, self._min_ready, self._now)
+
+    def _manage_node(self, node: str, pods: Sequence[JsonObject]) -> None:
+        remaining = [pod for pod in pods if not is_terminating(pod)]
+        if node not in self._matching:
+            if node not in self._nodes:  # The pod garbage collector deletes the bound pods.
+                remaining = [pod for pod in remaining if "nodeName" not in pod["spec"]]
+            self._to_delete += ((pod, "NotWanted") for pod in remaining)
+            return
+        for pod in filter(is_finished, remaining):
+            self._delete_after_backoff(node, pod)
+        if self._matching[node] and not (remaining if self._max_surge else pods):
+            self._to_create.append(node)
+        running = [pod for pod in remaining if not is_finished(pod)]
+        surplus = running[1:]
+        if surplus and self._max_surge:
+            new, old = list(filter(self._is_updated, running)), [pod for pod in running if not self._is_updated(pod)]
+            surplus = new[1:] + old[1:]
+            if new and old and (not is_ready(old[0]) or self._is_available(new[0])):
+                self._to_delete.append((old[0], "OldTemplate"))
+        self._to_delete += ((pod, "TooMany") for pod in surplus)
+
+    def _delete_after_backoff(self, node: str, pod: JsonObject) -> None:
+        since, delay = self._backoff.failures.get(node, (0.0, 0.5))
+        if self._now < since + delay:
+            self._due.append(since + delay)
+        else:
+            self._backoff.failures[node] = self._now, min(MAX_BACKOFF, 2 * delay)
+            self._to_delete.append((pod, "Finished"))
+
+    def _roll_out(self) -> None:
+        """Queue the pod creations and deletions for the next step of a rolling update.
+
+        Outdated pods that are unavailable are replaced without a limit. Those that are available are replaced only as
+        far as maxSurge or maxUnavailable allows.
+        """
+        in_progress, broken, candidates = 0, list[JsonObject](), list[JsonObject]()
+        for node in self._desired:
+            pods = [pod for pod in self._pods[node] if not is_terminating(pod)]
+            if len(pods) == 1 and not self._is_updated(pods[0]):
+                (candidates if self._is_available(pods[0]) else broken).append(pods[0])
+            elif self._max_surge:
+                in_progress += len(pods) > 1
+            else:
+                in_progress += len(pods) != 1 or not self._is_available(pods[0])
+        if self._max_surge:
+            self._to_create += map(get_target_node, broken + candidates[: max(0, self._max_surge - in_progress)])
+        else:
+            budget = compute_max_unavailable(self._daemonset["spec"], len(self._desired)) - in_progress - len(broken)
+            self._to_delete += ((pod, "OldTemplate") for pod in broken + candidates[: max(0, budget)])
+        # A node with an untolerated NoSchedule taint loses its outdated pod without a replacement.
+        tainted = (pod for node, eligible in self._matching.items() if not eligible for pod in self._pods.get(node, ()))
+        self._to_delete += (
+            (pod, "NotWanted") for pod in tainted if not is_terminating(pod) and not self._is_updated(pod)
+        )
+
+    def _build_pod_actions(self) -> list[Action]:
+        owner, actions = build_object_ref("DaemonSet", self._daemonset), list[Action]()
+        for node in self._to_create[:BURST]:
+            self._backoff.creations[node] += 1
+            if self._backoff.creations[node] > MAX_CREATIONS:
+                self._due.append(self._now + 1)
+                continue
+            pod, cause = build_daemon_pod(self._daemonset, node, self._hash), build_creation_cause(owner, node)
+            actions.append(build_pod_creation(pod, self._reference, COMPONENT, emit_success=True, cause=cause))
+        for pod, reason in self._to_delete[:BURST]:
+            if reason == "Finished":
+                phase = pod["status"]["phase"]
+                event_type, verb = ("Warning", "kill") if phase == "Failed" else ("Normal", "delete")
+                location = f"{owner.namespace}/{get_name(pod)} on node {get_target_node(pod)}"
+                message = f"Found {phase.lower()} daemon pod {location}, will try to {verb} it"
+                actions.append(Emit(self._reference, event_type, f"{phase}DaemonPod", message, COMPONENT))
+            actions += build_pod_deletion_with_event(
+                pod, self._reference, COMPONENT, build_deletion_cause(owner, reason)
+            )
+        return actions
+
+    def _build_status_patch(self) -> Patch:
+        oldest = [self._pods[node][0] for node in self._desired if self._pods[node]]
+        available = sum(map(self._is_available, oldest))
+        return build_status_patch(
+            DAEMONSETS,
+            self._daemonset,
+            observedGeneration=self._daemonset["metadata"].get("generation"),
+            desiredNumberScheduled=len(self._desired),
+            currentNumberScheduled=len(oldest),
+            numberMisscheduled=len(self._nodes.intersection(self._pods)) - len(self._desired),
+            numberReady=sum(map(is_ready, oldest)),
+            updatedNumberScheduled=sum(map(self._is_updated, oldest)) or None,
+            numberAvailable=available or None,
+            numberUnavailable=len(self._desired) - available or None,
+        )
+
+
+class DaemonSetController(AdoptingController):
+    """Reconciles DaemonSets when they, their pods, their revisions or the nodes change."""
+
+    name, component = "daemonset", COMPONENT
+    resource, dependents = DAEMONSETS, PODS
+    api_version, kind = "apps/v1", "DaemonSet"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.watches += (NODES, CONTROLLER_REVISIONS)
+        self._nodes = NodeTracker(taints=True)
+        self._backoffs: dict[str, NodeBackoff] = {}
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == NODES:
+            return self._nodes.observe_node(obj, lister)
+        if resource == CONTROLLER_REVISIONS and get_controller_of(obj) is None:
+            return ()
+        return super().map_to_keys(resource, obj, lister)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        owner = get_workload(DAEMONSETS, key, lister)
+        if owner is None or is_terminating(owner):
+            self._backoffs.pop(key, None)
+            return ReconcileResult()
+        history = RevisionHistory(DAEMONSETS, self.kind, owner, lister, HASH_LABEL)
+        if actions := history.sync():
+            return ReconcileResult(tuple(actions))
+        pods = self.list_controlled(owner, lister)
+        orphans, mismatched = self.find_ownership_changes(owner, pods, lister)
+        if claims := self.build_pod_ownership_patches(owner, orphans, mismatched, now):
+            return ReconcileResult(claims)
+        backoff = self._backoffs.setdefault(key, NodeBackoff())
+        if owner["metadata"].get("generation") != owner.get("status", {}).get("observedGeneration"):
+            backoff.failures.clear()
+        nodes = self._nodes.list_nodes(lister)
+        result = reconcile_daemonset(owner, pods, nodes, now, _get_revision_hash(history.latest), backoff)
+        result = self.reject_mismatched_creations(owner, result)
+        live = set(map(_get_revision_hash, pods))
+        pruning = history.truncate(lambda revision: _get_revision_hash(revision) in live, count_live=True)
+        return ReconcileResult((*result.actions, *pruning), now + MIN_AGE if mismatched else result.requeue_at)
+
+
+class SelfBindingDaemonSetController(DaemonSetController):
+    """A DaemonSet controller that binds its pods itself, for schedulers that do not support node affinity."""
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        result = super().reconcile(key, lister, now)
+        for action in result.actions:
+            if isinstance(action, Create) and action.resource == PODS:
+                action.obj["spec"]["nodeName"] = get_target_node(action.obj)
+        return result
+
+
+def _get_revision_hash(obj: JsonObject) -> str:
+    return str(obj["metadata"].get("labels", {}).get(HASH_LABEL, ""))

@@ -1,0 +1,111 @@
+"""Compute the next sizes of a Deployment's ReplicaSets.
+
+`new` is the ReplicaSet with the current template, and `old` lists the others, oldest first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kube32_controllers.upstream.deployment.replica_sets import (
+    DESIRED_REPLICAS,
+    MAX_REPLICAS,
+    compute_max_total_replicas,
+    compute_min_available,
+    is_scaled_to_zero,
+    parse_int_annotation,
+    sum_desired_replicas,
+    sum_status_field,
+    uses_recreate_strategy,
+)
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.types import JsonObject
+
+Sizes = dict[str, int]  # replicas by ReplicaSet name
+
+
+def was_scaled(deployment: JsonObject, replica_sets: Sequence[JsonObject]) -> bool:
+    """Return whether the Deployment's `spec.replicas` differs from the value annotated on any active ReplicaSet."""
+    sizes = {parse_int_annotation(item, DESIRED_REPLICAS) for item in replica_sets if sum_desired_replicas(item)}
+    return bool(sizes - {None, sum_desired_replicas(deployment)})
+
+
+def waits_for_old_pods(deployment: JsonObject, old: Sequence[JsonObject]) -> bool:
+    """Return whether the strategy is Recreate and old pods, including terminating ones, may still exist."""
+    stopped = all(map(is_scaled_to_zero, old)) and not sum_status_field("terminatingReplicas", *old)
+    return uses_recreate_strategy(deployment) and not stopped
+
+
+def compute_new_replica_set_size(deployment: JsonObject, size: int, old: Sequence[JsonObject]) -> int:
+    """Return the next replica count of the new ReplicaSet, whose current count is `size`.
+
+    The count grows as far as maxSurge allows, but never exceeds the Deployment's `spec.replicas`.
+    """
+    return min(
+        sum_desired_replicas(deployment), max(size, compute_max_total_replicas(deployment) - sum_desired_replicas(*old))
+    )
+
+
+def compute_rollout_sizes(deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonObject]) -> Sizes:
+    """Return the new replica counts of the ReplicaSets that the next rollout step resizes, by name."""
+    if new is None or waits_for_old_pods(deployment, old):
+        return {get_name(item): 0 for item in old if sum_desired_replicas(item)}
+    if (size := compute_new_replica_set_size(deployment, sum_desired_replicas(new), old)) != sum_desired_replicas(new):
+        return {get_name(new): size}
+    budget = max(0, sum_desired_replicas(*old) + _count_available_pods(new) - compute_min_available(deployment))
+    sizes = {get_name(item): sum_desired_replicas(item) for item in old}
+    for unavailable_only in (True, False):
+        for item in old:
+            removed = min(budget, sizes[get_name(item)] - (_count_available_pods(item) if unavailable_only else 0))
+            sizes[get_name(item)] -= removed
+            budget -= removed
+    return {
+        get_name(item): sizes[get_name(item)] for item in old if sizes[get_name(item)] != sum_desired_replicas(item)
+    }
+
+
+def _count_available_pods(replica_set: JsonObject) -> int:
+    """Count the available pods, except those that the ReplicaSet is about to delete."""
+    return min(sum_desired_replicas(replica_set), sum_status_field("availableReplicas", replica_set))
+
+
+def compute_scaled_sizes(deployment: JsonObject, new: JsonObject | None, replica_sets: Sequence[JsonObject]) -> Sizes:
+    """Return the ReplicaSet sizes, by name, that apply `spec.replicas` without advancing the rollout.
+
+    During a rolling update, the ReplicaSets that have replicas are scaled in proportion to their sizes.
+    """
+    replicas, active = sum_desired_replicas(deployment), [item for item in replica_sets if sum_desired_replicas(item)]
+    if len(active) <= 1:
+        return {get_name(item): replicas for item in active or ([new] if new else replica_sets[-1:])}
+    if new and replicas == sum_desired_replicas(new) == _count_available_pods(new) == parse_int_annotation(
+        new, DESIRED_REPLICAS
+    ):
+        return {get_name(item): 0 for item in active if item is not new}
+    if uses_recreate_strategy(deployment):
+        return {get_name(item): sum_desired_replicas(item) for item in active}
+    return _scale_proportionally(deployment, active)
+
+
+def _scale_proportionally(deployment: JsonObject, active: Sequence[JsonObject]) -> Sizes:
+    total = compute_max_total_replicas(deployment) if sum_desired_replicas(deployment) else 0
+    remaining = total - sum_desired_replicas(*active)
+    growing = remaining > 0
+    # Among equal sizes, the newest grows first and the oldest shrinks first.
+    ordered = sorted(reversed(active) if growing else active, key=sum_desired_replicas, reverse=True)
+    sizes: Sizes = {}
+    for item in ordered:
+        previous_total = (
+            parse_int_annotation(item, MAX_REPLICAS)
+            or sum_status_field("replicas", deployment)
+            or sum_desired_replicas(*active)
+        )
+        share = (
+            int(sum_desired_replicas(item) * total / previous_total + 0.5) - sum_desired_replicas(item)
+            if remaining
+            else 0
+        )
+        change = min(share, remaining) if growing else max(share, remaining)
+        sizes[get_name(item)] = sum_desired_replicas(item) + change
+        remaining -= change
+    largest = get_name(ordered[0])
+    return sizes | {largest: max(0, sizes[largest] + remaining)}

@@ -1,0 +1,305 @@
+"""Maintain the Endpoints and EndpointSlices of Services, as kube-controller-manager does."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cache
+from itertools import product
+
+from kube32_controllers.common.util.ownership import build_controller_reference
+from kube32_controllers.upstream.topology_hints import (
+    ZONE_LABEL,
+    HintsUnavailableError,
+    allocate_to_zones,
+    is_topology_aware,
+    summarize_node,
+    with_local_hints,
+)
+from kube32_sim.apimachinery.meta import get_annotations, get_labels
+from kube32_sim.apimachinery.selectors import compile_map_selector
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_slices, generate_names
+from kube32_sim.apis.discovery.endpoints import (
+    PodEndpoint,
+    build_endpoints,
+    get_ip_families,
+    resolve_pod_endpoints,
+    selects_pods,
+)
+from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Create,
+    Delete,
+    Emit,
+    Lister,
+    ReconcileResult,
+    Update,
+    build_object_reference,
+)
+from kube32_sim.client.runtime.lister import prefetch_summaries
+
+ENDPOINTS = Resource("", "v1", "endpoints")
+SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
+MIRRORING_MANAGER = "endpointslicemirroring-controller.k8s.io"
+MAX_ADDRESSES = 1000  # in an Endpoints object, and in a mirrored slice
+_HINTS_ENABLED, _HINTS_DISABLED = "Topology Aware Hints has been enabled", "Topology Aware Hints has been disabled"
+_OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
+_UNMIRRORED_ANNOTATIONS = (
+    "kubectl.kubernetes.io/last-applied-configuration",
+    "endpoints.kubernetes.io/last-change-trigger-time",
+)
+
+
+@dataclass(slots=True)
+class _ServiceEndpointCache:
+    """A cache of one Service's endpoints, by pod name.
+
+    `changed` holds the names of the pods whose endpoints must be recomputed. `hint_states` holds the message of
+    the last Event about Topology Aware Routing, by IP family.
+    """
+
+    service: JsonObject
+    changed: set[str] = field(default_factory=set)
+    entries: dict[str, list[PodEndpoint]] = field(default_factory=dict)
+    hint_states: dict[str, str] = field(default_factory=dict)
+
+    def matches(self, pod: JsonObject) -> bool:
+        return selects_pods(self.service) and self.service["spec"]["selector"].items() <= get_labels(pod).items()
+
+    def refresh(self, lister: Lister) -> Iterator[None]:
+        """Recompute the endpoints of the pods that have changed so far, yielding after each pod."""
+        for name in tuple(self.changed):
+            pod = lister.get(PODS, self.service["metadata"]["namespace"], name)
+            if pod is None or is_finished(pod) or not self.matches(pod):
+                self.entries.pop(name, None)
+            else:
+                self.entries[name] = list(_build_pod_endpoints(self.service, pod, lister))
+            self.changed.discard(name)
+            yield
+
+    def list_entries(self, lister: Lister) -> list[PodEndpoint]:
+        deque(self.refresh(lister), maxlen=0)
+        return [entry for entries in self.entries.values() for entry in entries]
+
+    def add_hints(
+        self, service: JsonObject, entries: list[PodEndpoint], lister: Lister
+    ) -> tuple[list[PodEndpoint], list[Action]]:
+        """Return the endpoints with their topology hints, and Events for changes to Topology Aware Routing."""
+        states = {family: _HINTS_DISABLED for family, state in self.hint_states.items() if state == _HINTS_ENABLED}
+        if is_topology_aware(service):
+            by_family = {
+                family: [item for item in entries if item.family == family] for family in get_ip_families(service)
+            }
+            nodes = lister.select(NODES, "")
+            for family, members in by_family.items():
+                try:
+                    by_family[family], states[family] = allocate_to_zones(members, nodes), _HINTS_ENABLED
+                except HintsUnavailableError as error:
+                    states[family] = str(error)
+            entries = [entry for members in by_family.values() for entry in members]
+        elif distribution := service["spec"].get("trafficDistribution"):
+            entries = [with_local_hints(entry, distribution) if entry.serving else entry for entry in entries]
+        changes, self.hint_states = sorted(states.items() - self.hint_states.items()), states
+        return entries, [_build_hints_event(service, *change) for change in changes]
+
+
+def _build_hints_event(service: JsonObject, family: str, state: str) -> Emit:
+    event_type, suffix = ("Normal", "Enabled") if state == _HINTS_ENABLED else ("Warning", "Disabled")
+    reference, message = build_object_reference("v1", "Service", service), f"{state}, addressType: {family}"
+    return Emit(reference, event_type, f"TopologyAwareHints{suffix}", message, "endpoint-slice-controller")
+
+
+class EndpointsController(Controller):
+    """Lists the pods that each Service selects in an Endpoints object and in EndpointSlices.
+
+    For a Service without a selector, the existing Endpoints object is mirrored to EndpointSlices instead.
+    """
+
+    name = "endpoints"
+    watches = (SERVICES, PODS, ENDPOINTS, SLICES)
+
+    def __init__(self) -> None:
+        self._selections: dict[str, dict[str, _ServiceEndpointCache]] = {}  # by namespace and name
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        if resource == PODS:
+            for service, selection in self._selections.get(namespace, {}).items():
+                if selection.matches(obj):
+                    selection.changed.add(name)
+                    yield f"{namespace}/{service}"
+        elif resource != SLICES:
+            yield f"{namespace}/{name}"
+        elif get_labels(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
+            yield f"{namespace}/{get_labels(obj).get(SERVICE_LABEL, '')}"
+
+    def prepare(self, key: str, lister: Lister) -> Iterator[object]:
+        namespace, _, name = key.partition("/")
+        if (service := lister.get(SERVICES, namespace, name)) is not None:
+            yield from self._get_endpoint_cache(service, lister).refresh(lister)
+            if is_topology_aware(service):
+                yield from prefetch_summaries(lister.select(NODES, ""), summarize_node)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        service, endpoints = lister.get(SERVICES, namespace, name), lister.get(ENDPOINTS, namespace, name)
+        if service is None:  # The garbage collector deletes the slices.
+            selections = self._selections.get(namespace, {})
+            existed = selections.pop(name, None) is not None
+            if not selections:
+                self._selections.pop(namespace, None)
+            if endpoints and (
+                existed or get_labels(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"
+            ):
+                return ReconcileResult(tuple(_plan_writes(ENDPOINTS, [endpoints], ())))
+            return ReconcileResult()
+        selection = self._get_endpoint_cache(service, lister)
+        actions: list[Action] = []
+        if selects_pods(service):
+
+            def is_taken(slice_name: str) -> bool:
+                return lister.get(SLICES, namespace, slice_name) is not None
+
+            entries, actions = selection.add_hints(service, selection.list_entries(lister), lister)
+            slices = _list_owned_slices(service, MANAGER, lister)
+            actions += _plan_writes(SLICES, slices, build_slices(service, entries, slices, is_taken))
+            actions += _plan_writes(
+                ENDPOINTS, [endpoints] if endpoints else (), [_build_endpoints(service, entries, endpoints)]
+            )
+        if endpoints is not None:
+            mirrored = () if service["spec"].get("selector") else _build_mirrored_slices(endpoints)
+            actions += _plan_writes(SLICES, _list_owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
+        if any(
+            owner and is_terminating(owner) for owner in (service, endpoints, lister.get(NAMESPACES, "", namespace))
+        ):
+            actions = [action for action in actions if not isinstance(action, Create)]
+        return ReconcileResult(tuple(actions))
+
+    def _get_endpoint_cache(self, service: JsonObject, lister: Lister) -> _ServiceEndpointCache:
+        namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
+        selections = self._selections.setdefault(namespace, {})
+        if name not in selections or selections[name].service["spec"] != service["spec"]:
+            selection = selections[name] = _ServiceEndpointCache(service)
+            if selects_pods(service):
+                pods = lister.select(PODS, namespace, compile_map_selector(service["spec"]["selector"]))
+                selection.changed = {pod.name for pod in pods}
+        return selections[name]
+
+
+def _list_owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[JsonObject]:
+    return [
+        obj for obj in lister.list_owned(SLICES, owner["metadata"]["uid"]) if get_labels(obj).get(MANAGED_BY) == manager
+    ]
+
+
+def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:
+    serving, terminating = is_ready(pod), is_terminating(pod)
+    ready = bool(service["spec"].get("publishNotReadyAddresses")) or (serving and not terminating)
+    fields: JsonObject = {"conditions": {"ready": ready, "serving": serving, "terminating": terminating}}
+    node = lister.get(NODES, "", pod["spec"].get("nodeName", ""))
+    if node is not None and (zone := get_labels(node).get(ZONE_LABEL)):
+        fields["zone"] = zone
+    for entry in resolve_pod_endpoints(service, pod):
+        yield replace(entry, serving=ready, endpoint=entry.endpoint | fields)
+
+
+def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: JsonObject | None) -> JsonObject:
+    listed = [entry for entry in entries if entry.serving or not entry.endpoint["conditions"]["terminating"]]
+    annotations = {key: value for key, value in (get_annotations(old) if old else {}).items() if key != _OVER_CAPACITY}
+    if len(listed) > MAX_ADDRESSES:
+        listed = sorted(listed, key=lambda entry: (not entry.serving, entry.sort_key))[:MAX_ADDRESSES]
+        annotations[_OVER_CAPACITY] = "truncated"
+    obj = build_endpoints(service, listed)
+    obj["metadata"]["annotations"] = annotations
+    return {**obj, "subsets": _repack_subsets(obj.get("subsets", []))}
+
+
+def _repack_subsets(subsets: list[JsonObject]) -> list[JsonObject]:
+    """Regroup Endpoints subsets so that ports with the same addresses share one subset."""
+    if len(subsets) < 2:
+        return subsets
+    sources: dict[tuple[tuple[str, object], ...], list[tuple[str, int]]] = {}  # the address lists of each port
+    for section, (index, subset) in product(("addresses", "notReadyAddresses"), enumerate(subsets)):
+        if subset.get(section):
+            for port in subset.get("ports") or [{}]:
+                sources.setdefault(tuple(sorted(port.items())), []).append((section, index))
+    packed: dict[object, JsonObject] = {}
+
+    @cache
+    def merge(*lists: tuple[str, int]) -> JsonObject:
+        members = {
+            (address["ip"], address.get("targetRef", {}).get("uid", "")): (section, address)
+            for section, index in lists
+            for address in subsets[index][section]
+        }
+        merged: JsonObject = {}
+        for section, address in members.values():
+            merged.setdefault(section, []).append(address)
+        return packed.setdefault(frozenset((identity, section) for identity, (section, _) in members.items()), merged)
+
+    for fields, lists in sources.items():
+        subset = merge(*lists)
+        if fields:
+            subset.setdefault("ports", []).append(dict(fields))
+    return list(packed.values())
+
+
+def _build_mirrored_slices(endpoints: JsonObject) -> Iterator[JsonObject]:
+    """Yield an EndpointSlice for each combination of IP family and ports in an Endpoints object.
+
+    Yield nothing if the object has the skip-mirror label or is used for leader election.
+    """
+    meta, labels, annotations = endpoints["metadata"], get_labels(endpoints), get_annotations(endpoints)
+    if (
+        labels.get("endpointslice.kubernetes.io/skip-mirror") == "true"
+        or "control-plane.alpha.kubernetes.io/leader" in annotations
+    ):
+        return
+    groups: dict[tuple[str, str], JsonObject] = {}
+    for subset in _repack_subsets(endpoints.get("subsets") or []):
+        ports = [{"name": "", **port} for port in subset.get("ports") or ()]
+        ports_key = repr(ports)
+        for section in ("addresses", "notReadyAddresses"):
+            for address in subset.get(section) or ():
+                family = "IPv6" if ":" in address["ip"] else "IPv4"
+                group = groups.setdefault((family, ports_key), {"addressType": family, "ports": ports, "endpoints": []})
+                endpoint = {"addresses": [address["ip"]], "conditions": {"ready": section == "addresses"}}
+                if len(group["endpoints"]) < MAX_ADDRESSES:
+                    group["endpoints"].append(endpoint | {key: value for key, value in address.items() if key != "ip"})
+    metadata = {
+        "generateName": f"{meta['name']}-",
+        "namespace": meta["namespace"],
+        "labels": {**labels, SERVICE_LABEL: meta["name"], MANAGED_BY: MIRRORING_MANAGER},
+        "annotations": {key: value for key, value in annotations.items() if key not in _UNMIRRORED_ANNOTATIONS},
+        "ownerReferences": [build_controller_reference("v1", "Endpoints", endpoints)],
+    }
+    for name, group in zip(generate_names(meta, set()), groups.values(), strict=False):
+        yield {"metadata": {"name": name, **metadata}, **group}
+
+
+def _plan_writes(resource: Resource, existing: Sequence[JsonObject], desired: Iterable[JsonObject]) -> Iterator[Action]:
+    """Yield the writes that turn the existing objects into the desired ones."""
+    stale = {obj["metadata"]["name"]: obj for obj in existing}
+    for obj in desired:
+        meta = obj["metadata"]
+        old = stale.get(meta["name"])
+        if old is None:
+            yield Create(resource, meta["namespace"], obj)
+        elif old.get("addressType") == obj.get("addressType"):  # Otherwise, the slice is deleted and then recreated.
+            del stale[meta["name"]]
+            metadata = {key: meta[key] for key in ("labels", "annotations") if key in meta}
+            body = {key: value for key, value in obj.items() if key != "metadata"}
+            if _has_changed_field(old, body) or _has_changed_field(old["metadata"], metadata):
+                yield Update(resource, meta["namespace"], {**body, "metadata": old["metadata"] | metadata})
+    for name, obj in stale.items():
+        if not is_terminating(obj):
+            yield Delete(resource, obj["metadata"]["namespace"], name, obj["metadata"]["uid"])
+
+
+def _has_changed_field(old: JsonObject, fields: JsonObject) -> bool:
+    return any((old.get(key) or None) != (value or None) for key, value in fields.items())

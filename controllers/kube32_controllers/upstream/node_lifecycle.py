@@ -1,0 +1,302 @@
+"""Monitor, taint and drain nodes as kube-controller-manager does.
+
+Missed heartbeats change a node's conditions, conditions cause taints, and NoExecute taints cause evictions. Each step
+is a separate controller, so it also reacts to conditions and taints that clients write.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from math import inf
+
+from kube32_controllers.common.node_monitor import (
+    COMPONENT,
+    LeaseRenewal,
+    NodeMonitorBase,
+    NodeObservation,
+    NodeTimeouts,
+    build_node_cause,
+    build_status_event,
+    build_unknown_status_update,
+    get_ready_condition,
+    is_marked_unknown,
+)
+from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
+from kube32_controllers.common.util.pod_control import build_pod_deletion
+from kube32_controllers.common.util.taints import NO_EXECUTE, NO_SCHEDULE, UNREACHABLE, compute_tolerated_seconds
+from kube32_controllers.upstream.node_zones import ZoneRateLimiter
+from kube32_sim.apimachinery.meta import get_conditions, get_name
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
+from kube32_sim.apis.core.pod import state as pod_state
+from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    Update,
+    build_object_reference,
+)
+
+NOT_READY = "node.kubernetes.io/not-ready"
+UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
+OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
+EVICTION_COMPONENT = "taint-eviction-controller"
+DEFAULT_GRACE_PERIOD, STARTUP_GRACE_PERIOD, TAINT_INTERVAL = 50.0, 60.0, 10.0  # seconds
+_KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
+_CONDITION_TAINTS = {
+    ("Ready", "False"): NOT_READY,
+    ("Ready", "Unknown"): UNREACHABLE,
+    ("MemoryPressure", "True"): "node.kubernetes.io/memory-pressure",
+    ("DiskPressure", "True"): "node.kubernetes.io/disk-pressure",
+    ("PIDPressure", "True"): "node.kubernetes.io/pid-pressure",
+    ("NetworkUnavailable", "True"): "node.kubernetes.io/network-unavailable",
+}
+_MANAGED_TAINTS = {
+    *((key, NO_SCHEDULE) for key in (*_CONDITION_TAINTS.values(), UNSCHEDULABLE)),
+    (NOT_READY, NO_EXECUTE),
+    (UNREACHABLE, NO_EXECUTE),
+}
+
+
+def _scale_period(seconds: float, timeouts: NodeTimeouts) -> float:
+    """Return `seconds` multiplied by the ratio of the not-ready timeout to `DEFAULT_GRACE_PERIOD`.
+
+    The ratio is capped at 1, so the result never exceeds `seconds`.
+    """
+    return seconds * min(1.0, timeouts.not_ready / DEFAULT_GRACE_PERIOD)
+
+
+def _get_taints(node: JsonObject) -> Sequence[JsonObject]:
+    return (node.get("spec") or {}).get("taints") or ()
+
+
+def _is_ready(node: JsonObject) -> bool:
+    return get_ready_condition(node).get("status") == "True"
+
+
+def _build_pod_condition_update(pod: JsonObject, condition: JsonObject) -> Update:
+    status = with_condition(pod.get("status") or {}, condition)
+    return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")
+
+
+class NodeMonitor(NodeMonitorBase):
+    """Marks nodes without heartbeats as Unknown, and their pods as not ready."""
+
+    def __init__(self, now: Callable[[], float], timeouts: NodeTimeouts) -> None:
+        super().__init__(now, timeouts)
+        self._reported_at: dict[str, float] = {}
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == NODES:  # `keys` also gets the previous version of a node, so heartbeats can be compared.
+            name = obj["metadata"]["name"]
+            if (node := lister.get(NODES, "", name)) is None:
+                self._reported_at.pop(name, None)
+            elif get_ready_condition(node).get("lastHeartbeatTime") != get_ready_condition(obj).get(
+                "lastHeartbeatTime"
+            ):
+                self._reported_at[name] = self._now()
+        return super().map_to_keys(resource, obj, lister)
+
+    def _get_lease_duration(self, renewal: LeaseRenewal | None) -> float:
+        return self._timeouts.not_ready
+
+    def _is_down(self, node: JsonObject) -> bool:
+        return not _is_ready(node)
+
+    def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
+        node, ready = observed.node, get_ready_condition(observed.node)
+        reported_at = self._reported_at.get(node["metadata"]["name"], -inf)
+        expires = max(observed.expires, reported_at + self._timeouts.not_ready if reported_at <= now else -inf)
+        if not ready:
+            expires += _scale_period(STARTUP_GRACE_PERIOD, self._timeouts) - self._timeouts.not_ready
+        actions: list[Action] = []
+        if now >= expires and ready.get("status") != "Unknown":
+            never = {"reason": "NodeStatusNeverUpdated", "lastHeartbeatTime": node["metadata"].get("creationTimestamp")}
+            actions.append(
+                build_unknown_status_update(replace(observed, expires=expires), now, _KUBELET_CONDITIONS, never)
+            )
+            if _is_ready(node):
+                actions.append(build_status_event(node, "NodeNotReady"))
+            actions += _mark_pods_not_ready(observed.pods, now, now)
+        elif is_marked_unknown(node):
+            actions += _mark_pods_not_ready(
+                observed.pods, parse_optional_time(ready.get("lastTransitionTime")) or now, now
+            )
+        return ReconcileResult(tuple(actions), expires if now < expires else None)
+
+
+def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float) -> Iterator[Action]:
+    """Yield the status updates and events that mark ready pods as not ready.
+
+    Pods that became ready after `lost_at` are skipped, because their kubelet is evidently still running.
+    """
+    for pod in pods:
+        old = pod_state.find_true_ready_condition(pod)
+        if old is not None and (parse_optional_time(old.get("lastTransitionTime")) or 0) <= lost_at:
+            yield _build_pod_condition_update(
+                pod, {**old, "status": "False", "lastTransitionTime": format_rfc3339(now)}
+            )
+            yield Emit(
+                build_object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT
+            )
+
+
+class NodeTaintController(Controller):
+    """Adds and removes node taints to match each node's conditions and `spec.unschedulable`.
+
+    NoExecute taints are added after `timeouts.eviction` seconds, at a limited rate. If no node is ready, the control
+    plane has probably lost connectivity, so no node is tainted NoExecute.
+    """
+
+    name = "node-lifecycle"
+    event_driven = True
+    watches = (NODES,)
+
+    def __init__(self, timeouts: NodeTimeouts) -> None:
+        self._delay = timeouts.eviction
+        self._zones = ZoneRateLimiter(max(timeouts.interval, _scale_period(TAINT_INTERVAL, timeouts)))
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        name, any_ready = get_name(obj), self._zones.has_ready_node
+        node = lister.get(NODES, "", name)
+        self._zones.observe(name, node, ready=_is_ready(node or {}))
+        return (
+            (name,) if any_ready == self._zones.has_ready_node else [other.name for other in lister.select(NODES, "")]
+        )
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        node = lister.get(NODES, "", key)
+        if node is None:
+            return ReconcileResult()
+        states = {(condition.get("type"), condition.get("status")) for condition in get_conditions(node)}
+        desired = [(taint, NO_SCHEDULE) for state, taint in _CONDITION_TAINTS.items() if state in states]
+        if (node.get("spec") or {}).get("unschedulable"):
+            desired.append((UNSCHEDULABLE, NO_SCHEDULE))
+        ready, requeue_at = get_ready_condition(node), None
+        old = {(taint["key"], taint["effect"]): taint for taint in _get_taints(node)}
+        if self._zones.has_ready_node and (failure := _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))):
+            due = (parse_optional_time(ready.get("lastTransitionTime")) or 0) + self._delay
+            if self._delay and now < due:
+                requeue_at = due
+            elif (NOT_READY, NO_EXECUTE) not in old and (UNREACHABLE, NO_EXECUTE) not in old:
+                requeue_at = self._zones.acquire(key, now)
+            if requeue_at is None:
+                desired.append((failure, NO_EXECUTE))
+        new = {pair: taint for pair, taint in old.items() if pair not in _MANAGED_TAINTS or pair in desired}
+        for name, effect in desired:
+            new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": format_rfc3339(now)})
+        if new == old:
+            return ReconcileResult((), requeue_at)
+        added = " and ".join(":".join(pair) for pair in new if pair not in old)
+        reason = "Tainted" if UNREACHABLE in added else "TaintsUpdated"
+        message = f"node {key} was tainted {added}" if added else f"a taint of node {key} no longer applies"
+        patch = {
+            "metadata": {"resourceVersion": node["metadata"]["resourceVersion"]},
+            "spec": {"taints": list(new.values()) or None},
+        }
+        return ReconcileResult(
+            (Patch(NODES, "", key, patch, cause=build_node_cause(node, reason, message)),), requeue_at
+        )
+
+
+class TaintEvictionController(Controller):
+    """Deletes pods that do not tolerate, or no longer tolerate, a NoExecute taint of their node."""
+
+    name = "node-lifecycle"
+    event_driven = True
+    watches = (NODES, PODS)
+
+    def __init__(self) -> None:
+        self._first_seen: dict[str, dict[str, float]] = {}  # by node name and taint key
+        self._pending: dict[str, list[JsonObject]] = {}  # references to the pods that await eviction, by node name
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == NODES:
+            return (obj["metadata"]["name"],) if _get_taints(obj) else ()
+        node = obj["spec"].get("nodeName")
+        return (node,) if node in self._first_seen else ()
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        node, previous = lister.get(NODES, "", key) or {}, self._first_seen.pop(key, {})
+        taints = [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
+        pending = self._pending.pop(key, ())
+        if not taints:
+            return ReconcileResult(
+                tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending if node)
+            )
+        seen = self._first_seen[key] = {
+            taint["key"]: min(now, previous.get(taint["key"]) or _get_node_failure_taint_time(taint) or now)
+            for taint in taints
+        }
+        out_of_service = not _is_ready(node) and any(taint["key"] == OUT_OF_SERVICE for taint in _get_taints(node))
+        actions: list[Action] = []
+        requeue_at = inf
+        for pod in lister.list_by_field(PODS, "spec.nodeName", key):
+            if pod_state.is_terminating(pod):
+                actions += _plan_force_deletion(pod, node) if out_of_service else ()
+                continue
+            bound_at = min(now, _get_binding_time(pod))
+            due, taint_key = min(
+                (
+                    max(seen[taint["key"]], bound_at)
+                    + compute_tolerated_seconds(pod, taint["key"], taint.get("value", "")),
+                    taint["key"],
+                )
+                for taint in taints
+            )
+            if due <= now:
+                actions += _plan_eviction(pod, node, taint_key, now)
+            elif due < inf:
+                self._pending.setdefault(key, []).append(build_object_reference("v1", "Pod", pod))
+                requeue_at = min(requeue_at, due)
+        return ReconcileResult(tuple(actions), None if requeue_at == inf else requeue_at)
+
+
+def _get_node_failure_taint_time(taint: JsonObject) -> float | None:
+    """Return the timeAdded of a not-ready or unreachable taint, or None for any other taint.
+
+    Using the stored time preserves eviction deadlines across forks and restarts.
+    """
+    return parse_optional_time(taint.get("timeAdded")) if (taint["key"], NO_EXECUTE) in _MANAGED_TAINTS else None
+
+
+def _get_binding_time(pod: JsonObject) -> float:
+    scheduled = next((entry for entry in get_conditions(pod) if entry.get("type") == "PodScheduled"), {})
+    return parse_optional_time(scheduled.get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")) or 0.0
+
+
+def _plan_force_deletion(pod: JsonObject, node: JsonObject) -> Iterator[Action]:
+    """Yield the actions that fail and remove a terminating pod on an out-of-service node."""
+    meta = pod["metadata"]
+    if not pod_state.is_finished(pod):
+        yield Update(PODS, meta["namespace"], {**pod, "status": {**pod.get("status", {}), "phase": "Failed"}}, "status")
+    if meta.get("deletionGracePeriodSeconds") != 0:
+        message = f"the pod was terminating, and node {get_name(node)} is out of service"
+        yield replace(
+            build_pod_deletion(pod, build_node_cause(node, "NodeUnreachable", message)), grace_period_seconds=0
+        )
+
+
+def _build_eviction_event(reference: JsonObject, action: str) -> Emit:
+    message = f"{action} Pod {reference['namespace']}/{reference['name']}"
+    return Emit(reference, "Normal", "TaintManagerEviction", message, EVICTION_COMPONENT)
+
+
+def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float) -> Iterator[Action]:
+    namespace, name, uid = (pod["metadata"][field] for field in ("namespace", "name", "uid"))
+    message = f"the pod does not tolerate {taint_key}:{NO_EXECUTE} on node {node['metadata']['name']} any longer"
+    reason = "Evicted" if taint_key == UNREACHABLE else "TaintManagerEviction"
+    cause = Cause(EVICTION_COMPONENT, reason, message, build_object_ref("Node", node))
+    event = _build_eviction_event(build_object_reference("v1", "Pod", pod), "Marking for deletion")
+    target = build_disruption_condition(
+        "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", format_rfc3339(now)
+    )
+    yield _build_pod_condition_update(pod, target | {"observedGeneration": pod["metadata"].get("generation")})
+    yield Delete(PODS, namespace, name, uid, continue_on_error=True, success_event=event, cause=cause)

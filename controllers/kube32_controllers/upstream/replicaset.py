@@ -1,0 +1,211 @@
+"""Maintain the pods of ReplicaSets and ReplicationControllers, following kube-controller-manager."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.common.util.pod_control import (
+    BURST,
+    build_pod_creation,
+    build_pod_deletion_with_event,
+    build_pod_from_template,
+    compute_available_time,
+    compute_creation_budget,
+    find_earliest_after,
+    get_creation_time,
+    get_workload,
+)
+from kube32_controllers.common.util.status import build_status_patch
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_finished, is_ready, is_terminating
+from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
+from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, build_object_reference
+
+REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
+DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
+MAX_BACKOFF = 300
+_PHASE_ORDER = {"Unknown": 1, "Running": 2}
+
+
+class ReplicaSetController(AdoptingController):
+    """Reconciles ReplicaSets when they or their pods change."""
+
+    name, component = "replicaset", "replicaset-controller"
+    resource, dependents = REPLICA_SETS, PODS
+    api_version, kind = "apps/v1", "ReplicaSet"
+
+    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, *tuple[str, ...]] | None:
+        """Prefetch the owner's pods and, if it is scaling down, those that `_list_related_pods` reads."""
+        owner = get_workload(self.resource, key, lister)
+        if owner is None:
+            return None
+        shrinks = owner.get("status", {}).get("replicas", 0) > owner["spec"]["replicas"]
+        owners = (shrinks and self._list_siblings(owner, lister)) or [owner]
+        return PODS, *(item["metadata"]["uid"] for item in owners)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        owner = get_workload(self.resource, key, lister)
+        if owner is None:
+            return ReconcileResult()
+        pods = self.list_controlled(owner, lister)
+        active = _filter_active(pods)
+        orphans, mismatched = self.find_ownership_changes(owner, active, lister)
+        if claims := self.build_pod_ownership_patches(owner, _filter_active(orphans), mismatched, now):
+            return ReconcileResult(claims)
+
+        due = [compute_available_time(pod, owner["spec"].get("minReadySeconds", 0)) for pod in active]
+        available = sum(at is not None and at <= now for at in due)
+        due += [get_creation_time(pod) + MIN_AGE for pod in mismatched]
+        missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - len(active)
+        actions: list[Action] = []
+        if missing > 0:
+            delayed, retry_at = _compute_replacement_backoff(pods, now)
+            budget, resume_at = compute_creation_budget(active, now)
+            due += [retry_at, resume_at]
+            actions = self._plan_pod_creations(owner, len(active), min(missing - delayed, budget))
+        elif missing < 0:
+            ranked = rank_for_deletion(active, self._list_related_pods(owner, lister), now)
+            actions = self._plan_pod_deletions(owner, len(active), ranked[: min(-missing, BURST)])
+        counts = self._count_pods(owner, pods, active, available)
+        status = self._build_status_patch(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
+        if actions or status.patch:
+            actions.append(status)
+        return ReconcileResult(tuple(actions), find_earliest_after(now, due))
+
+    def _plan_pod_creations(self, owner: JsonObject, active: int, count: int) -> list[Action]:
+        metadata, reference = owner["metadata"], build_object_reference(self.api_version, self.kind, owner)
+        status = owner.get("status", {})
+        scaled = metadata.get("generation") != status.get("observedGeneration")
+        next_burst = active >= status.get("replicas", 0) + BURST
+        cause = self._build_cause(owner, "ScaledUp" if scaled or next_burst else "Missing", active)
+        prefix = f"{metadata['name']}-"[:253]
+        pods = (build_pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count))
+        return [build_pod_creation(pod, reference, self.component, emit_success=True, cause=cause) for pod in pods]
+
+    def _plan_pod_deletions(self, owner: JsonObject, active: int, pods: Iterable[JsonObject]) -> list[Action]:
+        reference = build_object_reference(self.api_version, self.kind, owner)
+        cause = self._build_cause(owner, "ScaledDown", active)
+        failed = Emit(reference, "Warning", "FailedDelete", "Error deleting: {error}", self.component)
+        deletions = (build_pod_deletion_with_event(pod, reference, self.component, cause) for pod in pods)
+        return [
+            replace(delete, continue_on_error=True, success_event=event, failure_event=failed)
+            for delete, event in deletions
+        ]
+
+    def _build_cause(self, owner: JsonObject, reason: str, active: int) -> Cause:
+        name, desired = owner["metadata"]["name"], owner["spec"]["replicas"]
+        message = f"{self.kind} {name} wants {desired} pod{'' if desired == 1 else 's'} and has {active}"
+        return Cause(self.component, reason, message, build_object_ref(self.kind, owner))
+
+    def _list_related_pods(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
+        """Return the active pods of all ReplicaSets that have the same controller as `owner`.
+
+        The pods of `owner` itself are included. Return [] if `owner` has no controller.
+        """
+        siblings = self._list_siblings(owner, lister)
+        return _filter_active(pod for sibling in siblings for pod in self.list_controlled(sibling, lister))
+
+    def _list_siblings(self, owner: JsonObject, lister: Lister) -> Sequence[JsonObject]:
+        parent = get_controller_of(owner)
+        return lister.list_owned(self.resource, parent["uid"]) if parent else ()
+
+    def _count_pods(
+        self, owner: JsonObject, pods: Sequence[JsonObject], active: Sequence[JsonObject], available: int
+    ) -> JsonObject:
+        labels = owner["spec"]["template"].get("metadata", {}).get("labels", {}).items()
+        counts = {
+            "observedGeneration": owner["metadata"].get("generation"),
+            "replicas": len(active),
+            "fullyLabeledReplicas": sum(labels <= pod["metadata"].get("labels", {}).items() for pod in active) or None,
+            "readyReplicas": sum(map(is_ready, active)) or None,
+            "availableReplicas": available or None,
+        }
+        if self.resource == REPLICA_SETS:
+            counts["terminatingReplicas"] = sum(is_terminating(pod) and not is_finished(pod) for pod in pods)
+        return counts
+
+    def _build_status_patch(self, owner: JsonObject, counts: JsonObject, failure_reason: str, now: float) -> Patch:
+        """Return the status patch, which sets ReplicaFailure if an earlier action fails and otherwise clears it."""
+        conditions = owner.get("status", {}).get("conditions", [])
+        others = [condition for condition in conditions if condition["type"] != REPLICA_FAILURE]
+        if others == conditions:
+            failure = {"type": REPLICA_FAILURE, "status": "True", "reason": failure_reason, "message": "{error}"}
+            conditions = [*others, {**failure, "lastTransitionTime": format_rfc3339(now)}]
+        return replace(
+            build_status_patch(self.resource, owner, **counts, conditions=others or None),
+            failure_patch=build_status_patch(self.resource, owner, **counts, conditions=conditions).patch,
+        )
+
+
+class ReplicationManager(ReplicaSetController):
+    """Reconciles ReplicationControllers with the same logic as ReplicaSets."""
+
+    name, component = "replicationcontroller", "replication-controller"
+    resource = REPLICATION_CONTROLLERS
+    api_version, kind = "v1", "ReplicationController"
+
+
+def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject], now: float) -> list[JsonObject]:
+    """Return the pods in the order in which a scale-down should delete them.
+
+    Among pods with the same state and deletion cost, those on nodes with more `related` pods come first. Kubernetes
+    breaks ties by UID; names are used here so that a replay frees the same nodes.
+    """
+    per_node = Counter(pod["spec"].get("nodeName", "") for pod in related)
+
+    def compute_log2_age(timestamp: str | None) -> int:
+        return int(max(0.0, now - parse_time(timestamp)) * 1e9).bit_length() if timestamp else -1
+
+    def rank(pod: JsonObject) -> tuple[int | str, ...]:
+        node, status, ready = pod["spec"].get("nodeName", ""), pod.get("status", {}), find_true_ready_condition(pod)
+        sidecars = {item["name"] for item in pod["spec"].get("initContainers", ()) if item.get("restartPolicy")}
+        return (
+            bool(node),
+            _PHASE_ORDER.get(status.get("phase"), 0),
+            ready is not None,
+            _get_deletion_cost(pod),
+            -per_node[node],
+            compute_log2_age((ready or {}).get("lastTransitionTime")),
+            -_get_max_restarts(status.get("containerStatuses", ())),
+            -_get_max_restarts(item for item in status.get("initContainerStatuses", ()) if item["name"] in sidecars),
+            compute_log2_age(pod["metadata"].get("creationTimestamp")),
+            node,
+            pod["metadata"]["name"],
+        )
+
+    return sorted(pods, key=rank)
+
+
+def _get_max_restarts(statuses: Iterable[JsonObject]) -> int:
+    return max((int(status.get("restartCount", 0)) for status in statuses), default=0)
+
+
+def _get_deletion_cost(pod: JsonObject) -> int:
+    with suppress(ValueError):
+        return int(get_annotations(pod).get(DELETION_COST, 0))
+    return 0
+
+
+def _filter_active(pods: Iterable[JsonObject]) -> list[JsonObject]:
+    return [pod for pod in pods if not is_terminating(pod) and not is_finished(pod)]
+
+
+def _compute_replacement_backoff(pods: Iterable[JsonObject], now: float) -> tuple[int, float | None]:
+    """Return how many replacements for finished pods must be delayed, and the Unix time at which the delay ends.
+
+    Return (0, None) if there is no backoff. Kubernetes relies on its client's rate limit instead, but without a
+    backoff, a kubelet that rejects every pod would stall a virtual clock.
+    """
+    attempts = Counter(get_creation_time(pod) for pod in pods if is_finished(pod) and not is_terminating(pod))
+    if not attempts:
+        return 0, None
+    latest = max(attempts)
+    retry_at = latest + min(MAX_BACKOFF, 2 ** (len(attempts) - 1))
+    return (attempts[latest], retry_at) if now < retry_at else (0, None)

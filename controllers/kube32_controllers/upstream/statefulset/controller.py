@@ -1,0 +1,268 @@
+"""Maintain the pods, claims and revisions of StatefulSets, following kube-controller-manager."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import islice
+
+from kube32_controllers.common.util.history import CONTROLLER_REVISIONS, RevisionHistory, get_revision_template
+from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
+from kube32_controllers.common.util.pod_control import (
+    BURST,
+    build_pod_deletion,
+    compute_available_time,
+    compute_creation_budget,
+    find_earliest_after,
+    get_creation_time,
+    get_workload,
+    is_available,
+)
+from kube32_controllers.common.util.status import build_status_patch
+from kube32_controllers.common.volume_protection import CLAIMS
+from kube32_controllers.upstream.statefulset.identity import (
+    build_claim,
+    build_claim_owner_references,
+    build_identity_labels,
+    build_stateful_pod,
+    format_pod_name,
+    get_claim_templates,
+    get_desired_ordinals,
+    get_revision,
+    split_name_and_ordinal,
+)
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.client import PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Create,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    build_object_reference,
+)
+
+STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
+COMPONENT = "statefulset-controller"
+
+
+class StatefulSetController(AdoptingController):
+    """Reconciles StatefulSets when they or their pods, claims or revisions change."""
+
+    name, component = "statefulset", COMPONENT
+    resource, dependents = STATEFUL_SETS, PODS
+    api_version, kind = "apps/v1", "StatefulSet"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.watches = (*self.watches, CLAIMS, CONTROLLER_REVISIONS)
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        namespace = obj["metadata"]["namespace"]
+        if resource in (STATEFUL_SETS, PODS) or get_controller_of(obj):
+            yield from super().map_to_keys(resource, obj, lister)
+        if resource in (PODS, CLAIMS):  # An unowned pod or claim may occupy a name that a StatefulSet needs.
+            name, _ = split_name_and_ordinal(obj)
+            while name:
+                if lister.get(STATEFUL_SETS, namespace, name):
+                    yield f"{namespace}/{name}"
+                name = name.partition("-")[2]
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        owner = get_workload(STATEFUL_SETS, key, lister)
+        if owner is None:
+            return ReconcileResult()
+        name, pods = owner["metadata"]["name"], self.list_controlled(owner, lister)
+        orphans, mismatched = self.find_ownership_changes(owner, pods, lister)
+        if claimed := [pod for pod in orphans if split_name_and_ordinal(pod)[0] == name] + mismatched:
+            return ReconcileResult(tuple(self.build_ownership_patch(owner, pod) for pod in claimed[:BURST]))
+        history = RevisionHistory(STATEFUL_SETS, self.kind, owner, lister, "controller.kubernetes.io/hash")
+        if actions := history.sync():
+            return ReconcileResult(tuple(actions))
+        members = {split_name_and_ordinal(pod)[1]: pod for pod in pods if split_name_and_ordinal(pod)[0] == name}
+        return _StatefulSetSync(owner, members, history, lister, now).run()
+
+
+class _StatefulSetSync:
+    """One reconciliation of a StatefulSet, given its pods by ordinal."""
+
+    def __init__(
+        self, owner: JsonObject, pods: dict[int, JsonObject], history: RevisionHistory, lister: Lister, now: float
+    ) -> None:
+        self._owner, self._pods, self._history, self._lister, self._now = owner, pods, history, lister, now
+        self._namespace, self._name = owner["metadata"]["namespace"], owner["metadata"]["name"]
+        spec, self._status = owner["spec"], owner.get("status", {})
+        self._ordinals = get_desired_ordinals(owner)
+        self._condemned = sorted((ordinal for ordinal in pods if ordinal not in self._ordinals), reverse=True)
+        self._min_ready = spec.get("minReadySeconds", 0)
+        self._rolling = spec["updateStrategy"]["type"] == "RollingUpdate"
+        self._partition = spec["updateStrategy"].get("rollingUpdate", {}).get("partition")
+        self._templates = {
+            item["metadata"]["name"]: get_revision_template(item) for item in (*history.revisions, history.latest)
+        }
+        self._update, current = history.latest["metadata"]["name"], self._status.get("currentRevision")
+        self._current = current if "spec" in self._templates.get(current, ()) else self._update
+
+    def run(self) -> ReconcileResult:
+        status, pods = self._build_status_patch(), list(self._pods.values())
+        actions: list[Action] = [status] if status.patch else []
+        budget, resume_at = compute_creation_budget(pods, self._now)
+        if not is_terminating(self._owner):
+            for ordinal, pod in self._pods.items():
+                actions += self._plan_identity_repair(ordinal, pod)
+            parallel = self._owner["spec"].get("podManagementPolicy") == "Parallel"
+            actions += self._sync_in_parallel(budget) if parallel else self._sync_in_order()
+            live = {self._current, *map(get_revision, pods)}
+            actions += self._history.truncate(lambda revision: revision["metadata"]["name"] in live)
+        due = [resume_at, *(compute_available_time(pod, self._min_ready) for pod in pods)]
+        due += [get_creation_time(pod) + MIN_AGE for pod in pods if is_finished(pod)]
+        return ReconcileResult(tuple(actions), find_earliest_after(self._now, due))
+
+    def _sync_in_order(self) -> Iterable[Action]:
+        for ordinal in self._ordinals:
+            if not self._is_healthy(ordinal):
+                return (
+                    self._delete_if_finished(ordinal) if ordinal in self._pods else self._plan_replica_creation(ordinal)
+                )
+        if not self._condemned:
+            return self._plan_rolling_update()
+        highest, *lower = self._condemned
+        return self._scale_down(highest) if self._is_healthy(highest) or all(map(self._is_healthy, lower)) else ()
+
+    def _sync_in_parallel(self, budget: int) -> Iterator[Action]:
+        for ordinal in islice((ordinal for ordinal in self._ordinals if ordinal not in self._pods), budget):
+            yield from self._plan_replica_creation(ordinal)
+        for ordinal in sorted(self._pods, reverse=True):
+            yield from self._delete_if_finished(ordinal) if ordinal in self._ordinals else self._scale_down(ordinal)
+        yield from self._plan_rolling_update()
+
+    def _plan_rolling_update(self) -> Iterable[Action]:
+        """Return the next rolling update action, if any: deleting the outdated pod with the highest ordinal.
+
+        All pods with higher ordinals must be available first. Pods below the partition are not updated.
+        """
+        for ordinal in reversed(self._ordinals[self._partition :]) if self._rolling else ():
+            if ordinal in self._pods and get_revision(self._pods[ordinal]) != self._update:
+                return self._plan_pod_deletion(ordinal, "OldTemplate", "has a new pod template")
+            if not self._is_healthy(ordinal):
+                break
+        return ()
+
+    def _is_healthy(self, ordinal: int) -> bool:
+        pod = self._pods.get(ordinal)
+        return (
+            pod is not None
+            and not is_terminating(pod)
+            and not is_finished(pod)
+            and is_available(pod, self._min_ready, self._now)
+        )
+
+    def _scale_down(self, ordinal: int) -> Iterator[Action]:
+        return self._plan_pod_deletion(ordinal, "ScaledDown", f"no longer includes ordinal {ordinal}")
+
+    def _delete_if_finished(self, ordinal: int) -> Iterator[Action]:
+        pod = self._pods[ordinal]
+        if is_finished(pod) and get_creation_time(pod) + MIN_AGE <= self._now:
+            yield from self._plan_pod_deletion(ordinal, "Finished", "recreates pods that have finished")
+
+    def _plan_pod_deletion(self, ordinal: int, reason: str, message: str) -> Iterator[Delete]:
+        if not is_terminating(pod := self._pods[ordinal]):
+            succeeded, failed = self._build_events("Delete", f"Pod {pod['metadata']['name']}")
+            yield replace(
+                build_pod_deletion(pod, self._build_cause(reason, message)),
+                success_event=succeeded,
+                failure_event=failed,
+            )
+
+    def _plan_replica_creation(self, ordinal: int) -> list[Action]:
+        """Return the actions that create an ordinal's missing claims or, if all claims exist, its pod.
+
+        The pod is not created while another pod has its name or one of its claims is awaiting deletion.
+        """
+        name = format_pod_name(self._owner, ordinal)
+        if claims := list(self._plan_claim_creations(name)):
+            return claims
+        if self._lister.get(PODS, self._namespace, name) or any(map(_awaits_deletion, self._list_claims(name))):
+            return []
+        held = self._status.get("currentReplicas", 0) if self._partition is None else self._partition
+        revision = self._current if self._rolling and ordinal < self._ordinals.start + held else self._update
+        pod = build_stateful_pod(self._owner, self._templates[revision], ordinal, revision)
+        pod["metadata"]["name"] = name
+        cause = self._build_cause(
+            "Missing" if revision == self._current else "RolledOut", f"has no pod with ordinal {ordinal}"
+        )
+        return [Create(PODS, self._namespace, pod, *self._build_events("Create", f"Pod {name}"), cause=cause)]
+
+    def _plan_claim_creations(self, pod: str) -> Iterator[Action]:
+        for volume, template in get_claim_templates(self._owner).items():
+            if self._lister.get(CLAIMS, self._namespace, name := f"{volume}-{pod}") is None:
+                succeeded, _ = self._build_events("Create", f"Claim {name} Pod {pod}", "success")
+                _, failed = self._build_events("Create", f"Claim {name} for Pod {pod}")
+                yield Create(CLAIMS, self._namespace, build_claim(self._owner, template, name), succeeded, failed)
+
+    def _list_claims(self, pod: str) -> list[JsonObject]:
+        names = (f"{volume}-{pod}" for volume in get_claim_templates(self._owner))
+        return [claim for name in names if (claim := self._lister.get(CLAIMS, self._namespace, name))]
+
+    def _plan_identity_repair(self, ordinal: int, pod: JsonObject) -> Iterator[Action]:
+        """Yield the actions that correct a pod's identity labels and the owner references of its claims.
+
+        If the pod is pending and still desired, also recreate its missing claims.
+        """
+        name, labels = pod["metadata"]["name"], build_identity_labels(self._owner, ordinal)
+        spec_changed = self._owner["metadata"].get("generation") != self._status.get("observedGeneration")
+        if not labels.items() <= pod["metadata"].get("labels", {}).items():
+            yield Patch(PODS, self._namespace, name, {"metadata": {"labels": labels}})
+            yield self._build_events("Update", f"Pod {name}")[0]
+        if ordinal in self._ordinals and pod.get("status", {}).get("phase") == "Pending":
+            yield from self._plan_claim_creations(name)
+        for metadata in (claim["metadata"] for claim in self._list_claims(name)):
+            references = metadata.get("ownerReferences", [])
+            if (owners := build_claim_owner_references(self._owner, pod, references)) != references:
+                changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": owners or None}
+                yield Patch(CLAIMS, self._namespace, metadata["name"], {"metadata": changes})
+                if spec_changed and ordinal in self._ordinals:
+                    yield self._build_events("Update", f"Pod {name}")[0]
+
+    def _build_status_patch(self) -> Patch:
+        pods = self._pods.values()
+        ready = [pod for pod in pods if is_ready(pod) and not is_finished(pod)]
+        revisions = Counter(get_revision(pod) for pod in pods if not is_terminating(pod))
+        complete = self._rolling and revisions[self._update] == len(ready) == len(pods) == len(self._ordinals)
+        current = self._update if complete else self._current
+        return build_status_patch(
+            STATEFUL_SETS,
+            self._owner,
+            observedGeneration=self._owner["metadata"].get("generation"),
+            replicas=len(pods),
+            readyReplicas=len(ready) or None,
+            availableReplicas=sum(is_available(pod, self._min_ready, self._now) for pod in ready),
+            currentRevision=current,
+            currentReplicas=revisions[current] or None,
+            updateRevision=self._update,
+            updatedReplicas=revisions[self._update] or None,
+            collisionCount=self._status.get("collisionCount", 0),
+        )
+
+    def _build_cause(self, reason: str, message: str) -> Cause:
+        return Cause(
+            COMPONENT, reason, f"StatefulSet {self._name} {message}", build_object_ref("StatefulSet", self._owner)
+        )
+
+    def _build_events(self, verb: str, subject: str, success: str = "successful") -> tuple[Emit, Emit]:
+        about = build_object_reference("apps/v1", "StatefulSet", self._owner)
+        prefix = f"{verb.lower()} {subject} in StatefulSet {self._name}"
+        return (
+            Emit(about, "Normal", f"Successful{verb}", f"{prefix} {success}", COMPONENT),
+            Emit(about, "Warning", f"Failed{verb}", f"{prefix} failed error: {{error}}", COMPONENT),
+        )
+
+
+def _awaits_deletion(claim: JsonObject) -> bool:
+    """Return whether a deleted pod's claim is terminating, or will be garbage collected because a pod owns it."""
+    return is_terminating(claim) or (get_controller_of(claim) or {}).get("kind") == "Pod"

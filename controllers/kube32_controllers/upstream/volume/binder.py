@@ -1,0 +1,299 @@
+"""Bind claims to volumes and reclaim released volumes, following kube-controller-manager.
+
+The keys are `NAMESPACE/NAME` for a claim and `/NAME` for a volume.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from kube32_controllers.common.util.status import build_status_patch
+from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES, PodsByClaim, iter_pod_claim_names
+from kube32_controllers.upstream.volume.provisioner import PROVISIONED_BY, plan_provisioning
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.default_classes import (
+    BETA_STORAGE_CLASS_ANNOTATION,
+    DEFAULT_STORAGE_CLASS_KEYS,
+    LOCAL_PROVISIONER,
+    find_default_class,
+    get_storage_class,
+)
+from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Controller,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    build_object_reference,
+)
+from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE
+from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
+from kube32_sim.scheduler.kubernetes.volume_matching import (
+    find_matching_volumes,
+    find_mismatch,
+    get_access_modes,
+    refers_to,
+)
+
+STORAGE_CLASSES = Resource("storage.k8s.io", "v1", "storageclasses")
+COMPONENT = "persistentvolume-controller"
+BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
+_PROVISIONER_KEYS = ("volume.kubernetes.io/storage-provisioner", "volume.beta.kubernetes.io/storage-provisioner")
+
+
+class PersistentVolumeBinder(Controller):
+    """Reconciles claims and volumes when they or the StorageClasses change."""
+
+    name = "persistentvolume-binder"
+    watches: tuple[Resource, ...] = (VOLUMES, CLAIMS, STORAGE_CLASSES)
+    event_driven = True
+
+    def __init__(self) -> None:
+        self._pending: dict[str, None] = {}  # keys of the unbound claims, oldest first
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == STORAGE_CLASSES:
+            return tuple(self._pending)
+        key, spec = _get_reference_key(obj["metadata"]), obj["spec"]
+        if resource == VOLUMES:
+            return (key, _get_reference_key(spec["claimRef"])) if spec.get("claimRef") else (key, *self._pending)
+        if spec.get("volumeName"):
+            return key, f"/{spec['volumeName']}"
+        if lister.get(CLAIMS, *key.split("/")):
+            return (key,)
+        reserved = (item for item in lister.list(VOLUMES) if refers_to(item["spec"].get("claimRef", {}), obj))
+        return key, *(_get_reference_key(volume["metadata"]) for volume in reserved)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        obj = lister.get(CLAIMS if namespace else VOLUMES, namespace, name)
+        if obj is None:
+            self._pending.pop(key, None)
+            return ReconcileResult()
+        if not namespace:
+            actions = _sync_volume(obj, lister)
+        elif BIND_COMPLETED in get_annotations(obj):
+            actions = _sync_bound_claim(obj, lister)
+        elif obj["spec"].get("volumeName"):
+            actions = _sync_prebound_claim(obj, lister)
+        else:
+            actions = _sync_unbound_claim(obj, lister, self._find_consumer_node(obj, lister))
+        if namespace and _get_phase(obj) != "Bound":
+            self._pending[key] = None
+        else:
+            self._pending.pop(key, None)
+        return ReconcileResult(tuple(actions))
+
+    def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
+        """Return None, which leaves the choice of a node for a WaitForFirstConsumer claim to the scheduler.
+
+        A subclass can override this method to return the node of a pod that uses the claim.
+        """
+        return None
+
+
+class ScheduledPodVolumeBinder(PersistentVolumeBinder):
+    """Binds a WaitForFirstConsumer claim once its pod has a node, for schedulers that ignore volumes."""
+
+    watches = (*PersistentVolumeBinder.watches, PODS)
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._pods = PodsByClaim()
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource == PODS:
+            self._pods.observe(obj, lister)
+            return [f"{obj['metadata']['namespace']}/{name}" for name in iter_pod_claim_names(obj)]
+        return super().map_to_keys(resource, obj, lister)
+
+    def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
+        pods = self._pods.iter_pods(claim["metadata"]["namespace"], get_name(claim), lister)
+        return next(filter(None, (lister.get(NODES, "", pod["spec"].get("nodeName", "")) for pod in pods)), None)
+
+
+def _is_accessible(volume: JsonObject, node: JsonObject) -> bool:
+    terms = parse_node_selector(volume["spec"].get("nodeAffinity", {}).get("required"))
+    return terms is None or any(term.matches(get_name(node), get_labels(node)) for term in terms)
+
+
+def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | None) -> Iterator[Action]:
+    class_name, annotations = get_storage_class(claim), get_annotations(claim)
+    storage_class = lister.get(STORAGE_CLASSES, "", class_name) or {}
+    delayed = storage_class.get("volumeBindingMode") == "WaitForFirstConsumer"
+    volumes = [
+        volume
+        for volume in find_matching_volumes(lister.list(VOLUMES), claim)
+        if get_access_modes(claim) <= get_access_modes(volume)
+        and (not delayed or volume["spec"].get("claimRef") or (node and _is_accessible(volume, node)))
+    ]
+    classless = "storageClassName" not in claim["spec"] and BETA_STORAGE_CLASS_ANNOTATION not in annotations
+    if volumes:
+        yield from _plan_binding(min(volumes, key=lambda volume: len(get_access_modes(volume))), claim)
+    elif classless and (default := find_default_class(lister.list(STORAGE_CLASSES), DEFAULT_STORAGE_CLASS_KEYS)):
+        yield _build_patch(CLAIMS, claim, {}, storageClassName=default)
+    elif delayed and SELECTED_NODE not in annotations and node:
+        yield _build_patch(CLAIMS, claim, {SELECTED_NODE: get_name(node)})
+    elif delayed and SELECTED_NODE not in annotations:
+        yield _build_event(
+            claim, "Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding"
+        )
+    elif storage_class:
+        yield from _request_volume(claim, storage_class, lister)
+    elif class_name:
+        yield _build_event(
+            claim, "Warning", "ProvisioningFailed", f'storageclass.storage.k8s.io "{class_name}" not found'
+        )
+    else:
+        message = "no persistent volumes available for this claim and no storage class is set"
+        yield _build_event(claim, "Normal", "FailedBinding", message)
+
+
+def _request_volume(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> Iterator[Action]:
+    provisioner = storage_class["provisioner"]
+    if provisioner.startswith("kubernetes.io/"):
+        yield _build_event(claim, "Warning", "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
+    elif get_annotations(claim).get(_PROVISIONER_KEYS[0]) != provisioner:
+        yield _build_patch(CLAIMS, claim, dict.fromkeys(_PROVISIONER_KEYS, provisioner))
+    elif provisioner == LOCAL_PROVISIONER:
+        yield from plan_provisioning(claim, storage_class, lister)
+    else:
+        message = (
+            f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually by "
+            f"the system administrator. kube32-sim simulates only {LOCAL_PROVISIONER}."
+        )
+        yield _build_event(claim, "Normal", "ExternalProvisioning", message)
+
+
+def _sync_prebound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
+    name = claim["spec"]["volumeName"]
+    if (volume := lister.get(VOLUMES, "", name)) is None:
+        return
+    if _is_reserved_for_other_claim(volume, claim):
+        yield _build_event(claim, "Warning", "FailedBinding", f'volume "{name}" already bound to a different claim.')
+    elif not volume["spec"].get("claimRef") and (mismatch := find_mismatch(volume, claim)):
+        yield _build_event(claim, "Warning", "VolumeMismatch", f'Cannot bind to requested volume "{name}": {mismatch}')
+    else:
+        yield from _plan_binding(volume, claim)
+
+
+def _sync_bound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
+    volume = lister.get(VOLUMES, "", claim["spec"].get("volumeName", ""))
+    if volume is not None and not _is_reserved_for_other_claim(volume, claim):
+        yield from _plan_binding(volume, claim)
+    elif _get_phase(claim) != "Lost":
+        yield build_status_patch(CLAIMS, claim, phase="Lost", accessModes=None, capacity=None)
+        if volume is None:
+            reason, message = "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!"
+        else:
+            reason, message = "ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly"
+        yield _build_event(claim, "Warning", reason, message)
+
+
+def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
+    """Yield the writes that are still needed to bind a volume to a claim.
+
+    The volume is updated first, so that an interrupted binding can be resumed.
+    """
+    spec, chosen = volume["spec"], {BOUND_BY_CONTROLLER: "yes"}
+    if not spec.get("claimRef", {}).get("uid"):
+        reference = build_object_reference("v1", "PersistentVolumeClaim", claim)
+        yield _build_patch(VOLUMES, volume, {} if spec.get("claimRef") else chosen, claimRef=reference)
+    yield build_status_patch(VOLUMES, volume, phase="Bound", message=None)
+    if BIND_COMPLETED not in get_annotations(claim):
+        annotations = {BIND_COMPLETED: "yes", **({} if claim["spec"].get("volumeName") else chosen)}
+        yield _build_patch(CLAIMS, claim, annotations, volumeName=volume["metadata"]["name"])
+    if _get_phase(claim) != "Bound":
+        yield build_status_patch(
+            CLAIMS,
+            claim,
+            phase="Bound",
+            accessModes=list(spec["accessModes"]),
+            capacity=dict(spec["capacity"]),
+            currentVolumeAttributesClassName=spec.get("volumeAttributesClassName"),
+        )
+    else:
+        yield build_status_patch(CLAIMS, claim, accessModes=list(spec["accessModes"]))
+
+
+def _sync_volume(volume: JsonObject, lister: Lister) -> Iterator[Action]:
+    reference, name = volume["spec"].get("claimRef", {}), volume["metadata"]["name"]
+    claim = lister.get(CLAIMS, reference.get("namespace", ""), reference.get("name", ""))
+    if not reference.get("uid"):
+        yield build_status_patch(VOLUMES, volume, phase="Available", message=None)
+    elif claim is None or not refers_to(reference, claim):
+        yield from _reclaim_volume(volume)
+    elif claim["spec"].get("volumeName", name) != name:
+        policy = volume["spec"].get("persistentVolumeReclaimPolicy")
+        yield from (
+            _reclaim_volume(volume)
+            if PROVISIONED_BY in get_annotations(volume) and policy == "Delete"
+            else [_build_unbind_patch(volume)]
+        )
+
+
+def _reclaim_volume(volume: JsonObject) -> Iterator[Action]:
+    spec, metadata = volume["spec"], volume["metadata"]
+    policy, provisioner = spec.get("persistentVolumeReclaimPolicy"), get_annotations(volume).get(PROVISIONED_BY)
+    if _get_phase(volume) not in ("Released", "Failed"):
+        yield build_status_patch(VOLUMES, volume, phase="Released")
+    elif policy == "Recycle":
+        yield _build_unbind_patch(volume)
+    elif policy == "Delete" and not is_terminating(volume):
+        static = provisioner is None and "csi" not in spec
+        if provisioner == LOCAL_PROVISIONER or (
+            static and spec.get("hostPath", {}).get("path", "").startswith("/tmp/")
+        ):
+            yield Delete(VOLUMES, "", metadata["name"], metadata["uid"])
+        elif static and _get_phase(volume) != "Failed":
+            message = (
+                f"host_path deleter only supports /tmp/.+ but received provided {spec['hostPath']['path']}"
+                if "hostPath" in spec
+                else f'error getting deleter volume plugin for volume "{metadata["name"]}": '
+                "no deletable volume plugin matched"
+            )
+            yield build_status_patch(VOLUMES, volume, phase="Failed", message=message)
+            yield Emit(
+                build_object_reference("v1", "PersistentVolume", volume),
+                "Warning",
+                "VolumeFailedDelete",
+                message,
+                COMPONENT,
+            )
+
+
+def _build_unbind_patch(volume: JsonObject) -> Patch:
+    """Return the patch that unbinds a volume from its claim.
+
+    A volume that a user pre-bound stays reserved for a claim of the same name.
+    """
+    reference = None if BOUND_BY_CONTROLLER in get_annotations(volume) else {"uid": None}
+    return _build_patch(VOLUMES, volume, {BOUND_BY_CONTROLLER: None}, claimRef=reference)
+
+
+def _is_reserved_for_other_claim(volume: JsonObject, claim: JsonObject) -> bool:
+    reference = volume["spec"].get("claimRef")
+    return bool(reference) and not refers_to(reference, claim)
+
+
+def _build_patch(resource: Resource, obj: JsonObject, annotations: JsonObject, **spec: object) -> Patch:
+    metadata = obj["metadata"]
+    patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "annotations": annotations}, "spec": spec}
+    return Patch(resource, metadata.get("namespace", ""), metadata["name"], patch)
+
+
+def _build_event(claim: JsonObject, event_type: str, reason: str, message: str) -> Emit:
+    return Emit(build_object_reference("v1", "PersistentVolumeClaim", claim), event_type, reason, message, COMPONENT)
+
+
+def _get_reference_key(reference: JsonObject) -> str:
+    return f"{reference.get('namespace', '')}/{reference.get('name', '')}"
+
+
+def _get_phase(obj: JsonObject) -> str:
+    return str(obj.get("status", {}).get("phase", ""))

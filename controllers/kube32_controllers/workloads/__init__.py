@@ -1,1 +1,0 @@
-"""The Deployment, DaemonSet and Job controllers of the kube32 profile."""
