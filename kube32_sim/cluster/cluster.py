@@ -319,7 +319,11 @@ class Cluster:
         computed = COMPUTED_RESOURCES if self.profile.api.computed_endpoints else ()
         crds, health_error = StoreCRDSource(self.store), lambda: self.store.health_error
         parts = self.registry.table, metrics.render_text, lambda: self._ready, crds, computed, health_error
-        non_resource_handler = NonResourceHandler(*parts, liveness_error=lambda: self.store.connection_error)
+        non_resource_handler = NonResourceHandler(
+            *parts,
+            liveness_error=lambda: self.store.connection_error,
+            has_crashed=lambda: self.clock.crashes.has_crashed,
+        )
         tokens = BearerTokenAuthenticator(
             self._users_by_token, self.clock.now, self.registry.lookup, self.registry.signing_key
         )
@@ -466,7 +470,9 @@ class Cluster:
             ApiError: The name or port is invalid or in use, or the fork limit is reached.
         """
         async with self._forks.open_temporary_fork(name, port) as handle:
-            yield await handle.ensure_started()
+            fork = await handle.ensure_started()
+            yield fork
+            fork.clock.crashes.raise_if_crashed()
 
     async def stop(self) -> None:
         """Stop all components in reverse start order."""

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.util.clock import (
     format_rfc3339,
     format_rfc3339_micro,
 )
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim import API_VERSION, GROUP, PROFILE_LABEL, SCHEDULER_LABEL
@@ -90,6 +91,8 @@ class ClockResource:
             return reached
         except ValueError:  # a concurrent advance moved the clock too close to MAX_TIME
             raise _build_out_of_range_error(f"{seconds:g}s") from None
+        except BackgroundTaskError as error:
+            raise errors.internal_error(str(error)) from None
         except asyncio.CancelledError:
             if self._stopped:
                 detail = f"the clock stopped at {format_rfc3339_micro(self._clock.now())}"

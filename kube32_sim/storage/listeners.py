@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterable
 
 from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.apimachinery.util.crashes import CrashMonitor
 from kube32_sim.storage.objects import Event
-
-log = logging.getLogger(__name__)
 
 Listener = Callable[[Event], None]
 _ListenersByResource = dict[GroupResource | None, tuple[Listener, ...]]
@@ -17,7 +15,8 @@ _ListenersByResource = dict[GroupResource | None, tuple[Listener, ...]]
 class ListenerRegistry:
     """The subscribers to a store's regular events and heartbeats."""
 
-    def __init__(self) -> None:
+    def __init__(self, crashes: CrashMonitor) -> None:
+        self._crashes = crashes
         self._all: _ListenersByResource = {None: ()}
         self.heartbeat_listeners: _ListenersByResource = {}
 
@@ -40,21 +39,16 @@ class ListenerRegistry:
 
     def notify(self, event: Event) -> None:
         """Dispatch a regular (non-heartbeat) event."""
-        _notify(event, self._all.get(event.stored.group_resource, ()))
-        _notify(event, self._all[None])
+        self._notify(event, self._all.get(event.stored.group_resource, ()))
+        self._notify(event, self._all[None])
 
     def notify_heartbeat(self, heartbeat: Event) -> None:
-        _notify(heartbeat, self.heartbeat_listeners.get(heartbeat.stored.group_resource, ()))
+        self._notify(heartbeat, self.heartbeat_listeners.get(heartbeat.stored.group_resource, ()))
 
-
-def _notify(event: Event, listeners: Iterable[Listener]) -> None:
-    for listener in listeners:
-        try:
-            listener(event)
-        except Exception:
-            log.exception(
-                "a store listener failed on the %s event for %s %s",
-                event.type,
-                event.stored.group_resource[1],
-                event.stored.key,
-            )
+    def _notify(self, event: Event, listeners: Iterable[Listener]) -> None:
+        for listener in listeners:
+            try:
+                listener(event)
+            except Exception as error:  # The write is already committed, and the other listeners must see it.
+                subject = f"{event.stored.group_resource[1]} {event.stored.key}"
+                self._crashes.report(f"a store listener for the {event.type} event of {subject}", error)

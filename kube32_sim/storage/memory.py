@@ -176,7 +176,7 @@ class MemoryStore:
         self._log_bytes = 0
         self._uids: dict[str, StoredObject] = {}
         self._owned: dict[str, dict[tuple[GroupResource, str], StoredObject]] = {}
-        self._listeners = ListenerRegistry()
+        self._listeners = ListenerRegistry(clock.crashes)
         self._decode_cache = DecodeCache()
         self._compressor = Compressor()
         self._private: dict[str, bytes] = {}

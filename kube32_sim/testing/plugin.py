@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -84,6 +85,12 @@ def _start_cluster(
     pytest.fail(reason, pytrace=False)
 
 
+def _close_cluster(cluster: BlockingCluster) -> None:
+    """Stop a cluster, and raise `BackgroundTaskError` if a crash makes the test's result unreliable."""
+    cluster.close()
+    cluster.cluster.clock.crashes.raise_if_crashed()
+
+
 @pytest.fixture(scope="session")
 def _kube32_loop() -> Iterator[None]:
     """Share one event loop thread among the clusters of all tests."""
@@ -107,7 +114,7 @@ def kube32(
         use_kubeconfig(cluster.kubeconfig, monkeypatch)
         yield cluster
     finally:
-        cluster.close()
+        _close_cluster(cluster)
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
@@ -133,7 +140,7 @@ def kube32_session(
             use_kubeconfig(cluster.kubeconfig, monkeypatch)
             yield cluster
     finally:
-        cluster.close()
+        _close_cluster(cluster)
 
 
 @pytest.fixture
@@ -142,17 +149,16 @@ def kube32_factory(
 ) -> Iterator[Callable[..., BlockingCluster]]:
     """Return a function that starts extra clusters, such as `kube32_factory(nodes=1)`. $KUBECONFIG is unchanged."""
     clusters: list[BlockingCluster] = []
+    cleanup = ExitStack()
 
     def start(**options: Any) -> BlockingCluster:
         path = tmp_path / f"{NAME}-{len(clusters)}" / "kubeconfig"
         clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
+        cleanup.callback(_close_cluster, clusters[-1])
         return clusters[-1]
 
-    try:
+    with cleanup:
         yield start
-    finally:
-        for cluster in reversed(clusters):
-            cluster.close()
 
 
 def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str] | None:

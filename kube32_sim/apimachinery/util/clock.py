@@ -22,6 +22,8 @@ from datetime import UTC, datetime
 from functools import lru_cache, partial
 from typing import Any
 
+from kube32_sim.apimachinery.util.crashes import CrashMonitor
+
 SWEEP_THRESHOLD = 256  # cancelled timers to tolerate before compacting the queue
 
 Callback = Callable[[], None]
@@ -248,12 +250,16 @@ class Signal:
 
 
 class Clock(ABC):
-    """Base class for clocks. Times are Unix timestamps, and times and durations are in seconds."""
+    """Base class for clocks. Times are Unix timestamps, and times and durations are in seconds.
+
+    Once a task or timer has crashed, `settle`, `advance` and `step` raise `BackgroundTaskError`.
+    """
 
     mode: str
 
     def __init__(self) -> None:
         self.task_counter = ActiveTaskCounter()
+        self.crashes = CrashMonitor()
 
     @abstractmethod
     def now(self) -> float:
@@ -302,12 +308,17 @@ class Clock(ABC):
     def new_signal(self) -> Signal:
         return Signal(self.task_counter)
 
-    def spawn(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
-        """Start a task that the clock tracks for idleness. Use this for every task that waits on the clock."""
+    def spawn(self, work: Coroutine[Any, Any, None], name: str, *, awaited: bool = False) -> asyncio.Task[None]:
+        """Start a task that the clock tracks for idleness. Use this for every task that waits on the clock.
+
+        An exception in the task is reported as a crash, unless `awaited` says that the caller handles it.
+        """
         self.task_counter.increment()
         context = copy_context()
         context.run(_CURRENT_ACTIVITY.set, _TaskActivity(self))
         task = asyncio.get_running_loop().create_task(work, name=name, context=context)
+        if not awaited:
+            self.crashes.watch(task)  # First, so that whoever waits for idleness sees the crash.
         task.add_done_callback(lambda _: self.task_counter.decrement())
         return task
 
@@ -348,18 +359,21 @@ class RealClock(Clock):
             self.task_counter.increment()
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
-        return asyncio.get_running_loop().call_later(max(0.0, when - time.time()), callback).cancel
+        delay = max(0.0, when - time.time())
+        return asyncio.get_running_loop().call_later(delay, self.crashes.run_timer, callback).cancel
 
     async def wait_until_idle(self) -> None:
         return
 
     async def settle(self) -> None:
         await self.task_counter.wait_until_settled()
+        self.crashes.raise_if_crashed()
 
     async def advance(self, seconds: float) -> float:
         raise ClockNotVirtualError
 
     async def step(self, until: float) -> bool:
+        self.crashes.raise_if_crashed()
         if self.now() >= until:
             return False
         await asyncio.sleep(min(IDLE_POLL_SECONDS, until - self.now()))
@@ -424,12 +438,14 @@ class VirtualClock(Clock):
                 if self.task_counter.is_busy or self._woken % WAKEUPS_PER_YIELD == 0:
                     await self._drain()
             self._now = max(self._now, until)
+            self.crashes.raise_if_crashed()
             return self._now
 
     async def step(self, until: float) -> bool:
         until = round_to_micros(min(until, MAX_TIME))
         async with self._advance_lock:
             await self.task_counter.wait_until_settled()
+            self.crashes.raise_if_crashed()
             if self._fire_next_timer(until):
                 await self._drain()
                 return True
@@ -443,7 +459,7 @@ class VirtualClock(Clock):
         when, callback = timer
         self._now = max(self._now, when)  # never fire early, or the waiter would reschedule itself
         self._woken += 1
-        callback()
+        self.crashes.run_timer(callback)
         return True
 
     async def _drain(self) -> None:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 
 STARTUP_CHECK = "poststarthook/start-cluster"  # passes once controllers and kubelets have started
+CRASH_CHECK = "background-tasks"  # not an upstream check, so it is listed only when it fails
 _LIVENESS_CHECKS = ("ping", "log", "etcd")
 _CHECKS: Mapping[str, tuple[str, ...]] = {
     "healthz": (*_LIVENESS_CHECKS, STARTUP_CHECK),
@@ -72,6 +73,7 @@ class NonResourceHandler:
         computed: Group-resources that discovery lists as read-only.
         health_error: Returns the store's error, or an empty string if it is healthy.
         liveness_error: Replaces `health_error` for `/livez`, which must ignore problems such as a full disk.
+        has_crashed: Returns whether a background task has crashed.
     """
 
     def __init__(
@@ -84,6 +86,7 @@ class NonResourceHandler:
         health_error: Callable[[], str] = str,
         *,
         liveness_error: Callable[[], str] = str,
+        has_crashed: Callable[[], bool] = bool,
     ) -> None:
         self.discovery = discovery.DiscoveryHandler(table, read_only=computed)
         self._table = table
@@ -93,6 +96,7 @@ class NonResourceHandler:
         self._ready = ready
         self._health_error = health_error
         self._liveness_error = liveness_error
+        self._has_crashed = has_crashed
 
     def handle(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse | None:
         """Return the response to a GET, or None if the path is unknown."""
@@ -131,6 +135,8 @@ class NonResourceHandler:
         If `check` is empty, the response covers all checks, and lists their results on failure or if `verbose` is set.
         """
         checks = {name: self._run_check(prefix, name) for name in _CHECKS[prefix]}
+        if prefix != "livez" and self._has_crashed():
+            checks[CRASH_CHECK] = False
         if check:
             return _build_health_response(checks[check], b"ok", b"not ready\n") if check in checks else None
         excluded = query.get("exclude", ())

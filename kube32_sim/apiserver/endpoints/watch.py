@@ -8,6 +8,7 @@ backlog grows too large is disconnected so that it cannot affect others.
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
@@ -28,6 +29,8 @@ from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster, Watcher
+
+log = logging.getLogger(__name__)
 
 MAX_UNCONVERTED_EVENTS = 10_000  # per watch, while a conversion webhook is slow
 BATCH_BYTES = 256 << 10  # initial events are written in batches of about this size
@@ -227,7 +230,13 @@ class WatchStream:
         if len(self._unconverted) > MAX_UNCONVERTED_EVENTS:
             self.terminate()
         elif self._conversion is None or self._conversion.done():
-            self._conversion = asyncio.create_task(self._deliver_converted())
+            self._conversion = asyncio.create_task(self._deliver_converted(), name="watch conversion")
+            self._conversion.add_done_callback(self._on_conversion_done)
+
+    def _on_conversion_done(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and (error := task.exception()) is not None:
+            log.error("failed to convert a watch event", exc_info=error)
+            self.terminate()  # The client must not keep waiting for events.
 
     async def _deliver_converted(self) -> None:
         """Convert and send the queued events in order. A failed conversion ends the watch with an ERROR event."""

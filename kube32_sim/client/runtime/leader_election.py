@@ -211,7 +211,7 @@ class LeaderElector:
         async def run() -> None:
             results.append(await work())
 
-        await self._clock.spawn(self._acquire_and_run(run), f"borrowing the lease {self._config.name}")
+        await self._clock.spawn(self._acquire_and_run(run), f"borrowing the lease {self._config.name}", awaited=True)
         return results[0]
 
     async def _acquire_and_run(self, operation: Callable[[], Coroutine[Any, Any, None]]) -> None:
@@ -224,7 +224,7 @@ class LeaderElector:
             )
         self.is_leader = True
         with fence_writes(self._term):
-            task = self._clock.spawn(operation(), f"work under the borrowed lease {self._config.name}")
+            task = self._clock.spawn(operation(), f"work under the borrowed lease {self._config.name}", awaited=True)
         task.add_done_callback(lambda _: self._signal.set())
         try:
             await self._renew_until_lost(task)

@@ -147,8 +147,13 @@ class BlockingCluster:
 
     async def _start(self) -> None:
         await self.cluster.start()
-        if self.cluster.clock.mode == "Virtual":
+        if self.cluster.clock.mode == "Real":
+            return
+        try:
             await self.cluster.settle()
+        except BaseException:
+            await self.cluster.stop()
+            raise
 
     def close(self) -> None:
         """Stop the cluster and release its port. Repeated calls have no effect."""

@@ -109,11 +109,13 @@ class EtcdStore(WatchCache):
             for kv in kvs:
                 if kv.key == store.keys.clock:
                     clock.jump_forward(float(kv.value))
-        store._watcher.start()
+        clock.crashes.watch(store._watcher.start())
         store._tasks = [
             asyncio.create_task(store._compact_periodically(compaction), name="etcd compaction"),
             asyncio.create_task(store._probe_commits(), name="etcd commit probe"),
         ]
+        for task in store._tasks:
+            clock.crashes.watch(task)
         return store
 
     @property

@@ -60,8 +60,9 @@ class EtcdWatcher:
         self._reconnect_waiters: set[asyncio.Future[None]] = set()
         self._idle_checks = 0  # probe intervals since the last response
 
-    def start(self) -> None:
+    def start(self) -> asyncio.Task[None]:
         self._task = asyncio.get_running_loop().create_task(self._run(), name="etcd watch")
+        return self._task
 
     async def stop(self) -> None:
         if self._task is not None:

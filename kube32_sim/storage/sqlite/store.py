@@ -77,7 +77,7 @@ class SqliteStore(MemoryStore):
         self, path: Path, table: ResourceTable, clock: Clock, check: PrivateCheck | None = None, **history: Any
     ) -> None:
         super().__init__(table, clock, **history)
-        self._durable_listeners = ListenerRegistry()
+        self._durable_listeners = ListenerRegistry(clock.crashes)
         self._rolled_back_ranges: list[range] = []
         file, ledger = StoreFile(path, check), RowLedger()
         state = _load(self, table, file, ledger)

@@ -278,3 +278,16 @@ def test_marker_overrides_settings(kube32):
     suite.run("--strict-config").assert_outcomes(passed=2)
     suite.settings(f"{SETTINGS}kube32_seed = many\n")
     suite.run("-k", "both").stdout.fnmatch_lines(["*kube32_seed: 'many' is not a whole number*"])
+
+
+def test_teardown_raises_a_background_crash(suite: Suite) -> None:
+    suite.write(
+        test_crash="""
+        def test_passes(kube32):
+            kube32.cluster.store.subscribe(lambda event: 1 / 0, [("", "configmaps")])
+            kube32.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}})
+        """
+    )
+    result = suite.run()
+    result.assert_outcomes(passed=1, errors=1)
+    result.stdout.fnmatch_lines(["*BackgroundTaskError: a store listener*ZeroDivisionError*"])
