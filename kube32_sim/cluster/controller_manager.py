@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User, build_service_account_user
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetrics, SchedulingMetrics, stopwatch
-from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey
+from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.client.runtime.controller import Controller, Create
@@ -174,8 +174,8 @@ class ControllerManager:
         client: LocalClient,
         recorder: EventRecorder,
         clock: Clock,
-        ca: str = "",
-        key: SigningKey = PROCESS_SIGNING_KEY,
+        ca: str,
+        key: SigningKey,
         cluster_metrics: ClusterMetrics | None = None,
         next_renewal_time: Callable[[str], float | None] | None = None,
     ) -> None:

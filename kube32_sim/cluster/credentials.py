@@ -9,7 +9,7 @@ import secrets
 from itertools import count
 from typing import TYPE_CHECKING
 
-from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey, generate_key_pem
+from kube32_sim.apis.core.service_account_tokens import SigningKey, generate_key_pem
 from kube32_sim.options import StoreConfig
 from kube32_sim.storage.interface import Store
 
@@ -18,12 +18,10 @@ if TYPE_CHECKING:
 
 
 async def ensure_signing_key(store: Store, config: StoreConfig) -> SigningKey:
-    """Load or create the token signing key. In-memory stores share one lazily generated key per process."""
-    return (
-        PROCESS_SIGNING_KEY
-        if config.kind == "memory"
-        else SigningKey(await store.get_or_create_private("account-tokens", generate_key_pem))
-    )
+    """Load or create the token signing key."""
+    if config.kind == "memory":
+        return SigningKey()  # generated on first use, because that takes about 100 ms
+    return SigningKey(await store.get_or_create_private("account-tokens", generate_key_pem))
 
 
 async def ensure_ca(store: Store, now: float) -> CertificateAuthority:

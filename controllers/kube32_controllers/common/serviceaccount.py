@@ -6,7 +6,14 @@ import base64
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey, build_legacy_claims, sign_token
+from kube32_sim.apis.core.service_account_tokens import (
+    NAME_ANNOTATION,
+    TOKEN_SECRET_TYPE,
+    UID_ANNOTATION,
+    SigningKey,
+    build_legacy_claims,
+    sign_token,
+)
 from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Create, Delete, Lister, Patch, ReconcileResult
 
@@ -41,13 +48,9 @@ class ServiceAccountController(Controller):
 
 
 SECRETS = Resource("", "v1", "secrets")
-TOKEN_SECRET_TYPE = "kubernetes.io/service-account-token"
-NAME_ANNOTATION, UID_ANNOTATION = "kubernetes.io/service-account.name", "kubernetes.io/service-account.uid"
 
 
-def reconcile_token(
-    secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey = PROCESS_SIGNING_KEY
-) -> ReconcileResult:
+def reconcile_token(secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey) -> ReconcileResult:
     """Return a result that populates a token Secret, or deletes the Secret if its ServiceAccount no longer exists.
 
     The generated token has no expiry time.
@@ -87,7 +90,7 @@ class ServiceAccountTokenController(Controller):
     name = "serviceaccount-token"
     watches = (SECRETS, SERVICE_ACCOUNTS)
 
-    def __init__(self, ca: str = "", key: SigningKey = PROCESS_SIGNING_KEY) -> None:
+    def __init__(self, ca: str, key: SigningKey) -> None:
         self._ca = ca
         self._key = key
 

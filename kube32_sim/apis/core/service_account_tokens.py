@@ -1,7 +1,7 @@
 """Sign and verify ServiceAccount tokens, which are RS256 JSON Web Tokens as in Kubernetes.
 
-A server with persistent storage also persists its signing key (see `cluster.credentials`). Otherwise, one in-memory key
-per process is generated on first use.
+Every cluster has its own signing key, because forks and snapshots keep the UIDs that tokens refer to. A server with
+persistent storage also persists its key (see `cluster.credentials`).
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import binascii
 import hashlib
+from contextlib import suppress
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING
 
@@ -26,16 +27,23 @@ LEGACY_ISSUER = "kubernetes/serviceaccount"  # issuer of the non-expiring tokens
 AUDIENCE = "https://kubernetes.default.svc"
 API_AUDIENCES = (AUDIENCE, ISSUER)  # audiences that the API server accepts
 CONFIGURATION_PATH, JWKS_PATH = "/.well-known/openid-configuration", "/openid/v1/jwks"
+TOKEN_SECRET_TYPE = "kubernetes.io/service-account-token"
+NAME_ANNOTATION = "kubernetes.io/service-account.name"
+UID_ANNOTATION = "kubernetes.io/service-account.uid"
 _ALGORITHM = "RS256"
 _CREDENTIAL_PREFIX = "authentication.kubernetes.io/"
 _LEGACY_PREFIX = "kubernetes.io/serviceaccount/"
 
 
 class SigningKey:
-    """An RSA key for tokens. It is loaded from `pem`, or generated on first use if `pem` is None."""
+    """An RSA key for tokens. It is loaded from `pem`, or generated on first use if `pem` is None.
 
-    def __init__(self, pem: bytes | None = None) -> None:
+    A fork passes the original cluster's key as `parent`, so that it accepts the original's tokens but cannot sign any.
+    """
+
+    def __init__(self, pem: bytes | None = None, *, parent: SigningKey | None = None) -> None:
         self._pem = pem
+        self.trusted_keys: tuple[SigningKey, ...] = (self,) if parent is None else (self, *parent.trusted_keys)
 
     @cached_property
     def private_key(self) -> RSAPrivateKey:
@@ -55,9 +63,6 @@ class SigningKey:
 
         der = self.private_key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
         return _encode_base64url(hashlib.sha256(der).digest())
-
-
-PROCESS_SIGNING_KEY = SigningKey()
 
 
 def _generate_key() -> RSAPrivateKey:
@@ -85,7 +90,7 @@ def _decode_base64url(text: str) -> bytes:
     return data
 
 
-def sign_token(claims: JsonObject, key: SigningKey = PROCESS_SIGNING_KEY) -> str:
+def sign_token(claims: JsonObject, key: SigningKey) -> str:
     """Return a signed token with the given claims."""
     from jwt import api_jws
 
@@ -106,8 +111,8 @@ def read_unverified_issuer(token: str) -> str:
     return issuer if isinstance(issuer, str) else ""
 
 
-def verify_token(token: str, key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject | None:
-    """Return a token's claims, or None if it is malformed, has an unknown issuer or was not signed with `key`.
+def verify_token(token: str, key: SigningKey) -> JsonObject | None:
+    """Return a token's claims, or None if it is malformed, has an unknown issuer or was not signed by a trusted key.
 
     The caller must check the audience, and must check the expiry against the cluster's clock.
     """
@@ -115,11 +120,11 @@ def verify_token(token: str, key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObjec
         return None
     from jwt import PyJWTError
 
-    try:
-        claims: JsonObject = orjson.loads(_verify_signature(token, key))
-    except (PyJWTError, ValueError, RecursionError):
-        return None
-    return claims
+    for trusted_key in key.trusted_keys:
+        with suppress(PyJWTError, ValueError, RecursionError):
+            claims: JsonObject = orjson.loads(_verify_signature(token, trusted_key))
+            return claims
+    return None
 
 
 @lru_cache(maxsize=64)
@@ -134,12 +139,16 @@ def _verify_signature(token: str, key: SigningKey) -> bytes:
     return bytes(verified["payload"])
 
 
-def build_jwks(key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject:
-    """Return the public key as a JSON Web Key Set."""
+def build_jwks(key: SigningKey) -> JsonObject:
+    """Return the public halves of the keys that `key` trusts as a JSON Web Key Set."""
+    return {"keys": [_build_jwk(trusted_key) for trusted_key in key.trusted_keys]}
+
+
+def _build_jwk(key: SigningKey) -> JsonObject:
     from jwt.algorithms import RSAAlgorithm
 
     jwk = RSAAlgorithm.to_jwk(key.private_key.public_key(), as_dict=True)
-    return {"keys": [{"use": "sig", "kty": "RSA", "kid": key.id, "alg": _ALGORITHM, "n": jwk["n"], "e": jwk["e"]}]}
+    return {"use": "sig", "kty": "RSA", "kid": key.id, "alg": _ALGORITHM, "n": jwk["n"], "e": jwk["e"]}
 
 
 def build_openid_configuration(address: str) -> JsonObject:
@@ -164,6 +173,36 @@ def build_legacy_claims(account: JsonObject, secret: str) -> JsonObject:
         f"{_LEGACY_PREFIX}service-account.uid": account["uid"],
         "sub": f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}",
     }
+
+
+def holds_token(secret: JsonObject) -> bool:
+    """Return whether a Secret is a ServiceAccount token Secret that contains a JSON Web Token."""
+    if secret.get("type") != TOKEN_SECRET_TYPE:
+        return False
+    token = base64.b64decode((secret.get("data") or {}).get("token") or "")
+    return bool(read_unverified_issuer(token.decode("ascii", "replace")))
+
+
+def reissue_stored_token(secret: JsonObject, key: SigningKey) -> None:
+    """Replace the token in a Secret that was copied from another cluster, where that token is still valid.
+
+    The Secret is modified in place. Nothing happens unless `holds_token` is true for it.
+    """
+    if not holds_token(secret):
+        return
+    metadata = secret["metadata"]
+    annotations = metadata.get("annotations") or {}
+    if not annotations.get(UID_ANNOTATION):
+        del secret["data"]["token"]  # The token controller adds the UID and a new token.
+        return
+    # The old token's claims are unverified, so signing them would let the Secret's author choose any identity.
+    account = {
+        "namespace": metadata["namespace"],
+        "name": annotations.get(NAME_ANNOTATION, ""),
+        "uid": annotations[UID_ANNOTATION],
+    }
+    token = sign_token(build_legacy_claims(account, metadata["name"]), key)
+    secret["data"]["token"] = base64.b64encode(token.encode()).decode()
 
 
 def get_private_claims(claims: JsonObject) -> JsonObject:

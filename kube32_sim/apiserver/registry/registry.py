@@ -178,7 +178,7 @@ class Registry:
         self.logs = LogStore()
         self.metrics: ResourceMetrics | None = None
         self.authorizer = authorizer
-        self.signing_key = service_account_tokens.PROCESS_SIGNING_KEY
+        self.signing_key = service_account_tokens.SigningKey()
         self.pipeline = WritePipeline(table, clock, self.lookup, config, hooks, authorizer)
         self.fields = self.pipeline.fields
         self.dynamic_admission = DynamicAdmission(table, self.lookup)

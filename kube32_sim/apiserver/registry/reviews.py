@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis import authorization
-from kube32_sim.apis.core.service_account_tokens import AUDIENCE, ISSUER, PROCESS_SIGNING_KEY, SigningKey, sign_token
+from kube32_sim.apis.core.service_account_tokens import AUDIENCE, ISSUER, SigningKey, sign_token
 
 _AUTHORIZATION = "authorization.k8s.io"
 _AUTHENTICATION = "authentication.k8s.io"
@@ -152,7 +152,7 @@ def issue_token(
     now: float,
     ids: IdGenerator,
     binding: JsonObject,
-    key: SigningKey = PROCESS_SIGNING_KEY,
+    key: SigningKey,
 ) -> JsonObject:
     """Issue a ServiceAccount token and return the response to a validated TokenRequest.
 

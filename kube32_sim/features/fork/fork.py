@@ -14,12 +14,13 @@ from typing import Generic, Protocol, TypeVar
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.hosts import get_client_host
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apis.core.service_account_tokens import SigningKey
+from kube32_sim.apis.core.service_account_tokens import TOKEN_SECRET_TYPE, SigningKey, holds_token, reissue_stored_token
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.features.fork.lazy_handler import LazyHandler
 from kube32_sim.features.fork.resource import ForkQuota
@@ -28,11 +29,14 @@ from kube32_sim.options import DEFAULT_ELECTION, NO_ETCD_TLS, ServeOptions
 from kube32_sim.storage.clone import ClonedStore, clone_store
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.memory import MemoryStore
+from kube32_sim.storage.objects import StoredObject
+
+SECRETS = ("", "secrets")
 
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """The credentials that a fork inherits from its parent. `context` and `ca` are None without TLS."""
+    """A cluster's credentials. A fork inherits all but the signing key. `context` and `ca` are None without TLS."""
 
     users_by_token: dict[bytes, User] | None
     token: str = field(repr=False)
@@ -135,6 +139,30 @@ def derive_fork_options(options: ServeOptions) -> ServeOptions:
     )
 
 
+async def _remove_parent_tokens(store: ClonedStore, key: SigningKey) -> None:
+    """Remove the parent's ServiceAccount tokens from a fork's Secrets and their history. Never suspends.
+
+    Otherwise, a user who may read Secrets only in the fork could use those tokens on the parent.
+    """
+
+    def reissue(stored: StoredObject) -> JsonObject:
+        secret = stored.copy()
+        reissue_stored_token(secret, key)
+        return secret
+
+    for stored in store.list(SECRETS):
+        if _holds_token(stored):
+            await store.update(SECRETS, stored.key, reissue)
+    history = store.list_events_since(SECRETS, store.get_oldest_revision(SECRETS))
+    if any(event.previous is not None and _holds_token(event.previous) for event in history):
+        store.discard_history(SECRETS)
+
+
+def _holds_token(secret: StoredObject) -> bool:
+    # The first test avoids decoding other Secrets, which can be large.
+    return secret.get_field_value("type") == TOKEN_SECRET_TYPE and holds_token(secret.get_object())
+
+
 async def create_fork(
     options: ServeOptions,
     store: Store,
@@ -163,7 +191,7 @@ async def create_fork(
     except BaseException:
         await server.stop()
         raise
-    # Do not await below this line: the state must be copied atomically.
+    # Nothing below this line may suspend: the state must be copied atomically.
     fork_clock.jump_forward(clock.now())
     fork_point = f"revision {store.revision} at {fork_clock.now():.6f}"
     table, fork_ids = build_builtin_table(), ids.fork(fork_point)
@@ -173,6 +201,8 @@ async def create_fork(
     fork: Fork[C] = Fork(
         fork_clock, fork_ids, store.revision, f"{scheme}://{get_client_host(options.host)}:{server.port}"
     )
+    credentials = replace(credentials, key=SigningKey(parent=credentials.key))
+    await _remove_parent_tokens(fork_store, credentials.key)
     fork_state = ForkState(
         table, fork_store, fork_clock, fork_ids, journal.fork(fork_clock), credentials, server, handler, quota
     )

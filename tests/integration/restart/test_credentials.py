@@ -12,7 +12,6 @@ from cryptography.hazmat.primitives import hashes, serialization
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY
 from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
 from kube32_sim.client import Resource
 from kube32_sim.client.http import HttpClient
@@ -50,7 +49,6 @@ async def test_kubeconfig_and_service_account_tokens_survive_restart(tmp_path: P
         first = server.cluster
         await first.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
         token, before, key = await request_token(first, "robot"), first.access, first.registry.signing_key.id
-        assert key != PROCESS_SIGNING_KEY.id  # That key changes with each process.
         second = await server.restart(mode)
         assert second.registry.signing_key.id == key
         assert await get_username(Access(second.url, before.token, before.ca)) == "system:admin"

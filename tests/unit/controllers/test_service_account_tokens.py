@@ -5,22 +5,26 @@ from __future__ import annotations
 import base64
 
 from kube32_controllers.common.serviceaccount import (
-    NAME_ANNOTATION,
     SECRETS,
     SERVICE_ACCOUNTS,
-    TOKEN_SECRET_TYPE,
-    UID_ANNOTATION,
     ServiceAccountTokenController,
     reconcile_token,
 )
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.service_account_tokens import verify_token
+from kube32_sim.apis.core.service_account_tokens import (
+    NAME_ANNOTATION,
+    TOKEN_SECRET_TYPE,
+    UID_ANNOTATION,
+    SigningKey,
+    verify_token,
+)
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client.runtime.controller import Delete, Patch, ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.workload_objects import NOW, FakeLister
 
+KEY = SigningKey()
 ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": "u1"}}
 
 
@@ -38,13 +42,13 @@ def decode(text: str) -> str:
 
 
 def test_token_secret_is_populated() -> None:
-    (patch,) = reconcile_token(secret(), ACCOUNT, "PEM").actions
+    (patch,) = reconcile_token(secret(), ACCOUNT, "PEM", KEY).actions
     assert isinstance(patch, Patch)
     assert (patch.namespace, patch.name) == ("ns", "s")
     assert patch.patch["metadata"] == {"annotations": {UID_ANNOTATION: "u1"}}
     data = {key: decode(value) for key, value in patch.patch["data"].items()}
     assert (data["namespace"], data["ca.crt"]) == ("ns", "PEM")
-    claims = verify_token(data["token"]) or {}
+    claims = verify_token(data["token"], KEY) or {}
     assert claims["sub"] == "system:serviceaccount:ns:sa"
     assert claims["kubernetes.io/serviceaccount/secret.name"] == "s"
     assert "exp" not in claims
@@ -52,23 +56,23 @@ def test_token_secret_is_populated() -> None:
 
 def test_only_missing_token_secret_fields_are_patched() -> None:
     full = secret("u1", token="dG9rZW4=", namespace="bnM=")
-    assert reconcile_token(full, ACCOUNT, "") == ReconcileResult()
-    assert reconcile_token(secret(kind="Opaque"), ACCOUNT, "") == ReconcileResult()
-    assert reconcile_token(None, ACCOUNT, "") == ReconcileResult()
-    (patch,) = reconcile_token(full, ACCOUNT, "PEM").actions
+    assert reconcile_token(full, ACCOUNT, "", KEY) == ReconcileResult()
+    assert reconcile_token(secret(kind="Opaque"), ACCOUNT, "", KEY) == ReconcileResult()
+    assert reconcile_token(None, ACCOUNT, "", KEY) == ReconcileResult()
+    (patch,) = reconcile_token(full, ACCOUNT, "PEM", KEY).actions
     assert isinstance(patch, Patch)
     assert patch.patch["data"] == {"ca.crt": "UEVN"}
 
 
 def test_token_secret_is_deleted_without_matching_account() -> None:
     deletion = (Delete(SECRETS, "ns", "s", "s1"),)
-    assert reconcile_token(secret(), None, "").actions == deletion
-    assert reconcile_token(secret("u0"), ACCOUNT, "").actions == deletion
+    assert reconcile_token(secret(), None, "", KEY).actions == deletion
+    assert reconcile_token(secret("u0"), ACCOUNT, "", KEY).actions == deletion
 
 
 def test_account_event_enqueues_its_token_secrets() -> None:
     lister = FakeLister({SECRETS: [secret(), {"metadata": {"name": "other", "namespace": "ns"}, "type": "Opaque"}]})
-    controller = ServiceAccountTokenController()
+    controller = ServiceAccountTokenController("", KEY)
     assert list(controller.map_to_keys(SERVICE_ACCOUNTS, ACCOUNT, lister)) == ["ns/s"]
     assert list(controller.map_to_keys(SECRETS, secret(), lister)) == ["ns/s"]
     assert controller.reconcile("ns/s", lister, NOW).actions == (Delete(SECRETS, "ns", "s", "s1"),)
@@ -82,7 +86,9 @@ async def test_token_authenticates_only_while_stored_in_secret(virtual_cluster: 
     await virtual_cluster.settle()
     data = (await client.get(SECRETS, "default", "kept"))["data"]
     token = decode(data["token"])
-    tokens = BearerTokenAuthenticator(None, virtual_cluster.clock.now, virtual_cluster.registry.lookup)
+    tokens = BearerTokenAuthenticator(
+        None, virtual_cluster.clock.now, virtual_cluster.registry.lookup, virtual_cluster.registry.signing_key
+    )
     result = tokens.authenticate_token(token)
     assert result is not None
     assert result.user is not None

@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
+from kube32_sim.apis.core.service_account_tokens import reissue_stored_token
 from kube32_sim.apiserver.registry.admission_runner import MAX_ATTEMPTS
 from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -101,7 +102,8 @@ def batch_by_dependency(objects: Sequence[ValidatedObject]) -> list[list[Validat
 
 
 SERVICES: GroupResource = ("", "services")
-_REWRITTEN_RESOURCES = frozenset((SERVICES, NODES))
+SECRETS = ("", "secrets")
+_REWRITTEN_RESOURCES = frozenset((SERVICES, NODES, SECRETS))
 BATCH_SIZE = 64  # concurrent writes to etcd, or writes to another store between yields to the event loop
 
 MAX_REPORTED = 20  # errors per import, and names per note
@@ -402,6 +404,8 @@ class ImportTransaction:
         obj = self._resolve_metadata(validated)
         if validated.resource_type.group_resource == NODES and not self._options.leave_nodes:
             self._adopt_node(obj)
+        if validated.resource_type.group_resource == SECRETS:
+            reissue_stored_token(obj, self._registry.signing_key)
         return obj
 
     async def _put(self, validated: ValidatedObject, obj: JsonObject) -> None:

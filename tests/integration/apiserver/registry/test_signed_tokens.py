@@ -16,6 +16,7 @@ from kube32_sim.apiserver.registry.tokens import LEEWAY, BearerTokenAuthenticato
 
 ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": "u1"}}
 NOW = 1_800_000_000
+KEY = service_account_tokens.SigningKey()
 
 
 def claims(**details: JsonObject) -> JsonObject:
@@ -44,7 +45,7 @@ class FakeObjectReader:
 def build_authenticator(now: float = NOW, **objects: JsonObject) -> BearerTokenAuthenticator:
     """Build an authenticator over objects keyed as `plural__namespace__name`."""
     by_key = {(key.split("__")[0], key.split("__")[1], key.split("__")[2]): obj for key, obj in objects.items()}
-    return BearerTokenAuthenticator({b"static": User("ann")}, lambda: now, FakeObjectReader(by_key))
+    return BearerTokenAuthenticator({b"static": User("ann")}, lambda: now, FakeObjectReader(by_key), KEY)
 
 
 def decode_segment(part: str) -> bytes:
@@ -52,15 +53,15 @@ def decode_segment(part: str) -> bytes:
 
 
 def test_token_verifies_against_published_jwks() -> None:
-    token = service_account_tokens.sign_token(claims())
+    token = service_account_tokens.sign_token(claims(), KEY)
     header, body, signature = token.split(".")
-    (key,) = service_account_tokens.build_jwks()["keys"]
+    (key,) = service_account_tokens.build_jwks(KEY)["keys"]
     assert orjson.loads(decode_segment(header)) == {"alg": "RS256", "kid": key["kid"]}
     assert (key["kty"], key["alg"], key["use"]) == ("RSA", "RS256", "sig")
     modulus, exponent = (int.from_bytes(decode_segment(key[name]), "big") for name in ("n", "e"))
     public = rsa.RSAPublicNumbers(exponent, modulus).public_key()
     public.verify(decode_segment(signature), f"{header}.{body}".encode(), padding.PKCS1v15(), SHA256())
-    assert service_account_tokens.verify_token(token) == claims()
+    assert service_account_tokens.verify_token(token, KEY) == claims()
 
 
 def forge_token(header: JsonObject, body: JsonObject, signature: str = "") -> str:
@@ -71,18 +72,17 @@ def forge_token(header: JsonObject, body: JsonObject, signature: str = "") -> st
 @pytest.mark.parametrize("payload", [claims(), {**claims(), "exp": 1, "nbf": NOW * 2, "iat": NOW * 2, "aud": ["é"]}])
 def test_token_format_is_stable_and_verification_ignores_real_time(payload: JsonObject) -> None:
     """Tokens outlive upgrades, so build one without PyJWT, as earlier releases did."""
-    key = service_account_tokens.PROCESS_SIGNING_KEY
-    header = {"alg": "RS256", "kid": key.id}
-    signature = key.private_key.sign(
+    header = {"alg": "RS256", "kid": KEY.id}
+    signature = KEY.private_key.sign(
         forge_token(header, payload).removesuffix(".").encode(), padding.PKCS1v15(), SHA256()
     )
     token = forge_token(header, payload, base64.urlsafe_b64encode(signature).rstrip(b"=").decode())
-    assert service_account_tokens.verify_token(token) == payload
-    assert service_account_tokens.sign_token(payload) == token
+    assert service_account_tokens.verify_token(token, KEY) == payload
+    assert service_account_tokens.sign_token(payload, KEY) == token
 
 
 def test_forged_tokens_are_rejected() -> None:
-    valid = service_account_tokens.sign_token(claims())
+    valid = service_account_tokens.sign_token(claims(), KEY)
     header, _, signature = valid.split(".")
     key = orjson.loads(decode_segment(header))["kid"]
     for token in (
@@ -108,7 +108,7 @@ def test_forged_tokens_are_rejected() -> None:
 @pytest.mark.parametrize("token", ["", "x", "a.b.c", "..", "é.ü.ß", "e30.e30.e30", "W10.W10.W10", "a.b", "\udc80.a.b"])
 def test_malformed_tokens_are_unrecognized(token: str) -> None:
     assert build_authenticator().authenticate_token(token) is None
-    assert service_account_tokens.verify_token(token) is None
+    assert service_account_tokens.verify_token(token, KEY) is None
 
 
 def test_static_token_is_rejected_for_other_audiences() -> None:
@@ -138,7 +138,9 @@ TERMINATING_POD = {
     ],
 )
 def test_bound_token_requires_its_object(details: JsonObject, objects: dict[str, JsonObject], valid: bool) -> None:
-    result = build_authenticator(**objects).authenticate_token(service_account_tokens.sign_token(claims(**details)))
+    result = build_authenticator(**objects).authenticate_token(
+        service_account_tokens.sign_token(claims(**details), KEY)
+    )
     assert result is not None
     assert (result.user is not None) is valid
     if not valid:
@@ -146,7 +148,7 @@ def test_bound_token_requires_its_object(details: JsonObject, objects: dict[str,
 
 
 def test_token_of_terminating_pod_is_valid_within_leeway() -> None:
-    token = service_account_tokens.sign_token({**claims(pod={"name": "p", "uid": "p1"}), "exp": NOW * 2})
+    token = service_account_tokens.sign_token({**claims(pod={"name": "p", "uid": "p1"}), "exp": NOW * 2}, KEY)
     deleted_at = NOW - 120
     for now, valid in ((deleted_at + LEEWAY, True), (deleted_at + LEEWAY + 1, False)):
         result = build_authenticator(now, pods__ns__p=TERMINATING_POD).authenticate_token(token)
@@ -166,7 +168,7 @@ def test_user_extra_identifies_pod_and_node() -> None:
 
 
 def test_rejected_token_reports_reason() -> None:
-    expired = build_authenticator(NOW + 100).authenticate_token(service_account_tokens.sign_token(claims()))
+    expired = build_authenticator(NOW + 100).authenticate_token(service_account_tokens.sign_token(claims(), KEY))
     assert expired is not None
     assert expired.failure == "service account token has expired"
     for account, failure in (
@@ -178,7 +180,7 @@ def test_rejected_token_reports_reason() -> None:
         ),
     ):
         result = build_authenticator(serviceaccounts__ns__sa=account).authenticate_token(
-            service_account_tokens.sign_token(claims())
+            service_account_tokens.sign_token(claims(), KEY)
         )  # type: ignore[arg-type]
         assert result is not None
         assert result.failure == failure

@@ -51,7 +51,7 @@ async def test_token_claims_include_bound_object(cluster: Cluster, kind: str, na
     resource, namespace = {"Pod": (PODS, "default"), "Secret": (SECRETS, "default"), "Node": (NODES, "")}[kind]
     uid = (await cluster.client.get(resource, namespace, name))["metadata"]["uid"]
     response = await request_token(cluster, {"kind": kind, "name": name, "uid": uid})
-    claims = verify_token(response["status"]["token"])
+    claims = verify_token(response["status"]["token"], cluster.registry.signing_key)
     assert claims is not None
     assert claims["kubernetes.io"][kind.lower()] == {"name": name, "uid": uid}
 
@@ -182,7 +182,10 @@ async def test_valid_pod_connection_returns_501(cluster: Cluster) -> None:
 
 async def test_legacy_bindings_resource_binds_pod(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
-    user, tokens = User("system:admin"), BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup)
+    user, tokens = (
+        User("system:admin"),
+        BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup, cluster.registry.signing_key),
+    )
     body = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n1"}}
     posted = write_request(cluster, "bindings", "", "")
     assert (await reviews.handle_review(cluster.registry, posted, orjson.loads(orjson.dumps(body)), user, tokens))[
@@ -196,7 +199,7 @@ async def test_legacy_bindings_resource_binds_pod(cluster: Cluster) -> None:
 async def test_local_access_review_uses_path_namespace(cluster: Cluster) -> None:
     resource_type = cluster.registry.table.get_by_path("authorization.k8s.io", "v1", "localsubjectaccessreviews")
     assert resource_type is not None
-    tokens = BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup)
+    tokens = BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup, cluster.registry.signing_key)
     spec = {"user": "u", "resourceAttributes": {"verb": "get", "resource": "pods", "namespace": "default"}}
     response = await reviews.handle_review(
         cluster.registry, WriteRequest(resource_type, "default"), {"spec": spec}, User("system:admin"), tokens

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
 from kube32_sim.apiserver.filters.security_headers import DENY_ALL_CSP
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
@@ -117,13 +118,15 @@ def test_url_credentials_are_stripped_from_server_address() -> None:
 
 
 def test_tokens_are_compared_by_digest_only(tmp_path: Path) -> None:
-    tokens = BearerTokenAuthenticator(read_tokens(write_token_file(tmp_path, 0o600)), lambda: 0.0, None)  # type: ignore[arg-type]
+    tokens = BearerTokenAuthenticator(read_tokens(write_token_file(tmp_path, 0o600)), lambda: 0.0, None, SigningKey())  # type: ignore[arg-type]
     assert not any(b"root" in digest or b"other" in digest for digest in tokens._users)
     results = [
         tokens.authenticate_token(token) for token in ("other", "othe", "other2", "OTHER", "", "\udce9", "x" * 60_000)
     ]
     assert [result.user.name if result and result.user else None for result in results] == ["ann", *[None] * 6]
-    other = BearerTokenAuthenticator({b"other": read_tokens(tmp_path / "tokens.csv")[b"other"]}, lambda: 0.0, None)  # type: ignore[arg-type]
+    other = BearerTokenAuthenticator(
+        {b"other": read_tokens(tmp_path / "tokens.csv")[b"other"]}, lambda: 0.0, None, SigningKey()
+    )  # type: ignore[arg-type]
     assert not set(other._users) & set(tokens._users)  # each authenticator has its own digest key
 
 

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.autoscaling.scale import apply_scale, to_scale
-from kube32_sim.apis.core.service_account_tokens import verify_token
+from kube32_sim.apis.core.service_account_tokens import SigningKey, verify_token
 from kube32_sim.apiserver.registry.reviews import (
     AuthenticationResult,
     ReviewContext,
@@ -233,10 +233,11 @@ STARTED = parse_time(NOW)
 
 
 def test_issued_token_verifies_with_expected_claims() -> None:
-    response = issue_token({"spec": {"expirationSeconds": 600}}, ACCOUNT, STARTED, IdGenerator(1), {})
+    key = SigningKey()
+    response = issue_token({"spec": {"expirationSeconds": 600}}, ACCOUNT, STARTED, IdGenerator(1), {}, key)
     assert response["spec"] == {"audiences": ["https://kubernetes.default.svc"], "expirationSeconds": 600}
     assert response["status"]["expirationTimestamp"] == "2026-01-01T00:10:00Z"
-    claims = verify_token(response["status"]["token"]) or {}
+    claims = verify_token(response["status"]["token"], key) or {}
     assert (claims["sub"], claims["exp"] - claims["iat"]) == ("system:serviceaccount:ns:sa", 600)
     assert claims["kubernetes.io"] == {"namespace": "ns", "serviceaccount": {"name": "sa", "uid": UID}}
 
