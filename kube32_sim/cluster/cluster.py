@@ -173,6 +173,9 @@ class Cluster:
         )
         hooks = self.hooks = self._build_write_hooks(scheduler)
         self.registry = self._build_registry(table, scheduler, {self.broadcaster, external_broadcaster})
+        self.logs = self.registry.logs
+        if fork_state is not None:
+            self.logs.restore(fork_state.logs)
         self.registry.signing_key = (
             fork_state.credentials.key if fork_state else await ensure_signing_key(self.store, options.store_config)
         )
@@ -455,7 +458,17 @@ class Cluster:
         credentials = Credentials(
             self._users_by_token, self._token, self.registry.signing_key, self._tls_context, self.access.ca
         )
-        parts = self.options, self.store, self.clock, self.ids, self.journal, credentials, self._forks.quota, port
+        parts = (
+            self.options,
+            self.store,
+            self.clock,
+            self.ids,
+            self.journal,
+            self.logs,
+            credentials,
+            self._forks.quota,
+            port,
+        )
         return await create_fork(*parts, lambda options, fork_state: Cluster(options, fork_state=fork_state))
 
     @asynccontextmanager

@@ -22,6 +22,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_
 from kube32_sim.apiserver.endpoints.responses import build_response
 from kube32_sim.apiserver.registry.identity import is_board_lease
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
+from kube32_sim.apiserver.registry.log_uploads import upload_log
 from kube32_sim.apiserver.registry.registry import Registry
 
 MAX_UPLOAD_BYTES = 512 * 1024
@@ -152,9 +153,8 @@ async def handle_upload(registry: Registry, context: RequestContext) -> web.Resp
         )
     response: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
     if context.info.subresource:
-        response = registry.logs.upload(
-            registry.get(context.to_write_request()).get_object(), data, registry.clock.now()
-        )
+        pod = registry.get(context.to_write_request()).get_object()
+        response = upload_log(registry.logs, pod, data, registry.clock.now())
     elif registry.metrics is not None:
         registry.metrics.upload(context.info.name, data)
     return build_response(orjson.dumps(response))

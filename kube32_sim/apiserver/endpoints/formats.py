@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis import conversion
 from kube32_sim.apiserver.endpoints.responses import LazyList, encode_protobuf_frame
+from kube32_sim.apiserver.endpoints.websockets import encode_message
 from kube32_sim.apiserver.registry.field_manager import build_empty_object
 from kube32_sim.apiserver.registry.lists import Page
 from kube32_sim.storage.objects import StoredObject
@@ -285,18 +286,27 @@ class TableFormat:
 class WatchEncoder:
     """Encoder that frames watch events as JSON lines or protobuf, for one resource type and format.
 
-    If `chunked` is true, the output uses HTTP/1.1 chunked transfer encoding.
+    If `chunked` is true, the output uses HTTP/1.1 chunked transfer encoding. If `websocket` is true, each event is one
+    WebSocket message.
     """
 
     def __init__(
-        self, resource_type: ResourceType, response_format: ResponseFormat, chunked: bool, protobuf: bool = False
+        self,
+        resource_type: ResourceType,
+        response_format: ResponseFormat,
+        chunked: bool,
+        protobuf: bool = False,
+        websocket: bool = False,
     ) -> None:
         gvr = resource_type.group, resource_type.version, resource_type.plural
-        self.key: Any = (*gvr, response_format.key, chunked, protobuf)
+        self.key: Any = (*gvr, response_format.key, chunked, protobuf, websocket)
         self._resource_type = resource_type
         self._format = response_format
         self._chunked = chunked
-        self.frame = encode_protobuf_frame if protobuf else encode_json_frame
+        if websocket:
+            self.frame = _encode_protobuf_message if protobuf else _encode_json_message
+        else:
+            self.frame = encode_protobuf_frame if protobuf else encode_json_frame
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
         return self.frame(kind, self._format.encode_event(self._resource_type, kind, stored, first=False))
@@ -323,9 +333,14 @@ class PerStreamWatchEncoder(WatchEncoder):
     """
 
     def __init__(
-        self, resource_type: ResourceType, response_format: ResponseFormat, chunked: bool, protobuf: bool = False
+        self,
+        resource_type: ResourceType,
+        response_format: ResponseFormat,
+        chunked: bool,
+        protobuf: bool = False,
+        websocket: bool = False,
     ) -> None:
-        super().__init__(resource_type, response_format, chunked, protobuf)
+        super().__init__(resource_type, response_format, chunked, protobuf, websocket)
         self.key = (*self.key, id(self))
         self._started = False
 
@@ -338,15 +353,28 @@ class PerStreamWatchEncoder(WatchEncoder):
 
 
 def create_watch_encoder(
-    resource_type: ResourceType, response_format: ResponseFormat, chunked: bool, protobuf: bool = False
+    resource_type: ResourceType,
+    response_format: ResponseFormat,
+    chunked: bool,
+    protobuf: bool = False,
+    websocket: bool = False,
 ) -> WatchEncoder:
     return (PerStreamWatchEncoder if response_format.first_event_differs else WatchEncoder)(
-        resource_type, response_format, chunked, protobuf
+        resource_type, response_format, chunked, protobuf, websocket
     )
 
 
 def encode_json_frame(kind: str, obj: bytes) -> bytes:
     return b'{"type":"%b","object":%b}\n' % (kind.encode(), obj)
+
+
+def _encode_json_message(kind: str, obj: bytes) -> bytes:
+    return encode_message(encode_json_frame(kind, obj), binary=False)
+
+
+def _encode_protobuf_message(kind: str, obj: bytes) -> bytes:
+    """Encode an event without the four-byte length prefix, because the WebSocket message delimits it."""
+    return encode_message(encode_protobuf_frame(kind, obj)[4:], binary=True)
 
 
 def encode_http_chunk(data: bytes) -> bytes:

@@ -1,120 +1,199 @@
-"""Stream a container's log for `kubectl logs -f`. The log text comes from `apiserver/registry/logs.py`."""
+"""Serve a container's log over HTTP or a WebSocket, and follow it. The text comes from `apiserver/registry/logs.py`."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from base64 import b64encode
+from collections.abc import Callable, Sequence
 
 from aiohttp import HttpVersion11, web
 
-from kube32_sim.apimachinery.options import LogOptions
+from kube32_sim.apimachinery.options import parse_log_options
+from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
+from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.responses import build_response, build_warning_header
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.log_store import LogLine, LogStore
-from kube32_sim.apiserver.registry.logs import ContainerLog, ContainerRun, format_lines, get_current_run
+from kube32_sim.apiserver.registry import logs
+from kube32_sim.apiserver.registry.logs import ContainerRun, LogContents, LogFormatter
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.storage.logs import LogChunk, LogStore
 from kube32_sim.storage.objects import StoredObject
-from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
+from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster, Watcher
 
-MAX_PENDING_BYTES = 2 << 20  # a client that falls further behind is disconnected
+MAX_PENDING_BYTES = 8 << 20  # a client that falls further behind is disconnected
 EXIT_GRACE_SECONDS = 1.0  # real time to wait for the last lines, which a board uploads just after reporting the exit
+BASE64_PROTOCOL = "base64.binary.k8s.io"
+PROTOCOLS = ("binary.k8s.io", BASE64_PROTOCOL)
+TRUNCATED_WARNING = "the log is incomplete: the simulator has dropped this container's oldest output to limit memory"
+
+
+async def serve_log(
+    context: RequestContext, registry: Registry, broadcaster: WatchBroadcaster, streams: StreamTracker
+) -> web.StreamResponse:
+    """Answer a request for a pod's `log` subresource."""
+    options = parse_log_options(context.query, context.info.name)
+    log = logs.read(registry, context.to_write_request(), options)
+    if log is None:
+        return web.Response(status=204)
+    context.observed_revision = registry.store.revision
+    formatter = LogFormatter(options, registry.clock.now())
+    warnings = [TRUNCATED_WARNING] if log.truncated and not log.uploaded else []
+    run = log.run if options.follow else None
+    if run is None and not websockets.is_requested(context):
+        return build_response(formatter.format(log.chunks), 200, TEXT_CONTENT_TYPE, warnings)
+    streams.admit()
+    response = _create_response(context)
+    response.headers.extend(map(build_warning_header, warnings))
+    stream = LogStream(context, response, log, formatter)
+    streams.add(stream)
+    try:
+        if run is None:
+            await stream.send_all()
+        else:
+            await stream.follow(run, broadcaster, registry.logs)
+    finally:
+        streams.discard(stream)
+    return response
+
+
+def watch_run(
+    broadcaster: WatchBroadcaster, context: RequestContext, run: ContainerRun, on_end: Callable[[], None]
+) -> Watcher:
+    """Call `on_end`, possibly more than once, when the requested pod is deleted or its status no longer shows `run`.
+
+    The caller must not yield to the event loop between reading the pod and this call, or the end could be missed.
+    """
+    read_at = context.observed_revision
+
+    def on_events(events: Sequence[tuple[str, StoredObject]]) -> None:
+        for kind, stored in events:
+            # With a durable store, events can be older than the pod that the caller has read.
+            if stored.revision <= read_at:
+                continue
+            if kind == "DELETED" or logs.get_current_run(stored.get_object(), run.container) != run:
+                on_end()
+
+    selection = Selection(namespace=context.info.namespace, name=context.info.name)
+    watcher = broadcaster.add_watcher(
+        context.resource_type.group_resource, selection, PassthroughEncoder(), on_events, on_end
+    )
+    watcher.go_live()
+    return watcher
+
+
+class _LogWebSocket(websockets.OutputWebSocket):
+    """A WebSocket whose `write` takes log text."""
+
+    def __init__(self, context: RequestContext) -> None:
+        protocol = websockets.select_protocol(context.request, PROTOCOLS)
+        super().__init__(context, protocol)
+        self._base64 = protocol == BASE64_PROTOCOL
+        self._greeted = False
+
+    async def write(self, data: bytes | bytearray | memoryview) -> None:
+        pieces = websockets.split_data(bytes(data))
+        if not self._greeted:  # As in upstream, an empty message shows that the connection is established.
+            self._greeted = True
+            pieces.insert(0, b"")
+        for piece in pieces:
+            payload = b64encode(piece) if self._base64 else piece
+            await super().write(websockets.encode_message(payload, binary=not self._base64))
+
+
+def _create_response(context: RequestContext) -> web.StreamResponse:
+    if websockets.is_requested(context):
+        return _LogWebSocket(context)
+    response = web.StreamResponse(headers={"Content-Type": TEXT_CONTENT_TYPE, "Cache-Control": "no-cache, private"})
+    if context.request.version >= HttpVersion11:
+        response.enable_chunked_encoding()
+    return response
 
 
 class LogStream:
-    """A response that sends a container's log and then streams new lines.
+    """Sends a container's log and, if it is followed, the new output.
 
-    The stream ends when the container exits, the pod is deleted, `limitBytes` is reached, or the client falls too far
+    Following ends when the container exits, the pod is deleted, `limitBytes` is reached, or the client falls too far
     behind.
     """
 
     def __init__(
-        self,
-        request: web.BaseRequest,
-        target: WriteRequest,
-        log: ContainerLog,
-        container_run: ContainerRun,
-        options: LogOptions,
+        self, context: RequestContext, response: web.StreamResponse, log: LogContents, formatter: LogFormatter
     ) -> None:
-        self._request = request
-        self._target = target
-        self.group_resource = target.resource_type.group_resource
-        self._container_run = container_run
-        self._timestamps = options.timestamps
-        self._remaining = None if options.limit_bytes is None else options.limit_bytes - len(log.body)
-        self._pending = log.body
+        self._context = context
+        self._response = response
+        self.group_resource = context.resource_type.group_resource
+        self._formatter = formatter
+        self._pending = bytearray(formatter.format(log.chunks))
+        self._max_pending_bytes = len(self._pending) + MAX_PENDING_BYTES
         self._uploaded = log.uploaded
-        self._sent = self._exited = self._done = False
+        self._sent = False
+        self._exited = False
+        self._done = formatter.is_at_limit
         self._wake = asyncio.Event()
+        self._annotated = log.annotated
 
-    async def run(self, broadcaster: WatchBroadcaster, logs: LogStore, streams: StreamTracker) -> web.StreamResponse:
-        """Send the log to the client until the stream ends, and return the response.
+    async def send_all(self) -> None:
+        self.end()
+        await self._send_until_done()
 
-        The caller must not yield to the event loop between reading the log and this call, or a container exit could be
-        missed.
-        """
-        selection = Selection(namespace=self._target.namespace, name=self._target.name)
-        watcher = broadcaster.add_watcher(
-            self._target.resource_type.group_resource, selection, PassthroughEncoder(), self._on_events, self.end
-        )
-        watcher.go_live()
-        streams.add(self)
-        logs.followers.add(self._on_upload)
+    async def follow(self, run: ContainerRun, broadcaster: WatchBroadcaster, store: LogStore) -> None:
+        def on_output(attempt: int, chunk: LogChunk) -> None:
+            if chunk.stamp:  # Only uploads have their own stamp. A board numbers its attempts differently.
+                self._uploaded = True
+            elif attempt != run.restarts or self._annotated:
+                return
+            self._append(chunk)
+
+        watcher = watch_run(broadcaster, self._context, run, self._on_exit)
+        unfollow = store.follow(run.uid, run.container, on_output)
         try:
-            response = web.StreamResponse(
-                headers={"Content-Type": TEXT_CONTENT_TYPE, "Cache-Control": "no-cache, private"}
-            )
-            if self._request.version >= HttpVersion11:
-                response.enable_chunked_encoding()
-            await response.prepare(self._request)
-            while True:
-                self._wake.clear()
-                data, self._pending, self._sent = self._pending, b"", False
-                await response.write(data)
-                self._sent = True
-                if self._done and not self._pending:
-                    break
-                await self._wake.wait()
-            await response.write_eof()
-            return response
+            await self._send_until_done()
         finally:
-            streams.discard(self)
-            logs.followers.discard(self._on_upload)
+            unfollow()
             watcher.stop()
 
-    def close(self) -> None:
-        """End the stream for server shutdown, without waiting for a slow client."""
-        self.end()
-        if not self._sent and self._request.transport is not None:
-            self._request.transport.abort()
+    async def _send_until_done(self) -> None:
+        await self._response.prepare(self._context.request)
+        while True:
+            self._wake.clear()
+            data = bytes(self._pending)
+            self._pending.clear()
+            self._sent = False
+            await self._response.write(data)
+            self._sent = True
+            if self._done and not self._pending:
+                break
+            await self._wake.wait()
+        await self._response.write_eof()
 
-    def _on_events(self, events: Sequence[tuple[str, StoredObject]]) -> None:
-        for kind, stored in events:
-            if kind == "DELETED":
-                self.end()
-            elif (
-                not self._exited
-                and get_current_run(stored.get_object(), self._container_run.container) != self._container_run
-            ):
-                self._exited = True
-                if self._uploaded:
-                    asyncio.get_running_loop().call_later(EXIT_GRACE_SECONDS, self.end)
-                else:
-                    self.end()
-
-    def _on_upload(self, uid: str, container: str, lines: Sequence[LogLine]) -> None:
-        if self._done or (uid, container) != (self._container_run.uid, self._container_run.container):
+    def _append(self, chunk: LogChunk) -> None:
+        if self._done:
             return
-        data = format_lines(lines, self._timestamps)[: self._remaining]
-        self._uploaded = True
-        self._pending += data
+        self._pending += self._formatter.format([chunk])
         self._wake.set()
-        if self._remaining is not None:
-            self._remaining -= len(data)
-        if len(self._pending) > MAX_PENDING_BYTES:
+        if len(self._pending) > self._max_pending_bytes:
+            self._sent = False  # Abort the connection, so that the client can tell that the log is incomplete.
             self.close()
-        elif self._exited or self._remaining == 0:
+        elif self._formatter.is_at_limit:
             self.end()
+        elif self._exited:  # The upload that was awaited has arrived. Its other lines follow synchronously.
+            asyncio.get_running_loop().call_soon(self.end)
+
+    def _on_exit(self) -> None:
+        if not self._uploaded:
+            self.end()
+        elif not self._exited:
+            self._exited = True
+            asyncio.get_running_loop().call_later(EXIT_GRACE_SECONDS, self.end)
 
     def end(self) -> None:
         self._done = True
         self._wake.set()
+
+    def close(self) -> None:
+        """End the stream for server shutdown, without waiting for a slow client."""
+        self.end()
+        transport = self._context.request.transport
+        if not self._sent and transport is not None:
+            transport.abort()

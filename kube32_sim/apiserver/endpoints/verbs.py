@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
 from kube32_sim.apis.printers import get_columns
 from kube32_sim.apiserver.admission.plugins.lifecycle import check_namespace
-from kube32_sim.apiserver.endpoints import board_requests, bodies, reviews
+from kube32_sim.apiserver.endpoints import board_requests, bodies, reviews, websockets
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.endpoints.formats import (
     JsonFormat,
@@ -32,13 +32,12 @@ from kube32_sim.apiserver.endpoints.formats import (
     VersioningCodec,
 )
 from kube32_sim.apiserver.endpoints.list_stream import send_list
-from kube32_sim.apiserver.endpoints.log_stream import LogStream
-from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
+from kube32_sim.apiserver.endpoints.log_stream import serve_log
 from kube32_sim.apiserver.endpoints.patch import Patcher, select_patch_type
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, EncodedResponse, build_response
 from kube32_sim.apiserver.endpoints.watch import StreamTracker, WatchOptions, WatchStream
-from kube32_sim.apiserver.registry import connections, logs, subresources
+from kube32_sim.apiserver.registry import connections, subresources
 from kube32_sim.apiserver.registry.deletion import build_success_status
 from kube32_sim.apiserver.registry.interfaces import WriteResult
 from kube32_sim.apiserver.registry.lists import build_selection, convert_page, convert_stored, list_page
@@ -234,6 +233,7 @@ class ResourceHandler:
         )
         selection = build_selection(resource_type, context.info.namespace, opts.labels, opts.fields)
         protobuf = context.accepted.encoding == "protobuf"
+        upgrade = websockets.is_requested(context)
         stream_factory = context.stream or WatchStream
         stream = stream_factory(
             context.request,
@@ -244,15 +244,25 @@ class ResourceHandler:
             response_format,
             watch_options,
             protobuf,
+            upgrade,
         )
-        context.stream_headers["Content-Type"] = negotiation.get_watch_content_type(context.accepted)
-        response = web.StreamResponse(headers=context.build_stream_headers())
-        if context.request.version >= HttpVersion11:
-            response.enable_chunked_encoding()
+        response: web.StreamResponse
+        if upgrade:
+            # A watch has no subprotocols. As in upstream, the one that the client offers is confirmed anyway.
+            protocol = next(iter(websockets.list_protocols(context.request)), "")
+            response = websockets.OutputWebSocket(context, protocol)
+        else:
+            context.stream_headers["Content-Type"] = negotiation.get_watch_content_type(context.accepted)
+            response = web.StreamResponse(headers=context.build_stream_headers())
+            if context.request.version >= HttpVersion11:
+                response.enable_chunked_encoding()
         try:
             await stream.run(response, self.streams)
         except CompactedError as error:
-            return EncodedResponse(body=stream.encode_expired_event(error), headers=context.stream_headers)
+            if not upgrade:
+                return EncodedResponse(body=stream.encode_expired_event(error), headers=context.stream_headers)
+            await response.prepare(context.request)
+            await response.write(stream.encode_expired_event(error))
         return response
 
     async def _decode_body(
@@ -402,7 +412,7 @@ class ResourceHandler:
         name, verb = context.info.subresource, context.info.verb
         if name == "log":
             negotiation.check_log_accept(accept)
-            return await self._handle_log(context)
+            return await serve_log(context, self._registry, self._broadcaster, self.streams)
         if name in ("exec", "attach", "portforward", "proxy"):
             container = (context.query.get("container") or ("",))[0]
             await connections.admit(self._registry, context.to_write_request(), context.query)
@@ -413,18 +423,6 @@ class ResourceHandler:
         if verb == "create" and context.subresource is not None:
             return await self._post_subresource(context, context.subresource)
         return await self._verbs[verb](context)
-
-    async def _handle_log(self, context: RequestContext) -> web.StreamResponse:
-        request = context.to_write_request()
-        opts = options.parse_log_options(context.query, context.info.name)
-        log = logs.read(self._registry, request, opts)
-        if log is None:
-            return web.Response(status=204)
-        if opts.follow and log.run is not None:
-            self.streams.admit()
-            stream = LogStream(context.request, request, log, log.run, opts)
-            return await stream.run(self._broadcaster, self._registry.logs, self.streams)
-        return build_response(log.body, 200, TEXT_CONTENT_TYPE)
 
     async def _post_subresource(self, context: RequestContext, sub: Subresource) -> web.StreamResponse:
         opts = options.parse_create_options(context.query)

@@ -73,8 +73,16 @@ class ClosableStream(Protocol):
     def close(self) -> None: ...
 
 
+class BufferedStream(Protocol):
+    """A stream that writes without waiting for its client. `terminate` disconnects a client that is too slow."""
+
+    def get_backlog_bytes(self) -> int: ...
+
+    def terminate(self) -> None: ...
+
+
 class StreamTracker:
-    """Tracker of a server's open watches and log streams, which enforces limits on their number and backlog."""
+    """Tracker of a server's open watches and container streams, which limits their number and backlog."""
 
     def __init__(self, limits: Limits = DEFAULT_LIMITS, rejections: RejectionCounter | None = None) -> None:
         self.rejections = rejections or RejectionCounter()
@@ -82,7 +90,7 @@ class StreamTracker:
         self._real_clock = RealClock()  # clients run in real time even if the cluster does not
         self._limits = limits
         self._started_count = 0
-        self._backlogs: dict[WatchStream, int] = {}  # last known unread bytes per stream
+        self._backlogs: dict[BufferedStream, int] = {}  # last known unread bytes per stream
         self._total_backlog = 0
 
     def add(self, stream: ClosableStream) -> None:
@@ -119,7 +127,7 @@ class StreamTracker:
         """The maximum number of unread bytes that one watch may accumulate before it is disconnected."""
         return self._limits.max_watch_backlog_bytes
 
-    def record_backlog(self, stream: WatchStream, unread: int) -> None:
+    def record_backlog(self, stream: BufferedStream, unread: int) -> None:
         """Record a stream's unread bytes, and evict slow clients if the total exceeds its limit."""
         self._total_backlog += unread - self._backlogs.get(stream, 0)
         self._backlogs[stream] = unread
@@ -175,6 +183,7 @@ class WatchStream:
         response_format: ResponseFormat,
         options: WatchOptions,
         protobuf: bool = False,
+        websocket: bool = False,
     ) -> None:
         self._request = request
         self._store = registry.store
@@ -182,7 +191,8 @@ class WatchStream:
         self._resource_type = resource_type
         self.group_resource = resource_type.group_resource
         self._selection = selection
-        self._encoder = create_watch_encoder(resource_type, response_format, request.version >= HttpVersion11, protobuf)
+        chunked = request.version >= HttpVersion11 and not websocket
+        self._encoder = create_watch_encoder(resource_type, response_format, chunked, protobuf, websocket)
         self._options = options
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._watcher: Watcher | None = None

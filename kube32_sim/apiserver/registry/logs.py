@@ -1,12 +1,12 @@
-"""Serve container logs from a board's uploads or, if there are none, from the `sim.kube32.io/log` annotation.
+"""Read a container's log.
 
-Every run of a simulated container logs the whole annotation at its start time. The pod's status determines which runs
-exist.
+The pod's status determines which attempts exist. The text is what a board uploaded, or else the `sim.kube32.io/log`
+annotation, which every attempt logs at its start, or else what the simulated container wrote to the log store.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -14,14 +14,18 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.apis.sim.annotations import LOG
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.log_store import LogLine
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.storage.logs import AttemptLog, LogChunk, select_last_lines
 
 CONTAINER_FIELDS = ("initContainers", "containers", "ephemeralContainers")
 STATUS_FIELDS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
+_WAITING_DESCRIPTIONS = {
+    "ErrImagePull": "image can't be pulled",
+    "ImagePullBackOff": "trying and failing to pull image",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,42 +39,88 @@ class ContainerRun:
 
 
 @dataclass(frozen=True, slots=True)
-class ContainerLog:
+class LogContents:
     """The result of reading a container's log.
 
-    `run` is the container run that a client can follow. It is None if the container is not running, the previous log
-    was requested, or the byte limit has been reached. `uploaded` is true if the log came from a board.
+    Attributes:
+        run: The run that a client can follow. None if the container is not running or the previous log was requested.
+        uploaded: Whether the log came from a board.
+        annotated: Whether the log came from the annotation, which hides the container's own output.
+        truncated: Whether the oldest part of the log has been dropped.
     """
 
-    body: bytes
+    chunks: Sequence[LogChunk]
     run: ContainerRun | None
     uploaded: bool = False
+    annotated: bool = False
+    truncated: bool = False
 
 
-def read(registry: Registry, request: WriteRequest, options: LogOptions) -> ContainerLog | None:
-    """Return a container's log, or None if the pod is not bound to a node and has no uploaded log."""
+def read(registry: Registry, request: WriteRequest, options: LogOptions) -> LogContents | None:
+    """Return a container's log, or None if the pod is not bound to a node and has no uploaded log.
+
+    `tail_lines` is applied here. `LogFormatter` applies the options that also affect followed output.
+    """
     pod = registry.get(request).get_object()
     container = resolve_container(pod, request.name, options.container)
-    if uploaded := registry.logs.get(pod, container):
-        lines = list((uploaded.previous if options.previous else uploaded.current).lines)
-        if not lines:  # After an exit, `current` holds the previous run until the next run logs a line.
-            _select_state(pod, request.name, container, previous=True)
-            lines = list(uploaded.current.lines)
+    stored = registry.logs.get(pod, container)
+    uploaded = stored is not None and stored.upload is not None
+    annotation = None if uploaded else get_annotations(pod).get(LOG)
+    if stored is not None and uploaded:
+        log = stored.previous if options.previous else stored.current
+        if log is None:  # After an exit, `current` holds the previous run until the next run logs a line.
+            _select_attempt(pod, container, previous=True)
+            log = stored.current
     elif pod["spec"].get("nodeName"):
         check_node_exists(registry, pod)
-        started = _get_start_time(pod, _select_state(pod, request.name, container, options.previous))
-        lines = _parse_log_annotation(get_annotations(pod).get(LOG, ""), started)
+        attempt, state = _select_attempt(pod, container, options.previous)
+        if annotation is not None:
+            log = _build_annotation_log(annotation, attempt, _get_start_time(pod, state))
+        else:
+            log = (stored and stored.get_attempt(attempt)) or AttemptLog(attempt)
     else:
         return None
-    if options.tail_lines is not None:
-        lines = lines[max(0, len(lines) - options.tail_lines) :]
-    since = options.since_time if options.since_seconds is None else registry.clock.now() - options.since_seconds
-    recent = (line for line in lines if since is None or line.time >= since // 1)
-    body = format_lines(recent, options.timestamps)[: options.limit_bytes]
-    at_limit = options.limit_bytes is not None and len(body) >= options.limit_bytes
-    return ContainerLog(
-        body, None if at_limit or options.previous else get_current_run(pod, container), uploaded is not None
+    chunks = list(log.chunks) if options.tail_lines is None else select_last_lines(log.chunks, options.tail_lines)
+    return LogContents(
+        chunks,
+        run=None if options.previous else get_current_run(pod, container),
+        uploaded=uploaded,
+        annotated=annotation is not None,
+        truncated=log.truncated and options.tail_lines is None,
     )
+
+
+class LogFormatter:
+    """Applies the time filter, timestamps and byte limit of a request to consecutive chunks of one log."""
+
+    def __init__(self, options: LogOptions, now: float) -> None:
+        since = options.since_time if options.since_seconds is None else now - options.since_seconds
+        self._since = None if since is None else since // 1
+        self._timestamps = options.timestamps
+        self._remaining = options.limit_bytes
+        self._at_line_start = True
+
+    @property
+    def is_at_limit(self) -> bool:
+        return self._remaining == 0
+
+    def format(self, chunks: Iterable[LogChunk]) -> bytes:
+        recent = (chunk for chunk in chunks if self._since is None or chunk.time >= self._since)
+        data = b"".join(self._add_timestamps(chunk) if self._timestamps else chunk.text for chunk in recent)
+        if self._remaining is not None:
+            data = data[: self._remaining]
+            self._remaining -= len(data)
+        return data
+
+    def _add_timestamps(self, chunk: LogChunk) -> bytes:
+        stamp = chunk.stamp or format_rfc3339_micro(chunk.time).replace("Z", "000Z")
+        prefix = f"{stamp} ".encode()
+        # A final newline gets no prefix, because the next line may be written at another time.
+        text = chunk.text[:-1].replace(b"\n", b"\n" + prefix) + chunk.text[-1:]
+        if self._at_line_start:
+            text = prefix + text
+        self._at_line_start = text.endswith(b"\n")
+        return text
 
 
 def check_node_exists(registry: Registry, pod: JsonObject) -> None:
@@ -113,23 +163,26 @@ def _get_container_status(pod: JsonObject, container: str) -> JsonObject:
     return next(statuses, {})
 
 
-def _select_state(pod: JsonObject, pod_name: str, container: str, previous: bool) -> dict[str, Any]:
-    """Return the `running` or `terminated` state of the run whose log is requested.
+def _select_attempt(pod: JsonObject, container: str, previous: bool) -> tuple[int, dict[str, Any]]:
+    """Return the number and the `running` or `terminated` state of the attempt whose log is requested.
 
-    For a container that is waiting to restart, this is its last run. Raise a 400 ApiError if there is no such run.
+    For a container that is waiting to restart, this is its last attempt. Raise a 400 ApiError if there is none.
     """
     status = _get_container_status(pod, container)
+    restarts = status.get("restartCount", 0)
     state: dict[str, Any] = status.get("state") or {}
-    last: dict[str, Any] | None = (status.get("lastState") or {}).get("terminated")
+    current = state.get("running", state.get("terminated"))
+    if current is not None and not previous:
+        return restarts, current
+    last = (status.get("lastState") or {}).get("terminated")
+    if last is not None:
+        # The restart count rises only when the next attempt starts.
+        return (restarts if current is None else restarts - 1), last
+    subject = f'container "{container}" in pod "{pod["metadata"]["name"]}"'
     if previous:
-        if last is None:
-            raise errors.bad_request(f'previous terminated container "{container}" in pod "{pod_name}" not found')
-        return last
-    for candidate in (state.get("running"), state.get("terminated"), last):
-        if candidate is not None:
-            return candidate
+        raise errors.bad_request(f"previous terminated {subject} not found")
     reason = (state.get("waiting") or {}).get("reason") or "ContainerCreating"
-    raise errors.bad_request(f'container "{container}" in pod "{pod_name}" is waiting to start: {reason}')
+    raise errors.bad_request(f"{subject} is waiting to start: {_WAITING_DESCRIPTIONS.get(reason, reason)}")
 
 
 def _get_start_time(pod: JsonObject, state: dict[str, Any]) -> float:
@@ -137,11 +190,8 @@ def _get_start_time(pod: JsonObject, state: dict[str, Any]) -> float:
     return parse_time(state.get("startedAt") or pod["metadata"]["creationTimestamp"])
 
 
-def _parse_log_annotation(text: str, started: float) -> list[LogLine]:
-    stamp = format_rfc3339(started).replace("Z", ".000000000Z")
-    lines = text.removesuffix("\n").split("\n") if text else []
-    return [LogLine(f"{line}\n".encode(), started, stamp) for line in lines]
-
-
-def format_lines(lines: Iterable[LogLine], timestamps: bool) -> bytes:
-    return b"".join(f"{line.stamp} ".encode() + line.text if timestamps else line.text for line in lines)
+def _build_annotation_log(text: str, attempt: int, started: float) -> AttemptLog:
+    log = AttemptLog(attempt)
+    if text:
+        log.append(LogChunk(text.removesuffix("\n").encode() + b"\n", started))
+    return log

@@ -53,7 +53,6 @@ from kube32_sim.apiserver.registry.inline_images import (
     Modules,
 )
 from kube32_sim.apiserver.registry.interfaces import ComputedResources, RegistryHooks, WriteRequest, WriteResult
-from kube32_sim.apiserver.registry.log_store import LogStore
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.apiserver.registry.steps import TransformFunc, UpdateMode, WritePipeline
 from kube32_sim.apiserver.registry.virtual_resources import VirtualRegistry
@@ -66,6 +65,7 @@ from kube32_sim.storage.interface import (
     TransactionConflictError,
     Updater,
 )
+from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.objects import StoredObject
 
 if TYPE_CHECKING:
@@ -175,7 +175,7 @@ class Registry:
         self.lookup = StoreObjectReader(store)
         self.virtual = VirtualRegistry(store)
         self.without_finalizers: Container[GroupResource] = ()  # their deletion ignores finalizers and propagation
-        self.logs = LogStore()
+        self.logs = LogStore(store)
         self.metrics: ResourceMetrics | None = None
         self.authorizer = authorizer
         self.signing_key = service_account_tokens.SigningKey()

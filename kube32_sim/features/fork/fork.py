@@ -28,6 +28,7 @@ from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import DEFAULT_ELECTION, NO_ETCD_TLS, ServeOptions
 from kube32_sim.storage.clone import ClonedStore, clone_store
 from kube32_sim.storage.interface import Store
+from kube32_sim.storage.logs import LogsByPod, LogStore
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import StoredObject
 
@@ -59,6 +60,7 @@ class ForkState:
     clock: VirtualClock
     ids: IdGenerator
     journal: Journal
+    logs: LogsByPod
     credentials: Credentials
     server: ApiServer
     handler: LazyHandler
@@ -169,6 +171,7 @@ async def create_fork(
     clock: Clock,
     ids: IdGenerator,
     journal: Journal,
+    logs: LogStore,
     credentials: Credentials,
     quota: ForkQuota,
     port: int,
@@ -204,7 +207,16 @@ async def create_fork(
     credentials = replace(credentials, key=SigningKey(parent=credentials.key))
     await _remove_parent_tokens(fork_store, credentials.key)
     fork_state = ForkState(
-        table, fork_store, fork_clock, fork_ids, journal.fork(fork_clock), credentials, server, handler, quota
+        table,
+        fork_store,
+        fork_clock,
+        fork_ids,
+        journal.fork(fork_clock),
+        logs.export(),
+        credentials,
+        server,
+        handler,
+        quota,
     )
     fork.attach(cluster_factory(derive_fork_options(options), fork_state), server)
     handler.ensure_started = fork.ensure_started

@@ -29,7 +29,7 @@ def limit_storage(registry: Registry, hooks: WriteHooks) -> None:
     hooks.add_post_write_hook(_EVENTS, drop_old_events)
     registry.pipeline.check_capacity = FlashUsage(store).check
     registry.without_finalizers = surface.SERVED_RESOURCES
-    registry.logs.max_run_bytes = surface.MAX_LOG_BYTES
+    registry.logs.upload_limits = registry.logs.upload_limits._replace(max_bytes=surface.MAX_LOG_BYTES)
 
 
 class FlashUsage:

@@ -38,7 +38,7 @@ async def set_container_state(
     await cluster.client.patch(PODS, "default", "p", {"status": {"containerStatuses": [status]}}, subresource="status")
 
 
-def read_log(cluster: Cluster, **options: Any) -> logs.ContainerLog | None:
+def read_log(cluster: Cluster, **options: Any) -> logs.LogContents | None:
     resource_type = cluster.registry.table.get_by_path("", "v1", "pods")
     assert resource_type is not None
     return logs.read(cluster.registry, WriteRequest(resource_type, "default", "p", "log"), LogOptions(**options))
@@ -47,7 +47,7 @@ def read_log(cluster: Cluster, **options: Any) -> logs.ContainerLog | None:
 def log_text(cluster: Cluster, **options: Any) -> str:
     log = read_log(cluster, **options)
     assert log is not None
-    return log.body.decode()
+    return logs.LogFormatter(LogOptions(**options), cluster.clock.now()).format(log.chunks).decode(errors="replace")
 
 
 def log_error(cluster: Cluster, **options: Any) -> str:
@@ -72,7 +72,7 @@ async def test_log_of_waiting_container_is_rejected(cluster: Cluster) -> None:
     await create_pod(cluster)
     assert log_error(cluster) == 'container "c" in pod "p" is waiting to start: ContainerCreating'
     await set_container_state(cluster, {"waiting": {"reason": "ErrImagePull"}})
-    assert log_error(cluster) == 'container "c" in pod "p" is waiting to start: ErrImagePull'
+    assert log_error(cluster) == 'container "c" in pod "p" is waiting to start: image can\'t be pulled'
 
 
 @pytest.mark.parametrize("state", [RUNNING, WAITING, TERMINATED], ids=["running", "in back-off", "ended"])
@@ -119,9 +119,7 @@ async def test_tail_lines_and_limit_bytes_truncate_log(
 
 async def test_limit_bytes_can_split_a_character(cluster: Cluster) -> None:
     await create_pod(cluster, RUNNING, text="é")
-    log = read_log(cluster, limit_bytes=1)
-    assert log is not None
-    assert log.body == "é".encode()[:1]
+    assert log_text(cluster, limit_bytes=1) == "\ufffd"
 
 
 async def test_unbound_pod_has_no_log(cluster: Cluster) -> None:
@@ -152,10 +150,9 @@ async def test_only_running_container_log_can_be_followed(cluster: Cluster) -> N
     log = read_log(cluster)
     assert log is not None
     assert log.run == logs.get_current_run(await cluster.client.get(PODS, "default", "p"), "c")
-    for options in ({"previous": True}, {"limit_bytes": 3}):
-        log = read_log(cluster, **options)
-        assert log is not None
-        assert log.run is None
+    previous = read_log(cluster, previous=True)
+    assert previous is not None
+    assert previous.run is None
     await set_container_state(cluster, RUNNING, TERMINATED, restarts=1)
     restarted = read_log(cluster)
     assert restarted is not None

@@ -1,0 +1,55 @@
+"""The interface through which the API server runs `exec` and `attach` in simulated containers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol
+
+from kube32_sim.apimachinery.types import JsonObject
+
+
+class ProcessStreams(Protocol):
+    """The standard streams of a process in a container."""
+
+    @property
+    def has_stdin(self) -> bool:
+        """Whether the client may send input. If not, `read_stdin` returns an empty result at once."""
+
+    @property
+    def tty(self) -> bool:
+        """Whether the client asked for a terminal."""
+
+    async def read_stdin(self) -> bytes:
+        """Return the next piece of input, or an empty result at the end of the input.
+
+        Some clients never signal the end. The caller must have been started with `Clock.spawn`, and counts as idle
+        while it waits.
+        """
+
+    def write_stdout(self, data: bytes) -> None: ...
+
+    def write_stderr(self, data: bytes) -> None: ...
+
+
+class RemoteCommandError(Exception):
+    """A command failed for a reason that is not in its output. The client receives the message on stderr."""
+
+    def __init__(self, message: str, exit_code: int) -> None:
+        super().__init__(message)
+        self.exit_code = exit_code
+
+
+class RemoteCommands(Protocol):
+    """Runs commands in containers. The API server calls the coroutines in tasks started with `Clock.spawn`.
+
+    It cancels a call when the client disconnects or the pod's status shows that the container has exited.
+    """
+
+    def check_supported(self, pod: JsonObject, container: str, action: str) -> None:
+        """Raise ApiError if `action`, which is `exec` or `attach`, is not possible in a running container."""
+
+    async def exec(self, pod: JsonObject, container: str, command: Sequence[str], streams: ProcessStreams) -> int:
+        """Run a command and return its exit code, or raise RemoteCommandError."""
+
+    async def forward_stdin(self, pod: JsonObject, container: str, streams: ProcessStreams) -> None:
+        """Pass an attached client's input to the container's main process, until the input ends."""
