@@ -14,14 +14,16 @@ from email.utils import formatdate
 from functools import lru_cache
 from typing import Any, Protocol
 
-from aiohttp import hdrs, web
+from aiohttp import StreamReader, hdrs, web
+from aiohttp.http import RawRequestMessage, StreamWriter
+from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.filters.security_headers import add_security_headers
 from kube32_sim.apiserver.server.connections import MAX_HEADERS, Connection, ConnectionTracker, configure_keepalive
-from kube32_sim.apiserver.server.tls_site import TlsSite
+from kube32_sim.apiserver.server.tls_acceptor import TlsAcceptor
 from kube32_sim.options import DEFAULT_LIMITS, Limits
 
 SHUTDOWN_SECONDS = 1.0
@@ -53,19 +55,23 @@ def build_request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., we
     The Date header carries the cluster's time, because boards have no clock and set theirs from it.
     """
 
-    class Request(web.BaseRequest):
-        async def _prepare_hook(self, response: web.StreamResponse) -> None:
-            response.headers[hdrs.DATE] = format_http_date(int(clock.now()))
-            add_security_headers(response.headers)
+    class HeaderAddingWriter(StreamWriter):
+        async def write_headers(self, status_line: str, headers: CIMultiDict[str]) -> None:
+            headers[hdrs.DATE] = format_http_date(int(clock.now()))
+            add_security_headers(headers)
+            await super().write_headers(status_line, headers)
 
     def create_request(
-        message: Any, payload: Any, protocol: Any, writer: Any, task: asyncio.Task[None]
+        message: RawRequestMessage,
+        body: StreamReader,
+        connection: Connection,
+        _default_writer: StreamWriter,
+        task: asyncio.Task[None],
     ) -> web.BaseRequest:
-        protocol.payload = payload
-        if protocol.awaiting_headers:
-            protocol.on_headers_received()
+        connection.on_request_started(body)
         loop = asyncio.get_running_loop()
-        return Request(message, payload, protocol, writer, task, loop, client_max_size=max_body_bytes)
+        writer = HeaderAddingWriter(connection, loop)
+        return web.BaseRequest(message, body, connection, writer, task, loop, client_max_size=max_body_bytes)
 
     return create_request
 
@@ -102,6 +108,8 @@ class ApiServer:
         self._clock = clock
         self._limits = limits
         self._runner: web.ServerRunner | None = None
+        self._listener: asyncio.Server | None = None
+        self._tls_acceptor: TlsAcceptor | None = None
         self.port = 0
         self.addresses: list[str] = []
 
@@ -110,21 +118,28 @@ class ApiServer:
         server = _LimitEnforcingServer(self._handler, self._clock, self._limits)
         self._runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
         await self._runner.setup()
+        create_protocol: Callable[[], asyncio.Protocol] = server
         if context is not None and sys.platform != "win32":  # the Windows event loop has no add_reader()
-            site: web.TCPSite = TlsSite(self._runner, host, port, context, LISTEN_BACKLOG)
-        else:
-            site = web.TCPSite(
-                self._runner, host, port, ssl_context=context, backlog=LISTEN_BACKLOG, reuse_address=True
-            )
-        await site.start()
-        configure_keepalive(getattr(site._server, "sockets", ()))
-        self.port = int(self._runner.addresses[0][1])
-        self.addresses = [str(address[0]) for address in self._runner.addresses]
+            self._tls_acceptor = TlsAcceptor(server, context)
+            create_protocol = self._tls_acceptor.create_protocol
+            context = None
+        self._listener = await asyncio.get_running_loop().create_server(
+            create_protocol, host, port, ssl=context, backlog=LISTEN_BACKLOG, reuse_address=True
+        )
+        sockets = self._listener.sockets
+        configure_keepalive(sockets)
+        self.port = int(sockets[0].getsockname()[1])
+        self.addresses = [str(listener.getsockname()[0]) for listener in sockets]
 
     async def stop(self) -> None:
         """Close the open streams, wait briefly for running requests and stop listening."""
         if self._handler.streams is not None:
             self._handler.streams.close()
+        if self._listener is not None:
+            self._listener.close()
+            self._listener = None
+        if self._tls_acceptor is not None:
+            await self._tls_acceptor.stop()
         if self._runner is not None:
             await self._runner.cleanup()
             self._runner = None

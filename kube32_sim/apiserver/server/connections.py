@@ -24,6 +24,7 @@ from kube32_sim.options import Limits, format_flag_name
 CHECK_INTERVAL = 1.0  # seconds between checks for header timeouts
 MAX_HEADERS = 256
 KEEPALIVE_OPTIONS = (("TCP_KEEPIDLE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))  # Go's defaults
+_END_OF_HEADERS = b"\r\n\r\n"
 
 
 class ConnectionTracker:
@@ -61,26 +62,24 @@ class ConnectionTracker:
 class Connection(web.RequestHandler):
     """An HTTP connection that enforces the server's limits.
 
-    Attributes:
-        payload: The body of the last request.
-        awaiting_headers: Whether the header timeout is running.
+    aiohttp does not expose the state of its parser, so this class finds the end of the request headers itself.
     """
 
-    __slots__ = ("_connections", "_header_bytes", "_max_header_bytes", "awaiting_headers", "payload")
+    __slots__ = ("_body", "_connections", "_header_bytes", "_header_tail", "_in_request", "_max_header_bytes")
 
     def __init__(self, manager: web.Server, connections: ConnectionTracker, **settings: Any) -> None:
         super().__init__(manager, **settings)
         self._connections = connections
         self._max_header_bytes = connections.limits.max_header_bytes
         self._header_bytes = 0
-        self.awaiting_headers = False
-        self.payload: StreamReader | None = None
+        self._header_tail = b""  # the last bytes of incomplete headers, in case their terminator is split
+        self._in_request = False  # true from the end of a request's headers to the end of its response
+        self._body: StreamReader | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         connections = self._connections
         connections.count += 1
-        self.awaiting_headers = True
         connections.expect_headers(self)
         if connections.count > connections.limits.max_connections:
             maximum, option = connections.limits.max_connections, format_flag_name("max_connections")
@@ -94,28 +93,42 @@ class Connection(web.RequestHandler):
 
     def data_received(self, data: bytes) -> None:
         """Parse incoming data, enforce the header size limit, and start the timeout for incomplete headers."""
-        if self._header_bytes + len(data) > self._max_header_bytes and self._is_between_requests():
-            end = data.find(b"\r\n\r\n")
-            if end < 0 or self._header_bytes + end > self._max_header_bytes:
+        if data and self._is_between_requests():
+            self._scan_headers(data)
+            if self._header_bytes > self._max_header_bytes:
                 self.reject(_build_too_large_error(431, "request headers", self._max_header_bytes, "max_header_bytes"))
                 return
-        super().data_received(data)
-        if self._current_request is None and not self._messages and data and self._is_between_requests():
-            self._header_bytes += len(data)
-            if not self.awaiting_headers:
-                self.awaiting_headers = True
+            if not self._in_request and self not in self._connections.awaiting_headers:
                 self._connections.expect_headers(self)
+        super().data_received(data)
 
     def _is_between_requests(self) -> bool:
         """Return whether the next bytes are request headers rather than the rest of a body, even an unread one."""
-        if self._current_request is not None or self._messages:
-            return False
-        return self.payload is None or self.payload.is_eof()
+        return not self._in_request and (self._body is None or self._body.is_eof())
 
-    def on_headers_received(self) -> None:
-        self.awaiting_headers = False
+    def _scan_headers(self, data: bytes) -> None:
+        """Count the header bytes in `data`, and note whether they complete the headers."""
+        # The parser skips empty lines before the request line, so they must not count as a terminator.
+        text = self._header_tail + data if self._header_tail else data.lstrip(b"\r\n")
+        self._header_bytes += len(data)
+        end = text.find(_END_OF_HEADERS)
+        if end < 0:
+            self._header_tail = text[1 - len(_END_OF_HEADERS) :]
+        else:
+            self._header_bytes -= len(text) - end
+            self._in_request = True
+
+    def on_request_started(self, body: StreamReader) -> None:
+        """Stop the header timeout, because aiohttp has parsed a request's headers."""
+        self._in_request = True
+        self._body = body
         self._header_bytes = 0
+        self._header_tail = b""
         self._connections.awaiting_headers.pop(self, None)
+
+    def log_access(self, request: web.BaseRequest, response: web.StreamResponse, time: float | None) -> None:
+        """Expect the next request. aiohttp calls this after each response, and the server has no access log."""
+        self._in_request = False
 
     def on_header_timeout(self) -> None:
         if self._header_bytes:

@@ -145,6 +145,22 @@ async def test_endless_headers_return_431_and_close_connection() -> None:
         assert await wire.rest() == b""
 
 
+async def test_empty_lines_before_a_request_do_not_lift_the_header_limit() -> None:
+    async with limited_server(max_header_bytes=5000) as (_, wire):
+        await wire.send(b"\r\n\r\nGET / HTTP/1.1\r\n" + b"H: %b\r\n" % (b"x" * 2000) * 3)
+        assert (await wire.read_response()).status == 431
+
+
+async def test_body_does_not_count_as_headers_if_their_terminator_is_split() -> None:
+    async with limited_server(max_header_bytes=5000) as (cluster, wire), connected(cluster.port) as other:
+        body = sized_config_map("a", 6000)
+        head = f"POST {MAPS} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r"
+        await wire.send(head.encode())
+        await other("GET", "/healthz")  # The server has now read the first part.
+        await wire.send(b"\n" + body)
+        assert (await wire.read_response()).status == 201
+
+
 async def test_header_count_is_limited(wire: RawConnection) -> None:
     response = await wire("GET", MAPS, **{f"H{number}": "x" for number in range(300)})
     assert_error_status(response, 431, "RequestEntityTooLarge", "number of request headers is 256")

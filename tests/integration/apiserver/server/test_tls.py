@@ -23,8 +23,8 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
-from kube32_sim.apiserver.server import tls_site
-from kube32_sim.apiserver.server.tls_site import PLAIN_HTTP_RESPONSE
+from kube32_sim.apiserver.server import tls_acceptor
+from kube32_sim.apiserver.server.tls_acceptor import PLAIN_HTTP_RESPONSE
 from kube32_sim.client import NODES, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, read_access
@@ -168,7 +168,7 @@ LOOPS = [None, uvloop.new_event_loop]
 @pytest.fixture(autouse=True)
 def no_handshake_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep the timeout from closing a connection that the server must close immediately."""
-    monkeypatch.setattr(tls_site, "HANDSHAKE_TIMEOUT", NEVER)
+    monkeypatch.setattr(tls_acceptor, "HANDSHAKE_TIMEOUT", NEVER)
 
 
 @pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])

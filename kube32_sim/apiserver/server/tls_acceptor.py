@@ -13,10 +13,9 @@ import os
 import re
 import socket
 import ssl
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
-
-from aiohttp import web
 
 from kube32_sim.apimachinery.util.hosts import format_url_host
 from kube32_sim.apiserver.filters.rejections import LogRateLimiter
@@ -31,24 +30,21 @@ _MAX_DRAIN_BYTES = 1 << 16  # closing with unread data would reset the connectio
 _UNTRUSTED_CERT_ALERTS = ("UNKNOWN_CA", "BAD_CERTIFICATE", "CERTIFICATE_UNKNOWN")
 
 
-class TlsSite(web.TCPSite):
-    """Replacement for aiohttp's `TCPSite(ssl_context=...)` that logs failed handshakes."""
+class TlsAcceptor:
+    """Performs the TLS handshakes of a plain listener, and passes the connections to the protocols of `factory`."""
 
-    def __init__(self, runner: web.ServerRunner, host: str, port: int, context: ssl.SSLContext, backlog: int) -> None:
-        super().__init__(runner, host, port, backlog=backlog, reuse_address=True)
+    def __init__(self, factory: Callable[[], asyncio.Protocol], context: ssl.SSLContext) -> None:
+        self._factory = factory
         self._context = context
         self._log_limiter = LogRateLimiter()
         self._handshakes: set[asyncio.Task[None]] = set()
-        self._factory: Any = runner.server
 
-    async def start(self) -> None:
-        await web.BaseSite.start(self)
-        self._server = await asyncio.get_running_loop().create_server(
-            lambda: _AcceptProtocol(self), self._host, self._port, backlog=self._backlog, reuse_address=True
-        )
+    def create_protocol(self) -> asyncio.Protocol:
+        """Return the protocol for a connection that the listener has accepted."""
+        return _AcceptProtocol(self)
 
     async def stop(self) -> None:
-        await super().stop()
+        """Abort the handshakes that are in progress."""
         for task in self._handshakes:
             task.cancel()
         if self._handshakes:
@@ -89,10 +85,10 @@ class TlsSite(web.TCPSite):
 
 
 class _AcceptProtocol(asyncio.Protocol):
-    """Protocol that passes an accepted socket to `TlsSite` before any data is read."""
+    """Protocol that passes an accepted socket to `TlsAcceptor` before any data is read."""
 
-    def __init__(self, site: TlsSite) -> None:
-        self._site = site
+    def __init__(self, acceptor: TlsAcceptor) -> None:
+        self._acceptor = acceptor
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         try:
@@ -101,7 +97,7 @@ class _AcceptProtocol(asyncio.Protocol):
             log.error("failed to accept a connection: %s", error)
         else:
             sock.setblocking(False)
-            self._site.accept(sock)
+            self._acceptor.accept(sock)
         transport.close()  # the duplicate descriptor keeps the connection open
 
 
