@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import math
+import os
 import shutil
 import ssl
+import subprocess
 import sys
 import tempfile
 import threading
@@ -80,38 +83,61 @@ class ExecPlugin:
         Raises:
             ExecPluginError: The plugin did not return a valid credential.
         """
-        # load_kube_config() only logs plugin errors and continues anonymously, so call the provider directly.
-        from kubernetes.config import ConfigException
-        from kubernetes.config.exec_provider import ExecProvider
-        from kubernetes.config.kube_config import ConfigNode
-
         name = f'credential plugin "{self.config["command"]}"'
         mode = self.config.get("interactiveMode")
         interactive = mode != "Never" and sys.stdin is not None and sys.stdin.isatty()
         if mode == "Always" and not interactive:
             raise ExecPluginError(f"{name} has interactiveMode Always, but standard input is not a terminal")
         try:
-            provider = ExecProvider(ConfigNode("exec", self.config), None, ConfigNode("cluster", self._cluster))
-            if (
-                not interactive
-                and shutil.which("/bin/sh")
-                and shutil.which(provider.args[0], path=provider.env.get("PATH"))
-            ):
-                # The provider always passes on standard input, which may hold the manifests of `preview -f -`.
-                provider.args[:0] = ["/bin/sh", "-c", 'exec "$@" </dev/null', "sh"]
-            credential = self._cached = _parse_status(provider.run())
+            output = self._run_command(interactive)
+            credential = _parse_credential(output, self.config["apiVersion"])
         except FileNotFoundError:
             hint = self.config.get("installHint") or "install it, or correct exec.command in the kubeconfig"
             raise ExecPluginError(f"{name} was not found: {hint}") from None
         except OSError as error:
             raise ExecPluginError(f"cannot run {name}: {error.strerror}") from None
-        except (ConfigException, ValueError) as error:
-            raise ExecPluginError(f"{name} failed: {str(error).removeprefix('exec: ')}") from None
-        except TypeError:
-            raise ExecPluginError(f"{name} failed: its output is not an ExecCredential") from None
-        except AttributeError:  # On a terminal, the provider tries to quote stderr without having captured it.
-            raise ExecPluginError(f"{name} failed: it exited with a nonzero status") from None
+        except ValueError as error:
+            raise ExecPluginError(f"{name} failed: {error}") from None
+        self._cached = credential
         return credential
+
+    def _run_command(self, interactive: bool) -> bytes:
+        """Return the plugin's standard output, raising ValueError if it exits with an error."""
+        spec: JsonObject = {"interactive": interactive}
+        if self.config.get("provideClusterInfo"):
+            spec["cluster"] = self._cluster
+        request = {"apiVersion": self.config["apiVersion"], "kind": "ExecCredential", "spec": spec}
+        environment = os.environ | {entry["name"]: entry["value"] for entry in self.config.get("env") or ()}
+        environment["KUBERNETES_EXEC_INFO"] = json.dumps(request, default=str)  # YAML values can be dates.
+        # On Windows, only which() finds commands such as gcloud.cmd by their bare name.
+        command = shutil.which(self.config["command"], path=environment.get("PATH")) or self.config["command"]
+        # Login instructions must appear while the plugin waits, even if our standard input is a pipe.
+        show_stderr = interactive or (sys.stderr is not None and sys.stderr.isatty())
+        process = subprocess.run(
+            [command, *(self.config.get("args") or ())],
+            env=environment,
+            stdin=None if interactive else subprocess.DEVNULL,  # A pipe may hold the manifests of `preview -f -`.
+            stdout=subprocess.PIPE,
+            stderr=None if show_stderr else subprocess.PIPE,
+            check=False,
+        )
+        if process.returncode != 0:
+            stderr = (process.stderr or b"").decode(errors="replace").strip()
+            raise ValueError(f"process returned {process.returncode}" + (f". {stderr}" if stderr else ""))
+        return process.stdout
+
+
+def _parse_credential(output: bytes, api_version: str) -> Credential:
+    """Convert a plugin's output, raising ValueError unless it is a valid ExecCredential of the requested version."""
+    try:
+        response = json.loads(output)
+    except ValueError as error:
+        raise ValueError(f"failed to decode its output: {error}") from None
+    if not isinstance(response, dict) or response.get("kind") != "ExecCredential":
+        raise ValueError("its output is not an ExecCredential")
+    if response.get("apiVersion") != api_version:
+        raise ValueError(f"its apiVersion {response.get('apiVersion')} does not match exec.apiVersion {api_version}")
+    return _parse_status(response.get("status"))
 
 
 def _parse_status(status: object) -> Credential:

@@ -143,7 +143,7 @@ def test_plugin_errors_end_the_command_with_a_message(
 
 
 def test_plugin_failure_on_a_terminal_is_reported(plugin: FakePlugin, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
     monkeypatch.setattr(sys, "stdin", None)
     with pytest.raises(ExecPluginError, match='"false" failed'):
         read_access([plugin.write_config(command="false")])
