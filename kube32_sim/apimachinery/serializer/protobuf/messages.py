@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Literal
 import orjson
 
 if TYPE_CHECKING:
-    from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
+    from google.protobuf.descriptor_pb2 import DescriptorProto, FieldDescriptorProto, FileDescriptorProto
     from google.protobuf.message import Message
 
 META = "k8s.io.apimachinery.pkg.apis.meta.v1"
@@ -173,11 +173,10 @@ class _DescriptorRegistry:
         self._names: list[str] = []
 
     def add_message(self, message: str) -> None:
-        from google.protobuf.descriptor_pb2 import Edition, FileDescriptorProto
+        from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
-        file = FileDescriptorProto(name=f"{message}.proto", dependency=self._names)
-        # Edition 2023 tracks the presence of scalars and, unlike proto2, requires strings to be UTF-8.
-        file.syntax, file.edition = "editions", Edition.EDITION_2023
+        # Unlike proto2, proto3 requires strings to be UTF-8.
+        file = FileDescriptorProto(name=f"{message}.proto", dependency=self._names, syntax="proto3")
         missing = [message]
         while missing:
             name = missing.pop()
@@ -204,7 +203,16 @@ def _add_message_descriptor(file: FileDescriptorProto, message: str) -> None:
         if field.shape == "map":
             _add_map_field(descriptor, field)
         else:
-            _add_field(descriptor, field.number, f"f{field.number}", field.type, repeated=field.shape == "list")
+            added = _add_field(descriptor, field.number, f"f{field.number}", field.type, repeated=field.shape == "list")
+            if field.is_scalar and field.shape == "one":
+                _track_presence(descriptor, added)
+
+
+def _track_presence(descriptor: DescriptorProto, field: FieldDescriptorProto) -> None:
+    """Declare a scalar `optional`, so that zero differs from unset. proto3 describes this as a oneof with one field."""
+    field.proto3_optional = True
+    field.oneof_index = len(descriptor.oneof_decl)
+    descriptor.oneof_decl.add(name=f"_{field.name}")
 
 
 def _add_map_field(descriptor: DescriptorProto, field: Field) -> None:
