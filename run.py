@@ -18,6 +18,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -30,6 +31,8 @@ PYTHON = os.path.join(VENV, "Scripts", "python.exe") if WINDOWS else os.path.joi
 
 PARALLEL = ("-n", str(min(4, (os.cpu_count() or 1) + 1)), "--dist=worksteal")
 """One more worker than CPUs (at most 4), because many tests wait for subprocesses. Use `test -n 0` to debug."""
+GENERATED_FILE = os.path.join("kube32_sim", "apimachinery", "openapi_definitions.json.gz")
+"""The only part of the installation that is outside .venv. setup.py writes it."""
 PROGRAM = "KUBE32_SIM_PROGRAM"
 """Environment variable that sets the program name in usage messages."""
 
@@ -102,9 +105,9 @@ def ensure_dependencies(group: str) -> None:
         # Extend an up-to-date runtime environment in place, because a server may be running from it.
         rebuild = read_stamp("runtime") != wanted
         pip = create_venv() if rebuild else find_pip()
-        install(pip, ["--require-hashes", "--requirement", get_lock_file(group)])
+        install_lock_file(pip, group)
         if rebuild:
-            install(pip, ["--no-build-isolation", "--editable", CLONE])
+            install_project(pip)
         get_stamp_path(group).write_text(wanted)
 
 
@@ -114,7 +117,8 @@ def get_lock_file(group: str) -> str:
 
 def compute_fingerprint() -> str:
     """Hash everything that determines the contents of .venv: dependencies, interpreter and location."""
-    files = (os.path.join(CLONE, "pyproject.toml"), get_lock_file("runtime"), get_lock_file("dev"))
+    files = [os.path.join(CLONE, name) for name in ("pyproject.toml", "setup.py")]
+    files += [get_lock_file(group) for group in ("runtime", "dev")]
     contents = b"".join(Path(file).read_bytes() for file in files)
     return hashlib.sha256(contents + repr((sys.version, CLONE)).encode()).hexdigest()
 
@@ -125,6 +129,8 @@ def get_stamp_path(group: str) -> Path:
 
 def read_stamp(group: str) -> str:
     """Return the fingerprint with which a group was installed, or "" if it is not installed."""
+    if not os.path.exists(os.path.join(CLONE, GENERATED_FILE)):
+        return ""
     try:
         return get_stamp_path(group).read_text()
     except OSError:
@@ -191,11 +197,43 @@ def can_import(module: str, python: str = sys.executable) -> bool:
     return subprocess.call([python, "-c", f"import {module}"], stderr=subprocess.DEVNULL) == 0
 
 
-def install(pip: list[str], arguments: list[str]) -> None:
+def install_lock_file(pip: list[str], group: str) -> None:
     # Python compiles modules on first import, and most of the installed ones are never imported.
-    options = ["--quiet", "--disable-pip-version-check", "--no-input", "--no-deps", "--no-compile"]
-    environment = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0", "PIP_USER": "0"}
-    if subprocess.call([*pip, "install", *options, *arguments], env=environment) != 0:
+    arguments = ["install", "--no-compile", "--require-hashes", "--requirement", get_lock_file(group)]
+    run_pip(pip, arguments, step="downloading packages")
+
+
+def install_project(pip: list[str]) -> None:
+    """Install the clone in editable mode. setup.py reads one file from a large wheel, which need not be unpacked."""
+    with tempfile.TemporaryDirectory(dir=VENV) as downloads:
+        download = ["download", "--only-binary=:all:", "--dest", downloads, "--requirement", get_lock_file("openapi")]
+        run_pip(pip, download, step="downloading the Kubernetes API definitions")
+        [wheel] = Path(downloads).iterdir()
+        install = ["install", "--no-build-isolation", "--editable", CLONE]
+        run_pip(pip, install, step="installing kube32-sim", python_path=str(wheel))
+
+
+def run_pip(pip: list[str], arguments: list[str], *, step: str, python_path: str = "") -> None:
+    """Run pip and report its progress. If it fails, print its output and exit."""
+    log(step)
+    command = [*pip, *arguments, "--disable-pip-version-check", "--no-input", "--no-deps"]
+    # With the user's PYTHONPATH, pip would skip the packages that it finds there.
+    environment = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0", "PIP_USER": "0", "PYTHONPATH": python_path}
+    output = []
+    collected = 0
+    with subprocess.Popen(
+        command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace"
+    ) as process:
+        for line in process.stdout or ():
+            output.append(line)
+            if line.startswith("Collecting "):
+                collected += 1
+                if collected % 25 == 0:
+                    log(f"downloaded {collected} packages")
+            elif line.startswith("Installing collected packages") and collected:
+                log(f"installing {collected} packages")
+    if process.returncode != 0:
+        sys.stderr.writelines(output)
         sys.exit("run.py: installation failed; see pip's output above")
 
 

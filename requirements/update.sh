@@ -6,10 +6,16 @@ cd "$(dirname "$0")/.."
 
 # Skip the most recent releases: package mirrors may not have them yet, and they are the most likely to be yanked.
 compile() {
-    uv pip compile pyproject.toml --group build --universal --python-version 3.11 --generate-hashes \
+    uv pip compile --universal --python-version 3.11 --generate-hashes \
         --exclude-newer "14 days" --no-annotate --custom-compile-command requirements/update.sh --quiet "$@"
 }
 
-compile --extra dev --output-file requirements/dev.txt "$@"
-compile --constraint requirements/dev.txt --output-file requirements/runtime.txt
-compile --extra docs --constraint requirements/dev.txt --output-file requirements/docs.txt "$@"
+compile_project() {
+    compile pyproject.toml --group build "$@"
+}
+
+compile_project --extra dev --output-file requirements/dev.txt "$@"
+compile_project --extra etcd --constraint requirements/dev.txt --output-file requirements/runtime.txt
+compile_project --extra docs --constraint requirements/dev.txt --output-file requirements/docs.txt "$@"
+compile --group openapi --no-deps --output-file requirements/openapi.txt
+compile --group release --output-file requirements/release.txt "$@"

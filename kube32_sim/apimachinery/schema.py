@@ -1,14 +1,14 @@
 """The OpenAPI definitions of Kubernetes 1.36 and of registered API groups, with accessors for their fields.
 
-The Kubernetes definitions are read from the data file of the `kubernetes-validate` package on first use (about 10 ms).
+The Kubernetes definitions are read on first use (about 10 ms) from a data file that `setup.py` generates.
 Keys are definition names, such as `io.k8s.api.core.v1.Pod`.
 """
 
 from __future__ import annotations
 
+import gzip
 from collections.abc import Callable, Mapping
 from functools import cache
-from importlib.util import find_spec
 from pathlib import Path
 
 import orjson
@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
-_FILE = "kubernetes-json-schema/v1.36.0-local/_definitions.json"
+_FILE = Path(__file__).with_name("openapi_definitions.json.gz")
 _REF_PREFIX_LENGTH = len("#/$defs/")
 _GVK_EXTENSION = "x-kubernetes-group-version-kind"
 _providers: list[Callable[[], Mapping[str, JsonObject]]] = []
@@ -33,11 +33,11 @@ def register(provider: Callable[[], Mapping[str, JsonObject]]) -> None:
 @cache
 def get_all_definitions() -> Mapping[str, JsonObject]:
     """Return all definitions by key. The result is shared and must not be modified."""
-    spec = find_spec("kubernetes_validate")
-    if spec is None or not spec.submodule_search_locations:
-        raise RuntimeError("cannot load the Kubernetes OpenAPI definitions: install the kubernetes-validate package")
-    data = (Path(spec.submodule_search_locations[0]) / _FILE).read_bytes()
-    definitions: dict[str, JsonObject] = orjson.loads(data)["$defs"]
+    try:
+        compressed = _FILE.read_bytes()
+    except FileNotFoundError:
+        raise RuntimeError(f"{_FILE} is missing; generate it with `pip install --editable .` in the clone") from None
+    definitions: dict[str, JsonObject] = orjson.loads(gzip.decompress(compressed))
     for provider in _providers:
         definitions.update(provider())
     return definitions

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from importlib.util import find_spec
 from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -38,6 +39,8 @@ async def open_store(
     if config.kind == "memory":
         return MemoryStore(table, clock, **history)
     if config.kind == "etcd":
+        if find_spec("aetcd") is None or find_spec("grpc") is None:
+            raise StoreError("--store etcd:// needs the etcd extra; install it with: pip install 'kube32-sim[etcd]'")
         from kube32_sim.storage.etcd.connection import TlsConfig
         from kube32_sim.storage.etcd.store import EtcdStore  # avoid importing gRPC for other backends
 

@@ -17,6 +17,7 @@ from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
 from kube32_sim.options import KUBECONFIG
 
 CLONE = Path(run.__file__).parent
+PYPROJECT = tomllib.loads((CLONE / "pyproject.toml").read_text())
 
 
 @pytest.fixture
@@ -25,6 +26,8 @@ def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(run, "CLONE", str(tmp_path))
     monkeypatch.setattr(run, "VENV", str(tmp_path / ".venv"))
     shutil.copy(CLONE / "pyproject.toml", tmp_path)
+    shutil.copy(CLONE / "setup.py", tmp_path)
+    (tmp_path / run.GENERATED_FILE).parent.mkdir(parents=True)
     shutil.copytree(CLONE / "requirements", tmp_path / "requirements")
     return tmp_path
 
@@ -40,13 +43,14 @@ def installed(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
             run.get_stamp_path(group).unlink(missing_ok=True)
         return ["pip"]
 
+    def install_project(pip: list[str]) -> None:
+        steps.append("project")
+        (clone / run.GENERATED_FILE).touch()
+
     monkeypatch.setattr(run, "create_venv", create_venv)
     monkeypatch.setattr(run, "find_pip", lambda: ["pip"])
-    monkeypatch.setattr(
-        run,
-        "install",
-        lambda pip, arguments: steps.append("project" if "--editable" in arguments else Path(arguments[-1]).name),
-    )
+    monkeypatch.setattr(run, "install_lock_file", lambda pip, group: steps.append(f"{group}.txt"))
+    monkeypatch.setattr(run, "install_project", install_project)
     return steps
 
 
@@ -69,7 +73,7 @@ def test_dev_venv_also_serves_runtime_commands(clone: Path, installed: list[str]
     assert installed == ["new", "dev.txt", "project"]
 
 
-@pytest.mark.parametrize("file", ["pyproject.toml", "requirements/runtime.txt", "requirements/dev.txt"])
+@pytest.mark.parametrize("file", ["pyproject.toml", "setup.py", "requirements/runtime.txt", "requirements/dev.txt"])
 def test_changed_dependencies_rebuild_the_venv_with_test_tools(file: str, clone: Path, installed: list[str]) -> None:
     run.ensure_dependencies("dev")
     (clone / file).write_text("changed")
@@ -77,11 +81,35 @@ def test_changed_dependencies_rebuild_the_venv_with_test_tools(file: str, clone:
     assert installed == ["new", "dev.txt", "project"] * 2
 
 
+def test_deleted_data_file_is_generated_again(clone: Path, installed: list[str]) -> None:
+    run.ensure_dependencies("runtime")
+    (clone / run.GENERATED_FILE).unlink()
+    run.ensure_dependencies("runtime")
+    assert installed.count("project") == 2
+
+
+def fake_pip(exit_code: int) -> list[str]:
+    output = "Collecting a\n" * 26 + "WARNING: noise\nInstalling collected packages: a"
+    return [sys.executable, "-S", "-c", f"print({output!r}); raise SystemExit({exit_code})"]
+
+
+def test_successful_installation_prints_only_progress(capfd: pytest.CaptureFixture[str]) -> None:
+    run.install_lock_file(fake_pip(0), "runtime")
+    steps = ["downloading packages", "downloaded 25 packages", "installing 26 packages"]
+    assert capfd.readouterr() == ("", "".join(f"run.py: {step}\n" for step in steps))
+
+
+def test_failed_installation_prints_the_output_of_pip(capfd: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit, match="installation failed"):
+        run.install_lock_file(fake_pip(1), "runtime")
+    assert "WARNING: noise" in capfd.readouterr().err
+
+
 def test_failed_dev_installation_is_retried_and_keeps_the_runtime_venv(
     installed: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     run.ensure_dependencies("runtime")
-    monkeypatch.setattr(run, "install", lambda pip, arguments: sys.exit("no network"))
+    monkeypatch.setattr(run, "install_lock_file", lambda pip, group: sys.exit("no network"))
     for _ in range(2):
         with pytest.raises(SystemExit, match="no network"):
             run.ensure_dependencies("dev")
@@ -93,7 +121,7 @@ def test_failed_dev_installation_is_retried_and_keeps_the_runtime_venv(
 def test_waiting_process_reports_the_lock_holder(clone: Path, installed: list[str]) -> None:
     source = (
         f"import run; run.CLONE, run.VENV = {str(clone)!r}, {run.VENV!r}\n"
-        "run.install = lambda pip, arguments: print('installed')\n"
+        "run.install_lock_file = lambda pip, group: print('installed')\n"
         "run.ensure_dependencies('runtime')\n"
     )
     with run.hold_install_lock():
@@ -102,6 +130,7 @@ def test_waiting_process_reports_the_lock_holder(clone: Path, installed: list[st
         )
         assert other.stderr
         message = other.stderr.readline()
+        (clone / run.GENERATED_FILE).touch()
         run.get_stamp_path("runtime").write_text(run.compute_fingerprint())
     out, err = other.communicate()
     assert message == f"run.py: waiting for another run.py (pid {os.getpid()}) to finish installing\n"
@@ -114,13 +143,35 @@ def locked_versions(group: str) -> set[tuple[str, str]]:
     return set(re.findall(r"^([\w-]+)==(\S+) .*\n +--hash=sha256:", text, re.M))
 
 
-@pytest.mark.parametrize("group", ["runtime", "dev", "docs"])
+def read_requirements() -> dict[str, list[str]]:
+    """Return the requirements in pyproject.toml that each lock file must satisfy."""
+    groups = PYPROJECT["dependency-groups"]
+    extras = PYPROJECT["project"]["optional-dependencies"]
+    common = groups["build"] + PYPROJECT["project"]["dependencies"]
+    return {
+        "runtime": common + extras["etcd"],
+        "dev": common + [text for text in extras["dev"] if not text.startswith("kube32-sim[")],
+        "docs": common + extras["docs"],
+        "openapi": groups["openapi"],
+        "release": groups["release"],
+    }
+
+
+def test_dependency_groups_repeat_the_build_requirements() -> None:
+    groups = PYPROJECT["dependency-groups"]
+    assert groups["build"] + groups["openapi"] == PYPROJECT["build-system"]["requires"]
+
+
+def test_only_the_cel_library_has_an_upper_bound() -> None:
+    requirements = map(Requirement, PYPROJECT["project"]["dependencies"])
+    bounded = {item.name for item in requirements if any(clause.operator != ">=" for clause in item.specifier)}
+    assert bounded == {"cel-expr-python"}
+
+
+@pytest.mark.parametrize("group", read_requirements())
 def test_lock_file_satisfies_pyproject(group: str) -> None:
-    pyproject = tomllib.loads((CLONE / "pyproject.toml").read_text())
-    project = pyproject["project"]
-    extra = project["optional-dependencies"].get(group, [])
     locked = locked_versions(group)
-    for requirement in map(Requirement, pyproject["build-system"]["requires"] + project["dependencies"] + extra):
+    for requirement in map(Requirement, read_requirements()[group]):
         versions = [version for name, version in locked if name == canonicalize_name(requirement.name)]
         remedy = f"{requirement} is locked at {versions}; run requirements/update.sh"
         assert versions, remedy
@@ -136,7 +187,7 @@ def test_docs_lock_file_agrees_with_dev_on_shared_packages() -> None:
     assert {name for name, _ in locked_versions("docs") - dev} & {name for name, _ in dev} == set()
 
 
-@pytest.mark.parametrize("group", ["runtime", "dev", "docs"])
+@pytest.mark.parametrize("group", read_requirements())
 def test_lock_file_contains_no_url_or_absolute_path(group: str) -> None:
     assert re.findall(r"\S*://\S*|\s/\S+", Path(run.get_lock_file(group)).read_text()) == []
 

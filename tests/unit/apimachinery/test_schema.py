@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import sys
+from pathlib import Path
 
 import pytest
 
@@ -11,11 +11,10 @@ from kube32_sim.apimachinery import schema
 POD_SPEC = "io.k8s.api.core.v1.PodSpec"
 
 
-def test_definitions_are_read_without_importing_the_package() -> None:
-    sys.modules.pop("kubernetes_validate", None)
-    schema.get_all_definitions.cache_clear()
-    assert "io.k8s.api.core.v1.Pod" in schema.get_all_definitions()
-    assert "kubernetes_validate" not in sys.modules
+def test_missing_data_file_is_reported_with_a_remedy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(schema, "_FILE", tmp_path / "definitions")
+    with pytest.raises(RuntimeError, match="definitions is missing; generate it with `pip install"):
+        schema.get_all_definitions.__wrapped__()
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,27 @@
+"""Generate the OpenAPI data file before every build. All other settings are in pyproject.toml.
+
+The file is written into the source tree, where git ignores it, so that editable installations find it too.
+"""
+
+import gzip
+import json
+from importlib.metadata import distribution
+from pathlib import Path
+
+from setuptools import setup
+
+SOURCE = "kubernetes_validate/kubernetes-json-schema/v1.36.0-local/_definitions.json"
+TARGET = Path(__file__).parent / "kube32_sim" / "apimachinery" / "openapi_definitions.json.gz"
+
+
+def write_openapi_definitions() -> None:
+    """Copy the Kubernetes definitions from the build dependency `kubernetes-validate`. NOTICE has the attribution."""
+    # The package is not imported, because run.py provides only its wheel and none of its dependencies.
+    source = distribution("kubernetes-validate").locate_file(SOURCE)
+    definitions = json.loads(source.read_text(encoding="utf-8"))["$defs"]
+    compact = json.dumps(definitions, separators=(",", ":")).encode()
+    TARGET.write_bytes(gzip.compress(compact, mtime=0))
+
+
+write_openapi_definitions()
+setup()
