@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 
 from kube32_controllers.common.scheduler import Scheduler
 
@@ -87,7 +87,7 @@ from kube32_sim.cluster.wiring import (
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.options import ServeOptions, parse_webhook_routes
+from kube32_sim.options import OptionKeywords, ServeOptions, parse_webhook_routes
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
 
@@ -114,10 +114,20 @@ class Cluster:
     """
 
     def __init__(
-        self, options: ServeOptions | None = None, *, fork_state: ForkState | None = None, **fields: Any
+        self,
+        options: ServeOptions | None = None,
+        *,
+        fork_state: ForkState | None = None,
+        **fields: Unpack[OptionKeywords],
     ) -> None:
-        """Create a cluster that is not yet running. `fields` override `options`; `fork_state` is set only for forks."""
-        self.options = replace(options or ServeOptions(port=0), **fields)
+        """Create a cluster that is not yet running. `fields` override `options`; `fork_state` is set only for forks.
+
+        Raises:
+            OptionError: An option is unknown or invalid.
+        """
+        if not isinstance(options, ServeOptions | None):
+            raise TypeError(f"options must be a ServeOptions, not {options!r}; use keywords, as in Cluster(nodes=3)")
+        self.options = replace(options or ServeOptions(port=0), **cast("dict[str, Any]", fields))
         self.profile = resolve_profile(self.options)
         if self.options.board_file is not None:
             self.profile.load_node_types()  # Reject an invalid file before the store is opened.

@@ -34,7 +34,7 @@ from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.resume import list_local_nodes
 from kube32_sim.kubelet.usage import simulate_usage
-from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions
 
 if TYPE_CHECKING:
     from kube32_sim.features.fork.fork import Fork
@@ -92,24 +92,9 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
     )
 
 
-_PLACEMENT_OPTIONS = (
-    "profile",
-    "strict",
-    "reconcile_interval",
-    "lease_check_interval",
-    "not_ready_timeout",
-    "eviction_timeout",
-    "default_toleration_seconds",
-    "controllers",
-    "scheduler_profile",
-    "node_lease_duration_seconds",
-    "node_status_update_frequency",
-)
-
-
 def get_placement_options(options: ServeOptions) -> dict[str, str]:
     """Return the options that affect pod placement and timing, by field name. Unset options are omitted."""
-    values = {name: getattr(options, name) for name in _PLACEMENT_OPTIONS}
+    values = {name: getattr(options, name) for name, option in SERVE_OPTIONS.items() if option.recorded}
     values["not_ready_timeout"], values["eviction_timeout"] = options.node_timeouts
     values["lease_interval"] = options.heartbeat.renew_interval  # Always set: only old recordings lack this key.
     return {name: str(value) for name, value in values.items() if value is not None and value is not False}

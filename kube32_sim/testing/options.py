@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import fields
-from difflib import get_close_matches
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from kube32_sim.apimachinery.util.durations import parse_duration
-from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
+from kube32_sim.options.declaration import check_option_names
+from kube32_sim.options.values import Group
 
 RESERVED_OPTIONS = {
     "kubeconfig": "the fixture writes its own file; read the path from its kubeconfig attribute",
@@ -17,6 +16,12 @@ RESERVED_OPTIONS = {
 }
 """Options that tests cannot set, with the reason."""
 DEFAULTS: Mapping[str, Any] = {"clock": "virtual", "port": 0}
+SETTINGS = {
+    name: option
+    for name, option in SERVE_OPTIONS.items()
+    if name not in RESERVED_OPTIONS and not isinstance(option.type, Group)
+}
+"""The options that can be set in the pytest configuration as `kube32_<name>`."""
 
 
 def build_options(settings: Mapping[str, str], markers: Iterable[Mapping[str, Any]], kubeconfig: Path) -> ServeOptions:
@@ -29,39 +34,23 @@ def build_options(settings: Mapping[str, str], markers: Iterable[Mapping[str, An
     """
     options = dict(DEFAULTS) | {name: _parse_setting(name, text) for name, text in settings.items() if text}
     for marker in reversed(list(markers)):
-        validate_option_names(marker)
+        _check_marker_names(marker)
         options |= marker
+    return ServeOptions(**options, kubeconfig=kubeconfig)
+
+
+def _check_marker_names(names: Collection[str]) -> None:
+    for name in names:
+        if name in RESERVED_OPTIONS:
+            raise OptionError(f"kube32: {name} cannot be set: {RESERVED_OPTIONS[name]}")
     try:
-        return ServeOptions(**options, kubeconfig=kubeconfig)
-    except OptionError:
-        raise
-    except (TypeError, ValueError, AttributeError) as error:  # a value has the wrong type
+        check_option_names(ServeOptions, names)
+    except OptionError as error:
         raise OptionError(f"kube32: {error}") from None
 
 
-def validate_option_names(options: Mapping[str, Any]) -> None:
-    """Raise `OptionError` for an unknown or reserved option."""
-    valid_names = [field.name for field in fields(ServeOptions) if field.name not in RESERVED_OPTIONS]
-    for name in options:
-        if name in RESERVED_OPTIONS:
-            raise OptionError(f"kube32: {name} cannot be set: {RESERVED_OPTIONS[name]}")
-        if name not in valid_names:
-            suggestions = get_close_matches(name, valid_names, n=1)
-            hint = f"did you mean {suggestions[0]}?" if suggestions else f"valid options: {', '.join(valid_names)}"
-            raise OptionError(f"kube32: unknown option {name}; {hint}")
-
-
 def _parse_setting(name: str, text: str) -> Any:
-    """Parse a pytest setting according to the type of its `ServeOptions` field."""
-    kind = next(str(field.type) for field in fields(ServeOptions) if field.name == name)
     try:
-        if kind.startswith("int") and "str" not in kind:
-            return int(text)
-        if kind.startswith("float"):
-            return parse_duration(text)
-        if kind == "bool":
-            return {"true": True, "false": False}[text.lower()]
-        return Path(text) if kind.startswith("Path") else text
-    except (ValueError, KeyError):
-        expected = {"i": "a whole number", "f": "a duration like 100ms", "b": "true or false"}[kind[0]]
-        raise OptionError(f"kube32_{name}: {text!r} is not {expected}") from None
+        return SETTINGS[name].type.parse(text)
+    except ValueError as error:
+        raise OptionError(format_invalid_value(f"kube32_{name}", text, str(error))) from None

@@ -4,7 +4,7 @@
         kube32.apply("manifests/web.yaml")
         kube32.wait_for("deployment/web", "condition=Available")
 
-The simulator is not imported until a test uses one of the fixtures.
+Apart from the declarations of its options, the simulator is not imported until a test uses one of the fixtures.
 """
 
 from __future__ import annotations
@@ -17,37 +17,20 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kube32_sim.options import OptionError
 from kube32_sim.testing import SCENARIO_SUFFIXES
 from kube32_sim.testing.clients import use_kubeconfig
+from kube32_sim.testing.options import SETTINGS, build_options
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
 
 NAME = "kube32"
-SETTINGS = {
-    "profile": "system to simulate: kube32 (the default) or kubernetes",
-    "strict": "true to serve only kube32's API, with the limits of a real board",
-    "nodes": "number of nodes, or a mix such as esp32-s3=2,linux=1",
-    "board": "node type, such as esp32-s3 or linux",
-    "worker_board": "type of all nodes but the first",
-    "board_file": "TOML file that defines additional board types",
-    "clock": "clock mode: virtual (the default) or real",
-    "controllers": "controllers to run: *, none, or a comma-separated list",
-    "seed": "seed for generated names and UIDs",
-    "authorization_mode": "comma-separated list of authorizers: RBAC, AlwaysAllow or AlwaysDeny",
-    "tls_self_signed": "true to serve HTTPS, with a token in the kubeconfig",
-    "reconcile_interval": "interval between controller passes",
-    "lease_interval": "interval between renewals of a node lease",
-    "lease_check_interval": "interval between checks of node leases",
-    "default_toleration_seconds": "seconds that pods tolerate a failed node's NoExecute taint by default",
-    "node_lease_duration_seconds": "duration of a node lease in seconds",
-}
-"""The `ServeOptions` fields that can be set in the pytest configuration as `kube32_<field>`."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    for name, text in SETTINGS.items():
-        parser.addini(f"{NAME}_{name}", f"kube32-sim: {text}", default="")
+    for name, option in SETTINGS.items():
+        parser.addini(f"{NAME}_{name}", f"kube32-sim: {option.help}", default="")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -74,8 +57,6 @@ def _start_cluster(
     request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path
 ) -> BlockingCluster:
     from kube32_sim.cluster.cluster import Cluster
-    from kube32_sim.options import OptionError
-    from kube32_sim.testing.options import build_options
 
     settings = {name: str(request.config.getini(f"{NAME}_{name}")) for name in SETTINGS}
     try:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import math
 import re
+import sys
 from datetime import timedelta
+from numbers import Real
 
 UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 
@@ -62,7 +64,14 @@ def to_seconds(duration: str | float | timedelta) -> float:
     """Convert a Go duration, number or timedelta to seconds. Raise ValueError unless finite and non-negative."""
     if isinstance(duration, str):
         return parse_duration(duration)
-    seconds = duration.total_seconds() if isinstance(duration, timedelta) else float(duration)
-    if not 0 <= seconds < math.inf:
+    if isinstance(duration, timedelta):
+        seconds = duration.total_seconds()
+    elif isinstance(duration, bool) or not isinstance(duration, Real):
+        raise ValueError(
+            f"invalid duration {duration!r}: use a string such as '15s', a number of seconds or a timedelta"
+        )
+    else:
+        seconds = duration
+    if not 0 <= seconds <= sys.float_info.max:  # also false for NaN
         raise ValueError(f"invalid duration {duration!r}: must be finite and non-negative")
-    return seconds
+    return float(seconds)

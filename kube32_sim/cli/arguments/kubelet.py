@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.boards import add_board_option, add_heartbeat_options
+from kube32_sim.cli.arguments.flags import add_serve_flags
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_replica_options
 from kube32_sim.options import DEFAULT_PROFILE, PROFILES
 
@@ -38,5 +38,5 @@ def add_parser(commands: Commands) -> None:
         help="Kubelet behavior to simulate: kube32 or kubernetes. Should match the server's --profile. "
         "(default: %(default)s)",
     )
-    add_board_option(parser)
-    add_heartbeat_options(parser)
+    add_serve_flags(parser, "board", "board_file")
+    add_serve_flags(parser, "lease_interval", "node_lease_duration_seconds", "node_status_update_frequency")

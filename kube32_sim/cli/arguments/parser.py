@@ -8,12 +8,14 @@ import os
 import re
 import sys
 import textwrap
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias, TypeVar
 
-from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.options import format_choices, format_invalid_value
+from kube32_sim.options.values import Duration
+
+T = TypeVar("T")
 
 PROGRAM_ENV_VAR = "KUBE32_SIM_PROGRAM"
 """Environment variable that overrides the program name in help and usage messages. `run.py` sets it."""
@@ -91,33 +93,20 @@ SERVER_LOOKUP_HELP = (
 """Help paragraph for commands that connect to a server."""
 
 
-def parse_duration_argument(text: str) -> float:
-    """Parse a duration argument such as `1m30s` and return it in seconds. A bare number means seconds."""
-    try:
-        return parse_duration(text)
-    except ValueError:
-        raise argparse.ArgumentTypeError(
-            "must be a non-negative duration such as 500ms, 15s or 1m30s, or a number of seconds"
-        ) from None
+def to_argument_type(parse: Callable[[str], T]) -> Callable[[str], T]:
+    """Adapt a function that raises ValueError with a reason, which argparse would discard, for use as a `type`."""
+
+    def parse_argument(text: str) -> T:
+        try:
+            return parse(text)
+        except ValueError as error:
+            raise argparse.ArgumentTypeError(str(error)) from None
+
+    return parse_argument
 
 
-def parse_duration_or_milliseconds(text: str) -> float:
-    """Parse a duration argument such as `1m30s` and return it in seconds.
-
-    A bare number means milliseconds, as in kube32's flags. Nonzero bare numbers below 100 are rejected because they
-    were probably meant as seconds.
-    """
-    try:
-        value = parse_duration(text)
-    except ValueError:
-        raise argparse.ArgumentTypeError(
-            "must be a non-negative duration such as 500ms, 15s or 1m30s, or a number of milliseconds"
-        ) from None
-    if text[-1].isalpha():
-        return value
-    if 0 < value < 100:  # Probably meant as seconds.
-        raise argparse.ArgumentTypeError(f"a bare number means milliseconds; add a unit, as in {text}s or {text}ms")
-    return value / 1000
+parse_duration_argument = to_argument_type(Duration().parse_flag)
+"""Parses a duration argument such as `1m30s` and returns it in seconds. A bare number means seconds."""
 
 
 def build_parser_settings(summary: str, details: Sequence[str], examples: Mapping[str, str]) -> dict[str, Any]:
@@ -146,6 +135,27 @@ def add_command(
     parser = commands.add_parser(name, help=summary, usage=f"%(prog)s {usage}", **settings)
     parser.set_defaults(command=name, error=parser.error)
     return parser
+
+
+def add_help_all_option(parser: Parser, advanced: Collection[argparse.Action]) -> None:
+    """Leave the `advanced` options out of `--help`, and add `--help-all`, which shows them too.
+
+    Unlike `argparse.SUPPRESS`, this keeps them in shell completion and in the reference page.
+    """
+
+    class CommonOptionsFormatter(argparse.RawDescriptionHelpFormatter):
+        def add_argument(self, action: argparse.Action) -> None:
+            if action not in advanced:
+                super().add_argument(action)
+
+    parser.formatter_class = CommonOptionsFormatter
+    parser.add_argument("--help-all", action=_HelpAllAction, help="show all options and exit")
+
+
+class _HelpAllAction(argparse._HelpAction):
+    def __call__(self, parser: argparse.ArgumentParser, *arguments: Any, **keywords: Any) -> None:
+        parser.formatter_class = argparse.RawDescriptionHelpFormatter
+        super().__call__(parser, *arguments, **keywords)
 
 
 def add_action_subparsers(parser: Parser) -> Commands:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from kube32_sim.cli.arguments.boards import add_board_file_option
+from kube32_sim.cli.arguments.flags import add_serve_flags
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server_options
 
 
@@ -52,7 +52,7 @@ def add_parser(commands: Commands) -> None:
     source.add_argument(
         "--nodes", default="", metavar="FILE", help="Read the nodes and existing pods from a file instead of a server."
     )
-    add_board_file_option(parser)
+    add_serve_flags(parser, "board_file")
     _add_scheduling_options(parser)
 
 

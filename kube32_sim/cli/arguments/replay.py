@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import argparse
 
-from kube32_sim.cli.arguments.boards import add_board_file_option
+from kube32_sim.cli.arguments.flags import add_override_flag, add_serve_flags
 from kube32_sim.cli.arguments.parser import (
     Commands,
     add_command,
     add_output_option,
     parse_duration_argument,
-    parse_duration_or_milliseconds,
 )
 
 
@@ -74,30 +73,20 @@ def add_parser(commands: Commands) -> None:
 
 
 def _add_override_options(group: argparse._ArgumentGroup) -> None:
-    group.add_argument(
-        "--profile", metavar="NAME", help="System to simulate when replaying an audit log: kube32 or kubernetes."
+    add_override_flag(group, "profile", "System to simulate when replaying an audit log: kube32 or kubernetes.")
+    add_override_flag(
+        group, "nodes", "Nodes to add to the initial state: a number, or counts by type such as esp32-s3=20,esp32-c3=5."
     )
-    group.add_argument(
-        "--nodes",
-        metavar="N",
-        help="Nodes to add to the initial state: a number, or counts by type such as esp32-s3=20,esp32-c3=5.",
+    add_override_flag(group, "board", "Type of the added nodes. See `serve --board`.")
+    add_override_flag(group, "worker_board", "Type of all added nodes but the first.")
+    add_serve_flags(group, "board_file")
+    add_override_flag(group, "controllers", "Controllers to run. See `serve --controllers`.")
+    add_override_flag(group, "scheduler_profile", "Scheduler profile: kube32, kestrel or kubernetes.")
+    add_override_flag(
+        group, "eviction_timeout", "Time until a failed node gets the NoExecute taint, including the not-ready timeout."
     )
-    group.add_argument("--board", metavar="NAME", help="Type of the added nodes. See `serve --board`.")
-    group.add_argument("--worker-board", metavar="NAME", help="Type of all added nodes but the first.")
-    add_board_file_option(group)
-    group.add_argument("--controllers", metavar="LIST", help="Controllers to run. See `serve --controllers`.")
-    group.add_argument("--scheduler-profile", metavar="NAME", help="Scheduler profile: kube32, kestrel or kubernetes.")
-    group.add_argument(
-        "--eviction-timeout",
-        type=parse_duration_or_milliseconds,
-        metavar="DURATION",
-        help="Time until a failed node gets the NoExecute taint, including the not-ready timeout.",
-    )
-    group.add_argument(
-        "--default-toleration-seconds",
-        type=int,
-        metavar="N",
-        help="Seconds that pods tolerate a failed node's NoExecute taint by default.",
+    add_override_flag(
+        group, "default_toleration_seconds", "Seconds that pods tolerate a failed node's NoExecute taint by default."
     )
 
 

@@ -8,15 +8,8 @@ import os
 import socket
 
 from kube32_sim.apimachinery.types import Work
-from kube32_sim.options import (
-    CommandError,
-    EtcdTlsOptions,
-    LeaderElectionOptions,
-    Limits,
-    OptionError,
-    ServeOptions,
-    pop_dataclass,
-)
+from kube32_sim.cli.arguments.serve import build_serve_options
+from kube32_sim.options import CommandError, OptionError
 
 BIND_ERRNOS = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
 PORT_HINT = "; choose another port with --port N, or a free one with --port 0"
@@ -33,16 +26,7 @@ def run(parsed: argparse.Namespace) -> int:
 
 def _build_server_runner(parsed: argparse.Namespace) -> Work:
     _check_host_resolves(parsed.host)
-    values = {key: value for key, value in vars(parsed).items() if key not in ("command", "error")}
-    try:
-        limits, election, etcd = (
-            pop_dataclass(Limits, values),
-            pop_dataclass(LeaderElectionOptions, values),
-            pop_dataclass(EtcdTlsOptions, values),
-        )
-    except ValueError as error:
-        raise OptionError(str(error)) from None
-    options = ServeOptions(**values, limits=limits, election=election, etcd=etcd)
+    options = build_serve_options(parsed)
 
     async def run_server() -> None:
         from kube32_sim.cli.server import serve

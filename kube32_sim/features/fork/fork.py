@@ -25,7 +25,7 @@ from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.features.fork.lazy_handler import LazyHandler
 from kube32_sim.features.fork.resource import ForkQuota
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.options import DEFAULT_ELECTION, NO_ETCD_TLS, ServeOptions
+from kube32_sim.options import SERVE_OPTIONS, ServeOptions
 from kube32_sim.storage.clone import ClonedStore, clone_store
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.logs import LogsByPod, LogStore
@@ -124,21 +124,8 @@ class Fork(Generic[C]):
 
 def derive_fork_options(options: ServeOptions) -> ServeOptions:
     """Derive a fork's options: in-memory store, virtual clock, and no new nodes, leader election or API faults."""
-    return replace(
-        options,
-        port=0,
-        kubeconfig=None,
-        nodes=0,
-        board=None,
-        worker_board=None,
-        board_file=None,
-        store="memory",
-        clock="virtual",
-        seed=None,
-        faults=None,
-        election=DEFAULT_ELECTION,
-        etcd=NO_ETCD_TLS,
-    )
+    defaults = {name: option.default for name, option in SERVE_OPTIONS.items() if not option.inherited}
+    return replace(options, **defaults, port=0, nodes=0, clock="virtual")
 
 
 async def _remove_parent_tokens(store: ClonedStore, key: SigningKey) -> None:

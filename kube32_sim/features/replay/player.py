@@ -23,7 +23,14 @@ from kube32_sim.features.snapshot import load
 from kube32_sim.features.why import JournalIndex, causal_chain
 from kube32_sim.features.why.journal import CREATED, Journal, JournalEntry
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation
-from kube32_sim.options import DEFAULT_PROFILE, RENEWALS_PER_LEASE, OptionError, ServeOptions
+from kube32_sim.options import (
+    DEFAULT_PROFILE,
+    RENEWALS_PER_LEASE,
+    SERVE_OPTIONS,
+    OptionError,
+    ServeOptions,
+    format_invalid_value,
+)
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
@@ -106,9 +113,12 @@ def build_replay_options(recording: Recording, **overrides: Any) -> ServeOptions
     """Return the recorded server's options with `overrides` applied. Raises OptionError if invalid."""
     values: dict[str, Any] = {"port": 0, "nodes": 0, "clock": "virtual"}
     for name, text in recording.options.items():
-        if name not in ServeOptions.__dataclass_fields__:
+        if name not in SERVE_OPTIONS:
             raise OptionError(f"the recording uses option {name!r}, which this version does not support")
-        values[name] = _parse_option(str(ServeOptions.__dataclass_fields__[name].type), text)
+        try:
+            values[name] = SERVE_OPTIONS[name].type.parse(text)
+        except ValueError as error:
+            raise OptionError(format_invalid_value(f"the recording's option {name}", text, str(error))) from None
     if "eviction_timeout" in values and "lease_interval" not in values:
         _migrate_legacy_timeouts(values)
     recorded = recording.state.profile if recording.is_audit_log else values.get("profile", DEFAULT_PROFILE)
@@ -128,12 +138,6 @@ def _migrate_legacy_timeouts(values: dict[str, Any]) -> None:
         values["lease_interval"] = values.get("node_lease_duration_seconds", 15) / RENEWALS_PER_LEASE
         values["node_lease_duration_seconds"] = max(1, round(values["not_ready_timeout"]))
     values["eviction_timeout"] += values.get("not_ready_timeout", 15.0)
-
-
-def _parse_option(kind: str, text: str) -> Any:
-    if kind == "bool":
-        return text == "True"
-    return int(text) if kind in ("int", "int | None") else float(text) if "float" in kind else text
 
 
 async def replay_recording(

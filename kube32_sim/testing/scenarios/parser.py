@@ -15,16 +15,15 @@ from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.cluster.sync.wait import parse_condition
 from kube32_sim.kubelet.node_types import load_node_types
-from kube32_sim.options import CommandError, OptionError, ServeOptions
+from kube32_sim.options import SERVE_OPTIONS, CommandError, OptionError, ServeOptions
+from kube32_sim.options.values import Group
 from kube32_sim.testing import SCENARIO_SUFFIXES
 from kube32_sim.testing.scenarios import steps
 from kube32_sim.testing.scenarios.steps import Action, Check, Scenario, Step
 
 KIND = "Scenario"
-RESERVED_OPTIONS = frozenset(
-    ("host", "port", "kubeconfig", "clock", "store", "limits", "election", "etcd", "allowed_hosts", "webhook_routes")
-)
-"""The `ServeOptions` fields that a scenario cannot set."""
+RESERVED_OPTIONS = frozenset(("host", "port", "kubeconfig", "clock", "store", "allowed_hosts", "webhook_routes"))
+"""The `ServeOptions` fields that a scenario cannot set, in addition to groups such as `limits`."""
 
 
 class ScenarioValidationError(ValueError):
@@ -96,7 +95,9 @@ def parse_scenario(value: Any, path: Path) -> Scenario:
 
 def _parse_options(cluster: Mapping[str, Any], directory: Path) -> dict[str, Any]:
     option_names = {
-        _to_camel_case(name): name for name in ServeOptions.__dataclass_fields__ if name not in RESERVED_OPTIONS
+        _to_camel_case(name): name
+        for name, option in SERVE_OPTIONS.items()
+        if name not in RESERVED_OPTIONS and not isinstance(option.type, Group)
     }
     options: dict[str, Any] = {}
     for field, value in cluster.items():
@@ -104,30 +105,18 @@ def _parse_options(cluster: Mapping[str, Any], directory: Path) -> dict[str, Any
             raise ScenarioValidationError(
                 f"spec.cluster.{field}: {_format_unknown_field_message(str(field), list(option_names))}"
             )
-        kind = str(ServeOptions.__dataclass_fields__[option_names[field]].type)
-        options[option_names[field]] = _parse_option(value, kind, f"spec.cluster.{field}")
-    if "board_file" in options:
-        options["board_file"] = directory / options["board_file"].expanduser()
+        name = option_names[field]
+        try:
+            converted = SERVE_OPTIONS[name].type.convert(value)
+        except ValueError as error:
+            raise ScenarioValidationError(f"spec.cluster.{field}: {error}, not {value!r}") from None
+        options[name] = directory / converted.expanduser() if isinstance(converted, Path) else converted
     try:
         load_node_types(options.get("board_file"))
-        ServeOptions(**{"port": 0, "clock": "virtual", **options})
+        ServeOptions(port=0, clock="virtual", **options)
     except OptionError as error:
         raise ScenarioValidationError(f"spec.cluster: {error}") from None
     return options
-
-
-def _parse_option(value: Any, annotation: str, location: str) -> Any:
-    """Convert a cluster option to the type given by its annotation, such as `int | str`."""
-    if "float" in annotation:
-        return _parse_duration_field(value, location)
-    for name, expected in (("bool", bool), ("int", int), ("str", str)):
-        if name in annotation and type(value) is expected:
-            return value
-    if "Path" in annotation and isinstance(value, str):
-        return Path(value)
-    words = {"bool": "true or false", "int": "an integer", "str": "a string", "Path": "a path"}
-    expected_words = " or ".join(word for name, word in words.items() if name in annotation)
-    raise ScenarioValidationError(f"{location}: must be {expected_words}, not {value!r}")
 
 
 def _to_camel_case(name: str) -> str:

@@ -240,7 +240,17 @@ import sys
 
 def test_nothing_is_imported():
     loaded = {name for name in sys.modules if name.startswith(("kube32_", "aiohttp", "uvloop", "orjson"))}
-    assert loaded <= {"kube32_sim", "kube32_sim.testing", "kube32_sim.testing.plugin", "kube32_sim.testing.clients"}
+    assert {name for name in loaded if not name.startswith("kube32_sim.options")} <= {
+        "kube32_sim",
+        "kube32_sim.apimachinery",
+        "kube32_sim.apimachinery.util",
+        "kube32_sim.apimachinery.util.durations",
+        "kube32_sim.apimachinery.util.hosts",
+        "kube32_sim.testing",
+        "kube32_sim.testing.clients",
+        "kube32_sim.testing.options",
+        "kube32_sim.testing.plugin",
+    }
 """
 
 
@@ -277,7 +287,7 @@ def test_marker_overrides_settings(kube32):
     )
     suite.run("--strict-config").assert_outcomes(passed=2)
     suite.settings(f"{SETTINGS}kube32_seed = many\n")
-    suite.run("-k", "both").stdout.fnmatch_lines(["*kube32_seed: 'many' is not a whole number*"])
+    suite.run("-k", "both").stdout.fnmatch_lines(['*invalid value "many" for kube32_seed: must be an integer*'])
 
 
 def test_teardown_raises_a_background_crash(suite: Suite) -> None:

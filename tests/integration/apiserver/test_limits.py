@@ -8,8 +8,9 @@ import pytest
 
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
+from kube32_sim.cli.arguments.serve import build_serve_options
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name, pop_dataclass
+from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name
 from kube32_sim.storage.interface import CompactedError
 from tests.support.objects import MAPS
 
@@ -23,9 +24,7 @@ def test_zero_limit_is_rejected(name: str) -> None:
 
 
 def test_flag_defaults_match_limits() -> None:
-    values = vars(build_parser().parse_args(["serve"]))
-    assert pop_dataclass(Limits, values) == DEFAULT_LIMITS
-    assert not values.keys() & set(NAMES)
+    assert build_serve_options(build_parser().parse_args(["serve"])).limits == DEFAULT_LIMITS
 
 
 def test_invalid_limit_flag_prints_error(capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,0 +1,74 @@
+"""The options of `kube32-sim serve` and `Cluster`, which are declared in `serve.py`.
+
+The command-line parser and the pytest plugin import this package, so it must need only the standard library.
+"""
+
+from kube32_sim.options.controllers import CONTROLLER_NAMES, parse_controllers
+from kube32_sim.options.errors import CommandError, OptionError, format_choices, format_flag_name, format_invalid_value
+from kube32_sim.options.groups import (
+    DEFAULT_ELECTION,
+    DEFAULT_LIMITS,
+    ELECTION_JITTER,
+    NO_ETCD_TLS,
+    EtcdTlsOptions,
+    LeaderElectionOptions,
+    Limits,
+)
+from kube32_sim.options.nodes import (
+    BOARDS,
+    DEFAULT_KUBELET_RULES,
+    DEFAULT_PROFILE,
+    KUBELET_RULES_BY_PROFILE,
+    LINUX,
+    MAX_BOARDS,
+    MAX_LINUX_NODES,
+    NODE_PREFIX,
+    PROFILES,
+    RENEWALS_PER_LEASE,
+    HeartbeatConfig,
+    KubeletRules,
+    get_default_node_type,
+    read_board_file,
+)
+from kube32_sim.options.parsers import StoreConfig, WebhookRoutes, parse_store_url, parse_webhook_routes
+from kube32_sim.options.serve import KUBECONFIG, SCHEDULER_PROFILES, SERVE_OPTIONS, OptionKeywords, ServeOptions
+
+__all__ = [
+    "BOARDS",
+    "CONTROLLER_NAMES",
+    "DEFAULT_ELECTION",
+    "DEFAULT_KUBELET_RULES",
+    "DEFAULT_LIMITS",
+    "DEFAULT_PROFILE",
+    "ELECTION_JITTER",
+    "KUBECONFIG",
+    "KUBELET_RULES_BY_PROFILE",
+    "LINUX",
+    "MAX_BOARDS",
+    "MAX_LINUX_NODES",
+    "NODE_PREFIX",
+    "NO_ETCD_TLS",
+    "PROFILES",
+    "RENEWALS_PER_LEASE",
+    "SCHEDULER_PROFILES",
+    "SERVE_OPTIONS",
+    "CommandError",
+    "EtcdTlsOptions",
+    "HeartbeatConfig",
+    "KubeletRules",
+    "LeaderElectionOptions",
+    "Limits",
+    "OptionError",
+    "OptionKeywords",
+    "ServeOptions",
+    "StoreConfig",
+    "WebhookRoutes",
+    "format_choices",
+    "format_flag_name",
+    "format_invalid_value",
+    "get_default_node_type",
+    "parse_controllers",
+    "parse_store_url",
+    "parse_webhook_routes",
+    "read_board_file",
+]

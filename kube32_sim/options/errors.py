@@ -1,0 +1,33 @@
+"""Errors of commands and options, and the wording of their messages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+
+class CommandError(Exception):
+    """A command failed. The message is shown to the user and may have several lines."""
+
+
+class OptionError(ValueError):
+    """An option has an invalid value or conflicts with another option."""
+
+
+class UnknownOptionError(OptionError, TypeError):
+    """A keyword argument is not an option. It is also a TypeError, as for any other Python function."""
+
+
+def format_flag_name(name: str) -> str:
+    """Return the command-line option for a field name."""
+    return f"--{name.replace('_', '-')}"
+
+
+def format_invalid_value(option: str, value: object, reason: str) -> str:
+    """Format the usage error for an invalid option value."""
+    escaped = repr(str(value))[1:-1]  # Keeps control characters out of terminals and logs.
+    return f'invalid value "{escaped}" for {option}: {reason}'
+
+
+def format_choices(choices: Iterable[str]) -> str:
+    """Format a list of valid values as the reason for `format_invalid_value`."""
+    return f"must be one of {', '.join(choices)}"

@@ -1,0 +1,120 @@
+"""Node types and counts, and the kubelet settings that the options select."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from kube32_sim.options.errors import OptionError, format_invalid_value
+from kube32_sim.options.parsers import is_number
+
+DEFAULT_PROFILE = "kube32"  # also the profile of files that do not name one
+PROFILES = (DEFAULT_PROFILE, "kubernetes")
+
+BOARDS = (
+    "generic",
+    "cardputer",
+    "atoms3-lite",
+    "s31-coreboard",
+    "esp32",
+    "esp32-s3",
+    "esp32-s3-psram8",
+    "esp32-c3",
+    "esp32-c6",
+    "linux",
+)
+"""Names of the built-in node types. The boards are defined in `kubelet/boards.toml`."""
+
+LINUX = "linux"  # the only node type that is not a board
+
+DEFAULT_BOARD = "generic"
+DEFAULT_WORKER_BOARD = "cardputer"
+NODE_PREFIX = "esp32-node-"
+MAX_BOARDS = 32768  # limited by pod subnets; divided equally among board types in a mixed cluster
+MAX_LINUX_NODES = 16384  # limited by pod subnets
+
+RENEWALS_PER_LEASE = 3
+
+
+def read_board_file(path: Path | None) -> dict[str, Any]:
+    """Return the tables of a `--board-file`, keyed by type name. `kubelet/node_types.py` validates their fields."""
+    if path is None:
+        return {}
+    import tomllib
+
+    try:
+        tables = tomllib.loads(Path(path).expanduser().read_text(encoding="utf-8"))
+    except OSError as error:
+        raise OptionError(f"--board-file {path}: {error.strerror}") from None
+    except (ValueError, RecursionError) as error:
+        raise OptionError(f"--board-file {path}: not valid TOML: {error}") from None
+    for name in tables:
+        if name in BOARDS:
+            raise OptionError(f"--board-file {path}: {name} is a built-in type; choose another name")
+        if not re.fullmatch("[a-z0-9]([-a-z0-9]{0,48}[a-z0-9])?", name):
+            raise OptionError(
+                f"--board-file {path}: type name {name!r} must be at most 50 lowercase letters, digits and dashes, "
+                "and must start and end with a letter or digit"
+            )
+    return tables
+
+
+def parse_board_counts(text: str) -> dict[str, int]:
+    """Parse a list such as `esp32-s3=20,esp32-c3=5` into counts by node type."""
+    counts: dict[str, int] = {}
+    for word in text.split(","):
+        kind, equals, number = (part.strip() for part in word.partition("="))
+        if not equals:
+            raise OptionError(
+                format_invalid_value("--nodes", text, "must be a number or a list such as esp32-s3=20,esp32-c3=5")
+            )
+        if kind in counts:
+            raise OptionError(format_invalid_value("--nodes", text, f"{kind} must be listed only once"))
+        if not is_number(number):
+            raise OptionError(format_invalid_value("--nodes", text, f"the {kind} count must be a non-negative integer"))
+        counts[kind] = int(number)
+    return counts
+
+
+def parse_node_count(nodes: int | str) -> int | str:
+    """Convert a numeric string to an integer, and return other values unchanged."""
+    return int(nodes) if isinstance(nodes, str) and is_number(nodes.strip().removeprefix("-")) else nodes
+
+
+def get_default_node_type(profile: str | None) -> str:
+    """Return the default of `--board` for a profile."""
+    return LINUX if profile == "kubernetes" else DEFAULT_BOARD
+
+
+@dataclass(frozen=True, slots=True)
+class HeartbeatConfig:
+    """A node's Lease duration, Lease renewal interval, and interval for reporting an unchanged status, in seconds."""
+
+    lease_seconds: int = 15
+    report_interval: float = 10.0
+    renew_interval: float = 5.0
+
+
+class KubeletRules(NamedTuple):
+    """Kubelet behavior that differs between profiles.
+
+    Attributes:
+        wasm_only: A board fails pods whose image is neither `wasm://` nor inline.
+        waits_for_volumes: Pods on Linux nodes wait for the sources of their volumes.
+        survives_power_loss: A Linux node restarts its containers after a power loss, instead of deleting its pods.
+        checks_placement: A Linux node also checks CPU, ephemeral storage, the pod limit, node affinity and host ports.
+    """
+
+    wasm_only: bool = False
+    waits_for_volumes: bool = False
+    survives_power_loss: bool = False
+    checks_placement: bool = False
+
+
+DEFAULT_KUBELET_RULES = KubeletRules()
+KUBELET_RULES_BY_PROFILE = {
+    DEFAULT_PROFILE: DEFAULT_KUBELET_RULES,
+    "kubernetes": KubeletRules(waits_for_volumes=True, survives_power_loss=True, checks_placement=True),
+}

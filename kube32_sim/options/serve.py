@@ -1,0 +1,552 @@
+"""Declare the options of `kube32-sim serve` and `Cluster`. See "Add a serve option" in CONTRIBUTING.md."""
+
+from __future__ import annotations
+
+import ipaddress
+import math
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeAlias, TypedDict, Unpack
+
+from kube32_sim.apimachinery.util.hosts import is_loopback
+from kube32_sim.options.controllers import CONTROLLER_NAMES, parse_controllers
+from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
+from kube32_sim.options.errors import OptionError, format_choices, format_invalid_value
+from kube32_sim.options.groups import (
+    DEFAULT_ELECTION,
+    DEFAULT_LIMITS,
+    NO_ETCD_TLS,
+    EtcdTlsOptions,
+    LeaderElectionOptions,
+    Limits,
+)
+from kube32_sim.options.nodes import (
+    BOARDS,
+    DEFAULT_BOARD,
+    DEFAULT_WORKER_BOARD,
+    LINUX,
+    MAX_BOARDS,
+    MAX_LINUX_NODES,
+    NODE_PREFIX,
+    PROFILES,
+    RENEWALS_PER_LEASE,
+    HeartbeatConfig,
+    get_default_node_type,
+    parse_board_counts,
+    parse_node_count,
+    read_board_file,
+)
+from kube32_sim.options.parsers import (
+    StoreConfig,
+    check_allowed_hosts,
+    check_listen_host,
+    parse_authorization_modes,
+    parse_node_ports,
+    parse_service_network,
+    parse_store_url,
+    parse_webhook_routes,
+)
+from kube32_sim.options.values import (
+    Boolean,
+    Choice,
+    Duration,
+    File,
+    Group,
+    Integer,
+    IntegerOrText,
+    Kube32Duration,
+    Text,
+    TextList,
+)
+
+SCHEDULER_PROFILES = ("kube32", "kestrel", "kubernetes")
+KUBECONFIG = Path("~/.kube/kube32-sim")  # default path that `serve` writes to
+
+DurationLike: TypeAlias = float | str | timedelta
+PathLike: TypeAlias = str | os.PathLike[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServeOptions(OptionSet):
+    """Options of a simulated cluster, named after the flags of `kube32-sim serve`.
+
+    Defaults match the command line, except that no kubeconfig is written. A duration can be given as a number of
+    seconds, a string such as `"500ms"` or a timedelta, and is stored in seconds. Unknown options and invalid values
+    raise OptionError.
+    """
+
+    host: str = Option(
+        Text("ADDRESS"),
+        help="Address to listen on.",
+        default="127.0.0.1",
+        section=Section.SERVING,
+        common=True,
+        check=check_listen_host,
+    ).field()
+    port: int = Option(
+        Integer(minimum=0, maximum=65535),
+        help="Port to listen on. Use 0 to pick a free port.",
+        default=6443,
+        section=Section.SERVING,
+        common=True,
+    ).field()
+    allowed_hosts: Sequence[str] = Option(
+        TextList("NAME"),
+        help="Additional hostname or IP address of the server. It is added to the self-signed certificate and allowed "
+        "as a browser origin.",
+        default=(),
+        section=Section.SERVING,
+        check=check_allowed_hosts,
+        flag="--allowed-host",
+    ).field()
+    webhook_routes: Sequence[str] = Option(
+        TextList("ROUTE"),
+        help="Call the admission and conversion webhooks of a Service at another address, given as "
+        "NAMESPACE/NAME[:PORT]=HOST:PORT.",
+        default=(),
+        section=Section.SERVING,
+        check=parse_webhook_routes,
+        flag="--webhook-route",
+    ).field()
+    kubeconfig: Path | None = Option(
+        File(),
+        help="Path to write the cluster's kubeconfig to.",
+        default_text=str(KUBECONFIG),
+        section=Section.SERVING,
+        common=True,
+        inherited=False,
+    ).field()
+    nodes: int | str = Option(
+        IntegerOrText(),
+        help="Number of nodes, or counts by type such as esp32-s3=20,esp32-c3=5.",
+        default=2,
+        section=Section.NODES,
+        common=True,
+    ).field()
+    board: str | None = Option(
+        Text(),
+        help=f"Node type: {', '.join(name for name in BOARDS if name != LINUX)}, or {LINUX} for an ordinary node.",
+        default_text=f"{DEFAULT_BOARD}, or {LINUX} with --profile kubernetes",
+        section=Section.NODES,
+        common=True,
+        inherited=False,
+    ).field()
+    board_file: Path | None = Option(
+        File(),
+        help="TOML file that defines additional board types.",
+        section=Section.NODES,
+        inherited=False,
+    ).field()
+    worker_board: str | None = Option(
+        Text(),
+        help="Type of all nodes but the first.",
+        default_text="the value of --board if it is set, otherwise cardputer, or linux with --profile kubernetes",
+        section=Section.NODES,
+        inherited=False,
+    ).field()
+    lease_interval: float | None = Option(
+        Kube32Duration(minimum="10ms", maximum="10000h"),  # The derived Lease duration is a 32-bit integer.
+        help="Interval between a node's Lease renewals. If only the Lease duration is set, the interval is a third of "
+        "it, or a quarter with --profile kubernetes.",
+        default_text="5s, or 10s with --profile kubernetes",
+        section=Section.NODES,
+        recorded=True,
+    ).field()
+    node_lease_duration_seconds: int | None = Option(
+        Integer(minimum=1),
+        help="Duration of a node's Lease in seconds.",
+        default_text="three renewal intervals but at least 15, or 40 with --profile kubernetes",
+        section=Section.NODES,
+        recorded=True,
+    ).field()
+    node_status_update_frequency: float = Option(
+        Duration(minimum="100ms"),
+        help="Interval at which a node reports its status if nothing has changed.",
+        default=10.0,
+        section=Section.NODES,
+        recorded=True,
+    ).field()
+    profile: str | None = Option(
+        Choice(PROFILES),
+        help="System to simulate: kube32 or kubernetes.",
+        default_text="the profile of an existing store, or kube32",
+        section=Section.SIMULATION,
+        common=True,
+        recorded=True,
+    ).field()
+    strict: bool = Option(
+        Boolean(),
+        help="Serve only kube32's API, with the limits of a real board.",
+        default=False,
+        section=Section.SIMULATION,
+        common=True,
+        recorded=True,
+    ).field()
+    clock: str = Option(
+        Choice(("real", "virtual"), "MODE"),
+        help="Clock mode: real or virtual. Virtual time passes only when it is advanced, for example by `clock "
+        "advance`.",
+        default="real",
+        section=Section.SIMULATION,
+        common=True,
+    ).field()
+    seed: int | None = Option(
+        Integer(),
+        help="Seed that makes generated names and UIDs reproducible.",
+        default_text="random, or 0 with a virtual clock",
+        section=Section.SIMULATION,
+        inherited=False,
+    ).field()
+    faults: Path | None = Option(
+        File(),
+        help="Inject the API errors defined in this FaultScenario file.",
+        section=Section.SIMULATION,
+        inherited=False,
+    ).field()
+    controllers: str = Option(
+        Text("LIST"),
+        help="Comma-separated list of controllers to run. `*` enables all, `NAME` enables one, `-NAME` disables "
+        f"one, and `none` disables all. Controllers: {', '.join(CONTROLLER_NAMES)}.",
+        default="*",
+        section=Section.CONTROLLERS,
+        common=True,
+        check=parse_controllers,
+        recorded=True,
+    ).field()
+    scheduler_profile: str | None = Option(
+        Choice(SCHEDULER_PROFILES),
+        help="Scheduler profile: kube32 (memory and pins), kestrel (CPU, memory, taints, affinity and preemption) or "
+        "kubernetes (kube-scheduler's default plugins).",
+        default_text="the scheduler of --profile",
+        section=Section.CONTROLLERS,
+        recorded=True,
+    ).field()
+    reconcile_interval: float = Option(
+        Kube32Duration(minimum="10ms"),
+        help="Interval between scheduling retries and between runs of the workload controllers.",
+        default=1.0,
+        section=Section.CONTROLLERS,
+        recorded=True,
+    ).field()
+    lease_check_interval: float = Option(
+        Duration(minimum="10ms"),
+        help="Interval between checks of the node Leases.",
+        default=0.5,
+        section=Section.NODE_FAILURE,
+        recorded=True,
+    ).field()
+    not_ready_timeout: float | None = Option(
+        Kube32Duration(),
+        help="Time without a heartbeat before a node is marked Unknown. With --profile kube32, the node's Lease "
+        "duration takes precedence.",
+        default_text="15s, or 50s with --profile kubernetes",
+        section=Section.NODE_FAILURE,
+        recorded=True,
+    ).field()
+    eviction_timeout: float | None = Option(
+        Kube32Duration(),
+        help="Time until a failed node is tainted NoExecute, including the not-ready timeout.",
+        default_text="30s, or the not-ready timeout with --profile kubernetes",
+        section=Section.NODE_FAILURE,
+        recorded=True,
+    ).field()
+    default_toleration_seconds: int = Option(
+        Integer(minimum=0),
+        help="Seconds that pods tolerate a failed node's NoExecute taint, unless they set their own toleration.",
+        default=300,
+        section=Section.NODE_FAILURE,
+        recorded=True,
+    ).field()
+    service_cluster_ip_range: str = Option(
+        Text("CIDR"),
+        help="IPv4 range for the cluster IPs of Services.",
+        default="10.96.0.0/16",
+        section=Section.SERVICES,
+        check=parse_service_network,
+    ).field()
+    service_node_port_range: str = Option(
+        Text("A-B"),
+        help="Port range for NodePort Services.",
+        default="30000-32767",
+        section=Section.SERVICES,
+        check=parse_node_ports,
+    ).field()
+    token_file: Path | None = Option(
+        File(),
+        help='Authenticate bearer tokens against this CSV file. Each line has the form token,user,uid,"group1,group2".',
+        section=Section.ACCESS,
+        common=True,
+    ).field()
+    tls_cert: Path | None = Option(
+        File(),
+        help="Serve HTTPS with this PEM certificate. Requires --tls-key.",
+        section=Section.ACCESS,
+    ).field()
+    tls_key: Path | None = Option(
+        File(),
+        help="PEM private key for --tls-cert.",
+        section=Section.ACCESS,
+    ).field()
+    tls_self_signed: bool = Option(
+        Boolean(),
+        help="Serve HTTPS with a certificate from a generated, self-signed CA.",
+        default=False,
+        section=Section.ACCESS,
+        common=True,
+    ).field()
+    client_ca_file: Path | None = Option(
+        File(),
+        help="Authenticate client certificates against this PEM CA bundle. Requires TLS.",
+        section=Section.ACCESS,
+    ).field()
+    allow_anonymous: bool = Option(
+        Boolean(),
+        help="Allow a non-loopback --host without authentication. Anyone who can connect is then an administrator.",
+        default=False,
+        section=Section.ACCESS,
+    ).field()
+    authorization_mode: str = Option(
+        Text("LIST"),
+        help="Comma-separated list of authorizers: AlwaysAllow, RBAC or AlwaysDeny. The group system:masters is "
+        "always allowed. If unset, users are administrators, and RBAC applies to ServiceAccounts and "
+        "impersonated users.",
+        default="",
+        section=Section.ACCESS,
+        check=parse_authorization_modes,
+    ).field()
+    store: str = Option(
+        Text("URL"),
+        help="Storage backend: memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX].",
+        default="memory",
+        section=Section.STORAGE,
+        common=True,
+        check=parse_store_url,
+        inherited=False,
+    ).field()
+    etcd: EtcdTlsOptions = Option(
+        Group(EtcdTlsOptions),
+        help="TLS settings for connecting to etcd.",
+        default=NO_ETCD_TLS,
+        section=Section.STORAGE,
+        inherited=False,
+    ).field()
+    election: LeaderElectionOptions = Option(
+        Group(LeaderElectionOptions),
+        help="Leader election settings for replicas that share an etcd.",
+        default=DEFAULT_ELECTION,
+        section=Section.LEADER_ELECTION,
+        inherited=False,
+    ).field()
+    limits: Limits = Option(
+        Group(Limits),
+        help="Limits on request sizes, concurrency and the watch history.",
+        default=DEFAULT_LIMITS,
+        section=Section.LIMITS,
+    ).field()
+
+    if TYPE_CHECKING:  # The generated __init__ is annotated with the stored types, but accepts more.
+
+        def __init__(self, **values: Unpack[OptionKeywords]) -> None: ...
+
+    def _check_combinations(self) -> None:
+        _check_nodes(self)
+        _check_profiles(self)
+        _check_access_options(self)
+        _check_replica_options(self)
+
+    @property
+    def heartbeat(self) -> HeartbeatConfig:
+        """The heartbeat timing. An unset Lease duration or renewal interval is derived from the other."""
+        lease = self.node_lease_duration_seconds
+        renew = self.lease_interval
+        is_upstream = self.profile == "kubernetes"
+        if lease is None:
+            shortest = 40 if is_upstream else 15
+            lease = max(shortest, math.ceil(RENEWALS_PER_LEASE * (renew or 0)))
+        if renew is None and is_upstream:
+            # Renew more often if a short --not-ready-timeout would otherwise mark healthy nodes Unknown.
+            renew = max(0.01, min(lease / 4, (self.not_ready_timeout or math.inf) / 5))
+        elif renew is None:
+            renew = lease / RENEWALS_PER_LEASE
+        return HeartbeatConfig(
+            lease_seconds=lease, report_interval=self.node_status_update_frequency, renew_interval=renew
+        )
+
+    @property
+    def node_timeouts(self) -> tuple[float, float]:
+        """The (not-ready, eviction) timeouts in seconds. An unset option gets the profile's default."""
+        is_upstream = self.profile == "kubernetes"
+        not_ready = self.not_ready_timeout
+        if not_ready is None:
+            not_ready = 1.25 * self.heartbeat.lease_seconds if is_upstream else 15.0
+        eviction = self.eviction_timeout
+        if eviction is None:
+            eviction = 0.0 if is_upstream else 30.0  # Upstream taints a node as soon as it is not ready.
+        return not_ready, eviction
+
+    @property
+    def enabled_controllers(self) -> frozenset[str]:
+        return parse_controllers(self.controllers)
+
+    @property
+    def authorization_modes(self) -> tuple[str, ...]:
+        return parse_authorization_modes(self.authorization_mode)
+
+    @property
+    def store_config(self) -> StoreConfig:
+        return replace(parse_store_url(self.store), tls=self.etcd)
+
+    @property
+    def leader_election_enabled(self) -> bool:
+        """Whether controllers and kubelets run only while this process is the leader."""
+        explicit = self.election.leader_elect
+        return self.store_config.kind == "etcd" if explicit is None else explicit
+
+    @property
+    def tls(self) -> bool:
+        return self.tls_self_signed or self.tls_cert is not None
+
+    @property
+    def requires_authentication(self) -> bool:
+        """Whether requests need credentials. Otherwise, every client is an administrator."""
+        return self.token_file is not None or self.tls
+
+    @property
+    def boards(self) -> Sequence[tuple[str, str]]:
+        """The (name, node type) of each in-process node.
+
+        A plain count gives names such as `esp32-node-01` or `linux-0`. Counts by type give names such as `esp32-s3-0`.
+        """
+        if isinstance(count := parse_node_count(self.nodes), int):
+            first, other = _resolve_node_types(self)
+            kinds = [other if number else first for number in range(count)]
+            boards = [kind for kind in kinds if kind != LINUX]
+            named = [(f"{NODE_PREFIX}{number:02}", kind) for number, kind in enumerate(boards, 1)]
+            return named + [(f"{LINUX}-{number}", LINUX) for number in range(count - len(boards))]
+        counts = parse_board_counts(count)
+        return [(f"{kind}-{number}", kind) for kind, total in counts.items() for number in range(total)]
+
+    @property
+    def service_network(self) -> ipaddress.IPv4Network:
+        return parse_service_network(self.service_cluster_ip_range)
+
+    @property
+    def node_ports(self) -> range:
+        return parse_node_ports(self.service_node_port_range)
+
+
+SERVE_OPTIONS = get_options(ServeOptions)
+"""The declaration of each option, by name."""
+
+
+class OptionKeywords(TypedDict, total=False):
+    """The keyword arguments of `Cluster` and `ServeOptions`, for type checkers and editors.
+
+    They cannot derive this list from `ServeOptions`, so a test keeps the two in step.
+    """
+
+    host: str
+    port: int
+    allowed_hosts: Sequence[str]
+    webhook_routes: Sequence[str]
+    kubeconfig: PathLike | None
+    nodes: int | str
+    board: str | None
+    board_file: PathLike | None
+    worker_board: str | None
+    lease_interval: DurationLike | None
+    node_lease_duration_seconds: int | None
+    node_status_update_frequency: DurationLike
+    profile: str | None
+    strict: bool
+    clock: str
+    seed: int | None
+    faults: PathLike | None
+    controllers: str
+    scheduler_profile: str | None
+    reconcile_interval: DurationLike
+    lease_check_interval: DurationLike
+    not_ready_timeout: DurationLike | None
+    eviction_timeout: DurationLike | None
+    default_toleration_seconds: int
+    service_cluster_ip_range: str
+    service_node_port_range: str
+    token_file: PathLike | None
+    tls_cert: PathLike | None
+    tls_key: PathLike | None
+    tls_self_signed: bool
+    client_ca_file: PathLike | None
+    allow_anonymous: bool
+    authorization_mode: str
+    store: str
+    etcd: EtcdTlsOptions
+    election: LeaderElectionOptions
+    limits: Limits
+
+
+def _resolve_node_types(options: ServeOptions) -> tuple[str, str]:
+    """Return the type of the first node and that of the others."""
+    first = options.board or get_default_node_type(options.profile)
+    if options.worker_board:
+        return first, options.worker_board
+    # Only kube32's default cluster mixes two types.
+    return first, first if options.board or first == LINUX else DEFAULT_WORKER_BOARD
+
+
+def _check_nodes(options: ServeOptions) -> None:
+    known = (*BOARDS, *read_board_file(options.board_file))
+    count = parse_node_count(options.nodes)
+    counts = {} if isinstance(count, int) else parse_board_counts(count)
+    for flag, board in (("--board", options.board), ("--worker-board", options.worker_board)):
+        if board is not None and board not in known:
+            raise OptionError(format_invalid_value(flag, board, format_choices(known)))
+        if board is not None and counts:
+            raise OptionError(f"{flag} cannot be used when --nodes lists node types ({options.nodes})")
+    maximum = MAX_LINUX_NODES if _resolve_node_types(options)[1] == LINUX else MAX_BOARDS
+    if isinstance(count, int) and not 0 <= count <= maximum:
+        raise OptionError(format_invalid_value("--nodes", count, f"must be between 0 and {maximum}"))
+    share = MAX_BOARDS // len(BOARDS) if len(counts.keys() - {LINUX}) > 1 else MAX_BOARDS
+    for kind, node_count in counts.items():
+        if kind not in known:
+            raise OptionError(format_invalid_value("--nodes", count, f'node type "{kind}" {format_choices(known)}'))
+        maximum = MAX_LINUX_NODES if kind == LINUX else share
+        if node_count > maximum:
+            raise OptionError(format_invalid_value("--nodes", count, f"the {kind} count must be at most {maximum}"))
+
+
+def _check_profiles(options: ServeOptions) -> None:
+    if options.strict and options.profile == "kubernetes":
+        raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
+    profile = options.scheduler_profile
+    if profile not in (None, SCHEDULER_PROFILES[0]) and "scheduler" not in options.enabled_controllers:
+        raise OptionError(f"--scheduler-profile {profile} requires the scheduler, which --controllers disables")
+
+
+def _check_replica_options(options: ServeOptions) -> None:
+    if options.store_config.kind != "etcd":
+        if options.etcd.enabled:
+            raise OptionError(f"--etcd-cafile requires --store etcd://HOST:PORT, not {options.store}")
+        if options.leader_election_enabled:
+            raise OptionError(f"--leader-elect requires --store etcd://HOST:PORT, not {options.store}")
+        return
+    if options.clock == "virtual":
+        raise OptionError("--clock virtual cannot be used with etcd; use --store memory or sqlite:PATH")
+    if options.seed is not None:
+        raise OptionError("--seed cannot be used with etcd: all replicas would generate the same names and UIDs")
+
+
+def _check_access_options(options: ServeOptions) -> None:
+    if (options.tls_cert is None) != (options.tls_key is None):
+        raise OptionError("--tls-cert and --tls-key must be used together")
+    if options.tls_self_signed and options.tls_cert is not None:
+        raise OptionError("--tls-self-signed cannot be used with --tls-cert")
+    if options.client_ca_file is not None and not options.tls:
+        raise OptionError("--client-ca-file requires TLS; add --tls-self-signed, or --tls-cert and --tls-key")
+    if not is_loopback(options.host) and not options.requires_authentication and not options.allow_anonymous:
+        raise OptionError(
+            f"--host {options.host} would give other machines administrator access without authentication; add "
+            "--tls-self-signed and --token-file, or --allow-anonymous to accept the risk"
+        )

@@ -1,0 +1,228 @@
+"""The types of option values. Each converts and validates the values from every source in the same way."""
+
+from __future__ import annotations
+
+import os
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from numbers import Integral
+from pathlib import Path
+from typing import Any
+
+from kube32_sim.apimachinery.util.durations import format_duration, parse_duration, to_seconds
+from kube32_sim.options.errors import format_choices
+
+
+class ValueType(ABC):
+    """The type of an option's value. The methods raise ValueError with a reason such as `must be an integer`.
+
+    Attributes:
+        metavar: Placeholder for the value in help texts.
+    """
+
+    metavar = "NAME"
+
+    def parse(self, text: str) -> Any:
+        """Parse the text of a pytest setting or of an option in a recording."""
+        return self.convert(text)
+
+    def parse_flag(self, text: str) -> Any:
+        """Parse the argument of a command-line flag."""
+        return self.parse(text)
+
+    @abstractmethod
+    def convert(self, value: object) -> Any:
+        """Check the type of a Python or YAML value, and return the value as it is stored."""
+
+    def validate(self, value: Any) -> None:  # noqa: B027 (most types allow every value)
+        """Check that a converted value is in the allowed range."""
+
+    def format(self, value: object) -> str:
+        """Format a default value for help texts."""
+        return str(value)
+
+
+class Text(ValueType):
+    """A string."""
+
+    def __init__(self, metavar: str = "NAME") -> None:
+        self.metavar = metavar
+
+    def convert(self, value: object) -> str:
+        if not isinstance(value, str):
+            raise ValueError("must be a string")
+        return value
+
+
+class Choice(Text):
+    """One of a fixed set of strings."""
+
+    def __init__(self, choices: Sequence[str], metavar: str = "NAME") -> None:
+        super().__init__(metavar)
+        self.choices = choices
+
+    def validate(self, value: str) -> None:
+        if value not in self.choices:
+            raise ValueError(format_choices(self.choices))
+
+
+class TextList(ValueType):
+    """A list of strings. Its flag can be repeated, and its pytest setting is separated by whitespace."""
+
+    def __init__(self, metavar: str) -> None:
+        self.metavar = metavar
+
+    def parse(self, text: str) -> tuple[str, ...]:
+        return tuple(text.split())
+
+    def parse_flag(self, text: str) -> str:
+        return text
+
+    def convert(self, value: object) -> tuple[str, ...]:
+        if not isinstance(value, list | tuple | set | frozenset) or not all(isinstance(item, str) for item in value):
+            raise ValueError("must be a list of strings")
+        return tuple(value)
+
+    def format(self, value: object) -> str:
+        return ""
+
+
+class File(ValueType):
+    """The path of a file."""
+
+    metavar = "FILE"
+
+    def convert(self, value: object) -> Path:
+        if not isinstance(value, str | os.PathLike):
+            raise ValueError("must be a path")
+        return Path(value)
+
+
+class Boolean(ValueType):
+    """True or false. The flag takes a value only if the option's default is not false."""
+
+    metavar = "BOOL"
+
+    def parse(self, text: str) -> bool:
+        if text.lower() in ("true", "t", "1"):
+            return True
+        if text.lower() in ("false", "f", "0"):
+            return False
+        raise ValueError("must be true or false")
+
+    def convert(self, value: object) -> bool:
+        if not isinstance(value, bool):
+            raise ValueError("must be a Boolean")
+        return value
+
+    def format(self, value: object) -> str:
+        return "true" if value else ""
+
+
+class Integer(ValueType):
+    """An integer. `maximum` requires `minimum`, and both are inclusive."""
+
+    metavar = "N"
+
+    def __init__(self, minimum: int | None = None, maximum: int | None = None) -> None:
+        self._minimum = minimum
+        self._maximum = maximum
+
+    def parse(self, text: str) -> int:
+        try:
+            return int(text)
+        except ValueError:
+            raise ValueError("must be an integer") from None
+
+    def convert(self, value: object) -> int:
+        if not isinstance(value, Integral) or isinstance(value, bool):  # Python treats True as the integer 1.
+            raise ValueError("must be an integer")
+        return int(value)
+
+    def validate(self, value: int) -> None:
+        if self._minimum is None:
+            return
+        if self._maximum is not None and not self._minimum <= value <= self._maximum:
+            raise ValueError(f"must be between {self._minimum} and {self._maximum}")
+        if value < self._minimum:
+            raise ValueError(f"must be at least {self._minimum}")
+
+
+class IntegerOrText(ValueType):
+    """An integer, or a string that the option's user parses."""
+
+    metavar = "N"
+
+    def convert(self, value: object) -> int | str:
+        if isinstance(value, str):
+            return value
+        if not isinstance(value, Integral) or isinstance(value, bool):
+            raise ValueError("must be an integer or a string")
+        return int(value)
+
+
+class Duration(ValueType):
+    """A finite, non-negative duration, stored in seconds. Accepts a Go duration, a number of seconds or a timedelta.
+
+    The limits are Go durations. `maximum` requires `minimum`, and both are inclusive.
+    """
+
+    metavar = "DURATION"
+
+    def __init__(self, minimum: str = "0s", maximum: str | None = None) -> None:
+        self._minimum = minimum
+        self._maximum = maximum
+
+    def parse(self, text: str) -> float:
+        return _convert_duration(text, "seconds")
+
+    def convert(self, value: object) -> float:
+        return self.parse_flag(value) if isinstance(value, str) else _convert_duration(value, "seconds")
+
+    def parse_flag(self, text: str) -> float:
+        return self.parse(text)
+
+    def validate(self, value: float) -> None:
+        too_short = value < parse_duration(self._minimum)
+        if self._maximum is not None and (too_short or value > parse_duration(self._maximum)):
+            raise ValueError(f"must be between {self._minimum} and {self._maximum}")
+        if too_short:
+            raise ValueError(f"must be at least {self._minimum}")
+
+    def format(self, value: Any) -> str:
+        return format_duration(value)
+
+
+class Kube32Duration(Duration):
+    """The duration of a flag that kube32 also has. As in kube32, an argument without a unit means milliseconds.
+
+    A Python string is read like the flag's argument. Numbers, pytest settings and recordings are in seconds.
+    """
+
+    def parse_flag(self, text: str) -> float:
+        value = _convert_duration(text, "milliseconds")
+        if text[-1].isalpha():
+            return value
+        if 0 < value < 100:  # Probably meant as seconds.
+            raise ValueError(f"a bare number means milliseconds; add a unit, as in {text}s or {text}ms")
+        return value / 1000
+
+
+def _convert_duration(value: Any, bare_unit: str) -> float:
+    try:
+        return to_seconds(value)
+    except ValueError:
+        reason = f"must be a non-negative duration such as 500ms, 15s or 1m30s, or a number of {bare_unit}"
+        raise ValueError(reason) from None
+
+
+class Group(ValueType):
+    """A dataclass of related options. Each has its own flag, and the group has none."""
+
+    def __init__(self, options_class: type) -> None:
+        self.options_class = options_class
+
+    def convert(self, value: object) -> object:
+        if not isinstance(value, self.options_class):
+            raise ValueError(f"must be an instance of kube32_sim.options.{self.options_class.__name__}")
+        return value
