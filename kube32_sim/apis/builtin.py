@@ -228,6 +228,7 @@ _SIM = (
         verbs=("get", "list"),
         is_stored=False,
     ),
+    _KindDefinition("ContainerBehavior", namespaced=False, tracks_generation=True),
     _KindDefinition("Recording", namespaced=False, verbs=CREATE, is_stored=False),
     _KindDefinition("Explanation", namespaced=False, verbs=CREATE, is_stored=False),
     _KindDefinition("Fork", namespaced=False, verbs=("create", "delete", "get", "list"), is_stored=False),

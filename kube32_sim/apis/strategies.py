@@ -33,6 +33,7 @@ _MODULES = (
     "rbac.strategy",
     "resource.strategy",
     "scheduling",
+    "sim.container_behaviors",
     "storage",
 )
 

@@ -24,6 +24,7 @@ __all__ = [
     "BLOBS",
     "CHECKPOINTS",
     "CLOCKS",
+    "CONTAINER_BEHAVIORS",
     "DAEMONSETS",
     "DEPLOYMENTS",
     "DEVICES",
@@ -82,6 +83,7 @@ DEVICES = Resource("kube32.io", "v1", "devices")
 FIRMWARE_ROLLOUTS = Resource("kube32.io", "v1", "firmwarerollouts")
 BLOBS = Resource(GROUP, VERSION, "blobs")
 CLOCKS = Resource(GROUP, VERSION, "clocks")
+CONTAINER_BEHAVIORS = Resource(GROUP, VERSION, "containerbehaviors")
 EXPLANATIONS = Resource(GROUP, VERSION, "explanations")
 FORKS = Resource(GROUP, VERSION, "forks")
 

@@ -48,6 +48,7 @@ RECONCILED: Mapping[Key, str] = {
     ("kube32.io", "checkpoints"): "See [The kube32.io API](kube32-api.md)",
     ("kube32.io", "devices"): "See [The kube32.io API](kube32-api.md)",
     ("kube32.io", "firmwarerollouts"): "See [The kube32.io API](kube32-api.md)",
+    ("sim.kube32.io", "containerbehaviors"): "Decides what containers do",
     ("sim.kube32.io", "blobs"): "See [The kube32.io API](kube32-api.md)",
 }
 

@@ -5,12 +5,22 @@ The resource types are listed in `apis/builtin.py`, and their handlers are regis
 
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim import blobs, clocks, explanations, faults, forks, previews, recordings, snapshots
+from kube32_sim.apis.sim import (
+    blobs,
+    clocks,
+    container_behaviors,
+    explanations,
+    faults,
+    forks,
+    previews,
+    recordings,
+    snapshots,
+)
 from kube32_sim.apis.sim.schema_helpers import API_VERSION, GROUP, PREFIX, VERSION
 
 __all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION", "build_definitions"]
 
-_TYPES = (blobs, clocks, explanations, faults, forks, previews, recordings, snapshots)
+_TYPES = (blobs, clocks, container_behaviors, explanations, faults, forks, previews, recordings, snapshots)
 
 
 PROFILE_LABEL = f"{GROUP}/profile"  # on the Clock, so that clients can look up the profile of a server

@@ -12,15 +12,12 @@ from kube32_sim.apis.sim.schema_helpers import (
     describe_object,
     describe_ref,
     describe_sim_ref,
+    describe_sim_ref_array,
     describe_string,
     describe_string_array,
 )
 
 _DURATION = "A Go duration (500ms, 15s, 1m30s) or a number of seconds."
-
-
-def _build_ref_array_schema(name: str, description: str) -> JsonObject:
-    return {"description": description, "items": describe_sim_ref(name, description), "type": ["array", "null"]}
 
 
 def build_definitions() -> dict[str, JsonObject]:
@@ -34,7 +31,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "Fault rules and a random seed. The same sequence of requests always gets the same faults.",
         {
             "seed": describe_integer("Seed for all random decisions. Defaults to 0."),
-            "rules": _build_ref_array_schema("FaultRule", "Rules, evaluated in order until one fails the request."),
+            "rules": describe_sim_ref_array("FaultRule", "Rules, evaluated in order until one fails the request."),
         },
     )
     return {
@@ -125,8 +122,8 @@ def _build_status_schemas() -> dict[str, JsonObject]:
         {
             "since": describe_ref(f"{META}.MicroTime", "Time at which the scenario was set."),
             "requests": describe_integer("Number of requests evaluated."),
-            "rules": _build_ref_array_schema("FaultRuleStatus", "Counters for each rule."),
-            "transcript": _build_ref_array_schema("InjectedFault", "The most recently injected faults, oldest first."),
+            "rules": describe_sim_ref_array("FaultRuleStatus", "Counters for each rule."),
+            "transcript": describe_sim_ref_array("InjectedFault", "The most recently injected faults, oldest first."),
             "forgotten": describe_integer("Number of older faults dropped from the transcript."),
         },
     )

@@ -32,6 +32,10 @@ def describe_sim_ref(name: str, description: str) -> JsonObject:
     return describe_ref(f"{PREFIX}.{name}", description)
 
 
+def describe_sim_ref_array(name: str, description: str) -> JsonObject:
+    return {"description": description, "items": describe_sim_ref(name, description), "type": ["array", "null"]}
+
+
 def describe_object(description: str, properties: JsonObject) -> JsonObject:
     return {"description": description, "properties": properties, "type": ["object", "null"]}
 

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
-from kube32_sim.apis.sim import GROUP
+from kube32_sim.apis.sim import GROUP, container_behaviors
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, sanitize_text
 from kube32_sim.features.replay.audit import METHODS, AuditEntry
@@ -19,11 +19,14 @@ from kube32_sim.features.replay.buffer import RecordingBuffer
 async def record(
     buffer: RecordingBuffer, context: RequestContext, code: int, response: object, now: float, revision: int
 ) -> None:
-    """Record a completed write, unless it targets `sim.kube32.io` or data that is not stored."""
+    """Record a completed write, unless it targets data that is not stored.
+
+    Of the simulator's own types, only ContainerBehaviors are recorded, because they decide what pods do.
+    """
     info = context.info
     if (
         info.verb not in METHODS
-        or info.group == GROUP
+        or (info.group == GROUP and info.plural != container_behaviors.PLURAL)
         or not context.resource_type.is_stored
         or info.subresource == "log"
     ):

@@ -20,8 +20,8 @@ See [Command-line conventions](cli.md) for credentials and exit codes.
 """
 TYPES_INTRO = f"""# Simulator API types
 
-The simulator's features are exposed as cluster-scoped resources in `{API_VERSION}`. Except for Blobs, they
-are not persisted and cannot be watched.
+The simulator's features are exposed as cluster-scoped resources in `{API_VERSION}`. Except for Blobs and
+ContainerBehaviors, they are not persisted and cannot be watched.
 This page is generated from their schemas, which `kubectl explain` also shows.
 """
 ARGUMENT_COLUMNS = ("Argument", "Default", "Description")

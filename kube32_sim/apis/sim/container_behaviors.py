@@ -1,0 +1,280 @@
+"""The ContainerBehavior type: its schema, its validation and its parsed form (see docs/reference/containers.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
+from typing import NamedTuple
+
+from kube32_sim.apimachinery.errors import ApiError, FieldError, invalid_value
+from kube32_sim.apimachinery.selectors import parse_label_selector
+from kube32_sim.apimachinery.strategy import WriteContext
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.durations import to_seconds
+from kube32_sim.apimachinery.validation.names import validate_dns1123_label
+from kube32_sim.apis.base_strategies import SpecStrategy
+from kube32_sim.apis.sim.annotations import FOREVER
+from kube32_sim.apis.sim.schema_helpers import (
+    GROUP,
+    build_kind_schema,
+    build_list_schema,
+    describe_boolean,
+    describe_integer,
+    describe_object,
+    describe_ref,
+    describe_sim_ref,
+    describe_sim_ref_array,
+    describe_string,
+)
+
+KIND = "ContainerBehavior"
+PLURAL = "containerbehaviors"
+OOM_KILLED = "OOMKilled"
+
+_IMPLIED_EXIT_CODES = {OOM_KILLED: 137, "Error": 1}
+_SECONDS_BEFORE_EXIT = 1.0  # duration of a run that sets only how it exits
+
+
+class Run(NamedTuple):
+    """One attempt of a container. None leaves a property to the later sources.
+
+    Attributes:
+        duration: Seconds until the container exits, or infinity for `forever`.
+    """
+
+    duration: float | None = None
+    exit_code: int | None = None
+    reason: str = ""
+    message: str | None = None
+    log: str | None = None
+
+
+class ImagePull(NamedTuple):
+    """The seconds that each pull of an image takes, and the error with which it fails, if any."""
+
+    duration: float = 0.0
+    error: str = ""
+
+
+class ExecAnswer(NamedTuple):
+    """The answer to the commands that match the glob pattern `command`."""
+
+    command: str
+    stdout: str
+    stderr: str
+    exit_code: int
+
+
+class ContainerBehavior(NamedTuple):
+    """A parsed ContainerBehavior. Times are in seconds."""
+
+    name: str
+    match: Mapping[str, str]
+    image_pull: ImagePull | None
+    runs: tuple[Run, ...]
+    ready_after: float | None
+    stop_after: float | None
+    probes: Mapping[str, bool]
+    exec: tuple[ExecAnswer, ...]
+
+    def matches(self, pod: JsonObject, container: JsonObject) -> bool:
+        """Return whether the behavior selects a container of a pod."""
+        metadata = pod["metadata"]
+        if self.match.get("namespace") not in (None, "", metadata.get("namespace")):
+            return False
+        values = {
+            "image": container.get("image", ""),
+            "container": container["name"],
+            "command": " ".join((*(container.get("command") or ()), *(container.get("args") or ()))),
+        }
+        if not all(fnmatchcase(value, self.match.get(field) or "*") for field, value in values.items()):
+            return False
+        return parse_label_selector(self.match.get("labelSelector") or "").matches(metadata.get("labels") or {})
+
+    def get_run(self, attempt: int) -> Run:
+        """Return the entry of `runs` for an attempt, counted from 0. The last entry repeats."""
+        return self.runs[min(attempt, len(self.runs) - 1)] if self.runs else Run()
+
+    def find_exec_answer(self, command: Sequence[str]) -> ExecAnswer | None:
+        """Return the first entry of `exec` that matches a command and its arguments, if any."""
+        line = " ".join(command)
+        return next((answer for answer in self.exec if fnmatchcase(line, answer.command)), None)
+
+
+def parse_container_behavior(obj: JsonObject) -> ContainerBehavior:
+    """Parse a valid ContainerBehavior object."""
+    spec = obj.get("spec") or {}
+    pull = spec.get("imagePull")
+    return ContainerBehavior(
+        name=obj["metadata"]["name"],
+        match=spec.get("match") or {},
+        image_pull=ImagePull(to_seconds(pull.get("duration") or 0), pull.get("error") or "") if pull else None,
+        runs=tuple(_parse_run(run or {}) for run in spec.get("runs") or ()),
+        ready_after=_parse_optional_duration(spec.get("readyAfter")),
+        stop_after=_parse_optional_duration(spec.get("stopAfter")),
+        probes={kind: result for kind, result in (spec.get("probes") or {}).items() if result is not None},
+        exec=tuple(_parse_exec_answer(answer or {}) for answer in spec.get("exec") or ()),
+    )
+
+
+def _parse_optional_duration(value: str | int | None) -> float | None:
+    if value is None:
+        return None
+    return float("inf") if value == FOREVER else to_seconds(value)
+
+
+def _parse_run(run: JsonObject) -> Run:
+    reason = run.get("reason") or ""
+    exit_code = run.get("exitCode")
+    duration = _parse_optional_duration(run.get("duration"))
+    if duration is None and (reason or exit_code is not None):
+        duration = _SECONDS_BEFORE_EXIT
+    return Run(
+        duration=duration,
+        exit_code=_IMPLIED_EXIT_CODES.get(reason) if exit_code is None else exit_code,
+        reason=reason,
+        message=run.get("message"),
+        log=run.get("log"),
+    )
+
+
+def _parse_exec_answer(answer: JsonObject) -> ExecAnswer:
+    return ExecAnswer(
+        command=answer.get("command") or "*",
+        stdout=answer.get("stdout") or "",
+        stderr=answer.get("stderr") or "",
+        exit_code=answer.get("exitCode") or 0,
+    )
+
+
+class ContainerBehaviorStrategy(SpecStrategy):
+    """Write strategy for ContainerBehaviors."""
+
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
+        return list(_validate_spec(obj.get("spec") or {}))
+
+
+def _validate_spec(spec: JsonObject) -> Iterator[FieldError]:
+    yield from _validate_match(spec.get("match") or {})
+    pull_duration = (spec.get("imagePull") or {}).get("duration")
+    yield from _validate_duration("spec.imagePull.duration", pull_duration, allow_forever=False)
+    for index, run in enumerate(spec.get("runs") or ()):
+        yield from _validate_duration(f"spec.runs[{index}].duration", (run or {}).get("duration"))
+        yield from _validate_exit_code(f"spec.runs[{index}].exitCode", (run or {}).get("exitCode"))
+    yield from _validate_duration("spec.readyAfter", spec.get("readyAfter"))
+    yield from _validate_duration("spec.stopAfter", spec.get("stopAfter"))
+    for index, answer in enumerate(spec.get("exec") or ()):
+        yield from _validate_exit_code(f"spec.exec[{index}].exitCode", (answer or {}).get("exitCode"))
+
+
+def _validate_match(match: JsonObject) -> Iterator[FieldError]:
+    if namespace := match.get("namespace"):
+        for problem in validate_dns1123_label(namespace):
+            yield invalid_value("spec.match.namespace", namespace, problem)
+    try:
+        parse_label_selector(match.get("labelSelector") or "")
+    except ApiError as error:
+        yield invalid_value("spec.match.labelSelector", match["labelSelector"], error.message)
+
+
+def _validate_duration(path: str, value: str | int | None, *, allow_forever: bool = True) -> Iterator[FieldError]:
+    if value is None or (allow_forever and value == FOREVER):
+        return
+    try:
+        to_seconds(value)
+    except ValueError:
+        alternative = f', or "{FOREVER}"' if allow_forever else ""
+        yield invalid_value(path, value, f"must be a non-negative duration such as 500ms, 15s or 1m30s{alternative}")
+
+
+def _validate_exit_code(path: str, value: int | None) -> Iterator[FieldError]:
+    if value is not None and not 0 <= value <= 255:
+        yield invalid_value(path, value, "must be between 0 and 255, inclusive")
+
+
+STRATEGIES = {(GROUP, KIND): ContainerBehaviorStrategy()}
+
+
+def _describe_duration(description: str) -> JsonObject:
+    syntax = "A Go duration (500ms, 15s, 1m30s) or a number of seconds."
+    return describe_ref("io.k8s.apimachinery.pkg.util.intstr.IntOrString", f"{description} {syntax}")
+
+
+def build_definitions() -> dict[str, JsonObject]:
+    behavior = build_kind_schema(
+        KIND,
+        "Decides what the matching containers do. If several match a container, the first by name applies.",
+        spec=describe_sim_ref("ContainerBehaviorSpec", "The containers to match, and what they do."),
+    )
+    spec = describe_object(
+        "A change applies to later container starts. Probes and exec also apply at once to running containers.",
+        {
+            "match": describe_sim_ref("ContainerMatch", "The containers to match. Defaults to every container."),
+            "imagePull": describe_sim_ref("ContainerImagePull", "How the image is pulled."),
+            "runs": describe_sim_ref_array(
+                "ContainerRun",
+                "One entry per attempt; the last one repeats. For a Job's pod, earlier failed pods count as attempts.",
+            ),
+            "readyAfter": _describe_duration("Time from the container's start until it can be ready, or forever."),
+            "stopAfter": _describe_duration("Time from SIGTERM to exit, or forever. The grace period still applies."),
+            "probes": describe_sim_ref("ContainerProbes", "The results of the probes that the container defines."),
+            "exec": describe_sim_ref_array(
+                "ContainerExec", "Answers to exec. The first matching entry answers; otherwise the shell does."
+            ),
+        },
+    )
+    match = describe_object(
+        "Selects containers. All given fields must match.",
+        {
+            "image": describe_string("Glob pattern for the image, such as etl:*."),
+            "command": describe_string("Glob pattern for the command and args, joined by spaces."),
+            "container": describe_string("Glob pattern for the container's name."),
+            "namespace": describe_string("The pod's namespace."),
+            "labelSelector": describe_string("Selector for the pod's labels, in kubectl's syntax."),
+        },
+    )
+    image_pull = describe_object(
+        "The pull of a container's image.",
+        {
+            "duration": _describe_duration("Time that a pull takes."),
+            "error": describe_string("If set, the pull fails with this message: ErrImagePull, then ImagePullBackOff."),
+        },
+    )
+    run = describe_object(
+        "One attempt of a container.",
+        {
+            "duration": _describe_duration(
+                "Time until the container exits, or forever. Defaults to 1s if exitCode or reason is set."
+            ),
+            "exitCode": describe_integer("Exit code, from 0 to 255."),
+            "reason": describe_string("Reason of the termination. OOMKilled implies exit code 137, and Error 1."),
+            "message": describe_string("Termination message."),
+            "log": describe_string("Text that the container logs when it starts, instead of its command's output."),
+        },
+    )
+    probes = describe_object(
+        "Whether each kind of probe succeeds.",
+        {
+            kind: describe_boolean(f"Whether the {kind} probe succeeds.")
+            for kind in ("startup", "readiness", "liveness")
+        },
+    )
+    exec_answer = describe_object(
+        "The answer to a command that is run with exec or as an exec probe.",
+        {
+            "command": describe_string("Glob pattern for the command and its arguments. Defaults to every command."),
+            "stdout": describe_string("Standard output."),
+            "stderr": describe_string("Standard error."),
+            "exitCode": describe_integer("Exit code, from 0 to 255. Defaults to 0."),
+        },
+    )
+    return {
+        KIND: behavior,
+        f"{KIND}List": build_list_schema(KIND),
+        "ContainerBehaviorSpec": spec,
+        "ContainerMatch": match,
+        "ContainerImagePull": image_pull,
+        "ContainerRun": run,
+        "ContainerProbes": probes,
+        "ContainerExec": exec_answer,
+    }
