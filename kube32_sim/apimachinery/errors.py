@@ -7,7 +7,7 @@ to a response. Messages follow apimachinery's `pkg/api/errors` and `pkg/util/val
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
@@ -16,6 +16,10 @@ from kube32_sim.apimachinery.types import JsonObject
 
 MAX_FIELD_ERRORS = 1000  # per object, so that a body full of invalid items cannot exhaust CPU and memory
 MAX_ERROR_TEXT_LENGTH = 1 << 20  # total characters; a single error can quote an entire list
+# Limits on a Status, in characters. Even with JSON escapes, they keep an error response below 1 MiB.
+MAX_MESSAGE_LENGTH = 32 << 10
+MAX_DETAIL_LENGTH = 8 << 10  # each string in the details
+MAX_CAUSES_LENGTH = 96 << 10  # all causes together
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,14 +167,45 @@ class ApiError(Exception):
         self.metadata = metadata or {}
 
     def to_status(self) -> JsonObject:
+        """Return the error as a Status object. Long texts are shortened, because they can quote the request."""
         body: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": self.metadata, "status": "Failure"}
-        body["message"] = self.message
+        body["message"] = _shorten(self.message, MAX_MESSAGE_LENGTH)
         if self.reason:
-            body["reason"] = self.reason
+            body["reason"] = _shorten(self.reason, MAX_DETAIL_LENGTH)
         if self.details is not None:
-            body["details"] = self.details
+            body["details"] = _shorten_details(self.details)
         body["code"] = self.code
         return body
+
+
+def _shorten(text: str, limit: int) -> str:
+    """Remove the middle of a text that exceeds `limit`. The end is kept, because a reason follows the quoted value."""
+    if len(text) <= limit:
+        return text
+    kept = limit // 2
+    return f"{text[:kept]}...({len(text) - 2 * kept} characters omitted)...{text[-kept:]}"
+
+
+def _shorten_strings(obj: JsonObject) -> JsonObject:
+    return {key: _shorten(value, MAX_DETAIL_LENGTH) if isinstance(value, str) else value for key, value in obj.items()}
+
+
+def _shorten_details(details: JsonObject) -> JsonObject:
+    shortened = _shorten_strings(details)
+    causes = details.get("causes")
+    if isinstance(causes, list):  # A webhook can return details of any shape.
+        shortened["causes"] = list(_shorten_causes([cause for cause in causes if isinstance(cause, dict)]))
+    return shortened
+
+
+def _shorten_causes(causes: Sequence[JsonObject]) -> Iterator[JsonObject]:
+    remaining = MAX_CAUSES_LENGTH
+    for index, cause in enumerate(map(_shorten_strings, causes)):
+        remaining -= sum(len(str(cause.get(key, ""))) for key in ("field", "message"))
+        if remaining < 0 or index > MAX_FIELD_ERRORS:
+            yield {"reason": "FieldValueTooMany", "message": f"Too many errors: {len(causes) - index} more omitted"}
+            return
+        yield cause
 
 
 def qualify_resource(group: str, plural: str) -> str:

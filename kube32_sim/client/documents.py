@@ -16,6 +16,7 @@ _UTF8_BOM = b"\xef\xbb\xbf"
 _LINE = re.compile(r"\bline (\d+)")
 _DOCUMENT_MARKER = re.compile(rb"(?:---|\.\.\.)(?=\s|$)")
 _SPACE = re.compile(r"\s*")
+_MAX_ALIAS_GROWTH = 10  # bytes that YAML aliases may add for each byte of a stream
 
 
 class Document(NamedTuple):
@@ -35,10 +36,7 @@ def parse_documents(data: bytes) -> Iterator[Document]:
     if documents is not None:
         yield from documents
         return
-    for line, part in _split_yaml_stream(data):
-        document = _parse_yaml_document(part, line)
-        if document.value is not None or document.error_message:
-            yield document
+    yield from _parse_yaml_stream(data)
 
 
 def _parse_json_stream(data: bytes) -> list[Document] | None:
@@ -102,14 +100,20 @@ def _strip_directives(lines: Sequence[bytes]) -> bytes:
     return b"" if all(line.startswith(b"%") for line in content) else b"".join(lines)
 
 
-def _parse_yaml_document(part: bytes, line: int) -> Document:
+def _parse_yaml_stream(data: bytes) -> Iterator[Document]:
     from kube32_sim.apimachinery.serializer import yamltext
 
-    try:
-        value, repeated = yamltext.loads(part)
-    except yamltext.YamlError as error:
-        return Document(None, error_message=_offset_line_numbers(str(error), line))
-    return Document(value, tuple(_format_duplicate_warning(_offset_line_numbers(text, line)) for text in repeated))
+    # With a budget for each document, a stream of many small documents could still exhaust memory.
+    alias_budget = yamltext.AliasBudget(yamltext.MAX_ALIASED_BYTES + _MAX_ALIAS_GROWTH * len(data))
+    for line, part in _split_yaml_stream(data):
+        try:
+            value, repeated = yamltext.loads(part, alias_budget)
+        except yamltext.YamlError as error:
+            yield Document(None, error_message=_offset_line_numbers(str(error), line))
+            continue
+        if value is not None:
+            warnings = (_format_duplicate_warning(_offset_line_numbers(text, line)) for text in repeated)
+            yield Document(value, tuple(warnings))
 
 
 def _offset_line_numbers(text: str, lines: int) -> str:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
 
+from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import describe_special_file
 from kube32_sim.client.exec_credentials import ExecPlugin
@@ -330,13 +331,11 @@ def _get_username(user: JsonObject, source: str) -> str:
 
 
 def _load_kubeconfig(path: Path) -> JsonObject:
-    import yaml
-
     try:
-        document = yaml.load(path.read_text(), getattr(yaml, "CSafeLoader", yaml.SafeLoader))
+        document, _ = yamltext.loads(path.read_bytes())
     except OSError as error:
         raise KubeconfigError(f"cannot read the kubeconfig {path}: {error.strerror}") from None
-    except (yaml.YAMLError, UnicodeDecodeError):
+    except yamltext.YamlError:  # Its message may quote a credential.
         raise KubeconfigError(f"the kubeconfig {path} is not valid YAML") from None
     if document is None:
         return {}

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.serializer.field_validation import MAX_STRICT_ERRORS
 from kube32_sim.apimachinery.types import JsonObject
@@ -34,10 +34,29 @@ _TAG_DIRECTIVE = re.compile(rb"(?:^|[\r\n]|\xc2\x85|\xe2\x80[\xa8\xa9])%TAG")
 _UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 # Aliases may expand to this many nodes, plus ten for each node in the source.
 _MAX_ALIASED_NODES = 100_000
+# An alias shares its value, but every later encoding of the document writes the value out in full.
+MAX_ALIASED_BYTES = 3 << 20
+_NODE_BYTES = 8  # estimated size of a node without its text
 
 
 class YamlError(ValueError):
     """The input is invalid YAML or cannot be represented as JSON."""
+
+
+@dataclass(slots=True)
+class AliasBudget:
+    """The estimated number of bytes that aliases may expand to. The documents of a stream can share one budget."""
+
+    limit: int = MAX_ALIASED_BYTES
+    used: int = 0
+
+
+class _Anchor(NamedTuple):
+    """An anchored value, with its number of nodes and its estimated bytes after alias expansion."""
+
+    value: Any
+    nodes: int
+    size: int
 
 
 @dataclass(slots=True)
@@ -47,6 +66,7 @@ class _OpenCollection:
     value: Any
     anchor: str | None
     first_node_index: int
+    start_offset: int
     key: str | None = None
     expects_key: bool = False
     merges: list[Any] = field(default_factory=list)
@@ -54,23 +74,26 @@ class _OpenCollection:
 
 @dataclass(slots=True)
 class _ParserState:
+    alias_budget: AliasBudget
     stack: list[_OpenCollection] = field(default_factory=list)
-    anchors: dict[str, tuple[Any, int]] = field(default_factory=dict)
+    anchors: dict[str, _Anchor] = field(default_factory=dict)
     duplicate_keys: list[str] = field(default_factory=list)
     plain_scalar_cache: dict[str, Any] = field(default_factory=dict)
     root: Any = None
     node_count: int = 0
     aliased_node_count: int = 0
+    expanded_size: int = 0  # estimated bytes so far, including expanded aliases
 
 
-def loads(data: bytes) -> tuple[Any, list[str]]:
+def loads(data: bytes, alias_budget: AliasBudget | None = None) -> tuple[Any, list[str]]:
     """Parse the first document of a YAML stream, raising `YamlError` if it is invalid or too large.
 
     Return the document's value (None if it is empty) and up to `MAX_STRICT_ERRORS` messages about duplicate keys.
     """
     import yaml
 
-    state, handlers = _ParserState(), _get_event_handlers()
+    state = _ParserState(alias_budget or AliasBudget())
+    handlers = _get_event_handlers()
     try:
         for event in _parse_events(data):
             handler = handlers.get(event.__class__)
@@ -131,8 +154,10 @@ def _handle_scalar(state: _ParserState, event: Any) -> None:
             value = state.plain_scalar_cache[text] = _resolve_plain(text)
     else:
         value = _resolve_scalar(event)
+    size = _NODE_BYTES + len(event.value)
+    state.expanded_size += size
     if event.anchor:
-        state.anchors[event.anchor] = (value, 1)
+        state.anchors[event.anchor] = _Anchor(value, nodes=1, size=size)
     _add_to_parent(state, value, event)
 
 
@@ -140,20 +165,36 @@ def _handle_alias(state: _ParserState, event: Any) -> None:
     name = event.anchor
     if name is None or name not in state.anchors:
         raise YamlError(f"yaml: unknown anchor '{name}' referenced")
-    value, size = state.anchors[name]
-    state.aliased_node_count += size - 1
-    if state.aliased_node_count > _MAX_ALIASED_NODES + 10 * state.node_count:
-        raise YamlError("yaml: document contains excessive aliasing")
+    anchor = state.anchors[name]
+    state.aliased_node_count += anchor.nodes - 1
+    max_nodes = _MAX_ALIASED_NODES + 10 * state.node_count
+    if state.aliased_node_count > max_nodes:
+        raise _build_aliasing_error(f"{max_nodes} nodes")
+    state.expanded_size += anchor.size
+    state.alias_budget.used += anchor.size
+    if state.alias_budget.used > state.alias_budget.limit:
+        raise _build_aliasing_error(f"{state.alias_budget.limit} bytes")
     _count_node(state)
-    _add_to_parent(state, value, event)
+    _add_to_parent(state, anchor.value, event)
+
+
+def _build_aliasing_error(limit: str) -> YamlError:
+    return YamlError(f"yaml: document contains excessive aliasing: aliases expand to more than {limit}")
 
 
 def _open_collection(state: _ParserState, value: Any, event: Any) -> None:
     _count_node(state)
     if len(state.stack) >= MAX_DEPTH:
         raise YamlError(f"yaml: document is nested more than {MAX_DEPTH} levels deep; send it as JSON")
-    started = state.node_count + state.aliased_node_count
-    state.stack.append(_OpenCollection(value, event.anchor, started, expects_key=value.__class__ is dict))
+    collection = _OpenCollection(
+        value,
+        event.anchor,
+        first_node_index=state.node_count + state.aliased_node_count,
+        start_offset=state.expanded_size,
+        expects_key=value.__class__ is dict,
+    )
+    state.stack.append(collection)
+    state.expanded_size += _NODE_BYTES
 
 
 def _close_collection(state: _ParserState, event: Any) -> None:
@@ -163,9 +204,10 @@ def _close_collection(state: _ParserState, event: Any) -> None:
             for name, item in mapping.items():
                 collection.value.setdefault(name, item)
     if collection.anchor:
-        state.anchors[collection.anchor] = (
+        state.anchors[collection.anchor] = _Anchor(
             collection.value,
-            state.node_count + state.aliased_node_count - collection.first_node_index + 1,
+            nodes=state.node_count + state.aliased_node_count - collection.first_node_index + 1,
+            size=state.expanded_size - collection.start_offset,
         )
     _add_to_parent(state, collection.value, event)
 

@@ -150,9 +150,14 @@ def build_response(
     headers = response.headers
     headers[hdrs.CONTENT_TYPE] = content_type
     headers.setdefault(hdrs.CACHE_CONTROL, "no-cache, private")
-    for text in _truncate_warnings(warnings):
-        headers.add(*build_warning_header(text))
+    if warnings:
+        headers.extend(build_warning_headers(warnings))
     return response
+
+
+def build_warning_headers(warnings: Sequence[str]) -> list[tuple[str, str]]:
+    """Build the Warning headers of one response, within the limit on their total length."""
+    return [build_warning_header(text) for text in _truncate_warnings(warnings)]
 
 
 def _truncate_warnings(warnings: Sequence[str]) -> Sequence[str]:
@@ -173,7 +178,9 @@ def _truncate_warnings(warnings: Sequence[str]) -> Sequence[str]:
 @memoize_short_strings
 def build_warning_header(text: str) -> tuple[str, str]:
     """Build a Warning header with an RFC 7230 quoted string, dropping unprintable characters."""
-    clean = "".join(c for c in text if c.isprintable()).replace("\\", "\\\\").replace('"', '\\"')
+    clean = (
+        "".join(c for c in text[:MAX_TOTAL_WARNING_LENGTH] if c.isprintable()).replace("\\", "\\\\").replace('"', '\\"')
+    )
     return hdrs.WARNING, f'299 - "{clean}"'
 
 

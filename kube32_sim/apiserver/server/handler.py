@@ -35,6 +35,7 @@ from kube32_sim.apiserver.endpoints.responses import (
     build_plain_not_found_response,
     build_response,
     build_warning_header,
+    build_warning_headers,
     encode_response,
     encode_status,
 )
@@ -220,10 +221,8 @@ class ApiHandler:
         except ApiError as error:
             if context.info.verb not in READ_VERBS and not isinstance(error, StoreUnavailableError):
                 await self._registry.store.wait_until_durable(self._registry.store.revision)
-            error.headers = (
-                *error.headers,
-                *map(build_warning_header, dict.fromkeys((*warnings, *context.warnings, *error.warnings))),
-            )
+            unique_warnings = list(dict.fromkeys((*warnings, *context.warnings, *error.warnings)))
+            error.headers = (*error.headers, *build_warning_headers(unique_warnings))
             raise
         if (warnings or context.stale_reason) and not response.prepared:
             later = response.headers.popall("Warning", ())  # As in upstream, the deprecation warning comes first.

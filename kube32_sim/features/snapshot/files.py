@@ -9,6 +9,7 @@ import tempfile
 import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
+from io import BytesIO
 from pathlib import Path
 from typing import IO, BinaryIO, Protocol
 
@@ -21,6 +22,11 @@ STDIO = "-"
 _GZIP_MAGIC = b"\x1f\x8b"
 _YAML_SUFFIXES = (".yaml", ".yml")
 _COMPRESS_LEVEL = 1  # higher levels are slower and save little space
+# A file may decompress to the base size plus this many times its own size, up to the maximum. Snapshots compress by a
+# factor of 10 to 50, and a decompression bomb by 1,000.
+_BASE_DECOMPRESSED_BYTES = 64 << 20
+_MAX_COMPRESSION_RATIO = 100
+_MAX_DECOMPRESSED_BYTES = 1 << 30
 
 
 class ByteSink(Protocol):
@@ -123,9 +129,21 @@ def read_file(file: str) -> bytes:
             data = Path(file).expanduser().read_bytes()
     except (OSError, ValueError) as error:  # ValueError: the path contains NUL.
         raise CommandError(f"{display_name}: {getattr(error, 'strerror', None) or error}") from None
-    if not data.startswith(_GZIP_MAGIC):
-        return data
+    return _decompress(data, display_name) if data.startswith(_GZIP_MAGIC) else data
+
+
+def _decompress(data: bytes, display_name: str) -> bytes:
+    limit = min(_BASE_DECOMPRESSED_BYTES + _MAX_COMPRESSION_RATIO * len(data), _MAX_DECOMPRESSED_BYTES)
+    output = BytesIO()
     try:
-        return gzip.decompress(data)
+        with gzip.GzipFile(fileobj=BytesIO(data)) as stream:
+            while chunk := stream.read(1 << 20):
+                output.write(chunk)
+                if output.tell() > limit:
+                    raise CommandError(
+                        f"{display_name}: the gzip data is too large: it decompresses to more than the limit of "
+                        f"{limit >> 20} MiB; if you trust the file, decompress it with gunzip first"
+                    )
     except (OSError, EOFError, zlib.error) as error:
         raise CommandError(f"{display_name}: the gzip data is corrupt: {error}") from None
+    return output.getvalue()

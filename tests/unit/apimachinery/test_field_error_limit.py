@@ -7,6 +7,7 @@ from kube32_sim.apimachinery.errors import (
     MAX_FIELD_ERRORS,
     FieldError,
     collect_field_errors,
+    invalid,
     invalid_value,
     required,
 )
@@ -41,3 +42,13 @@ def test_validation_stops_at_error_text_limit() -> None:
         lambda: [invalid_value("spec.x", large_value, "no") for _ in range(MAX_FIELD_ERRORS - 1)]
     )
     assert sum(len(error.message) for error in errors) < MAX_ERROR_TEXT_LENGTH + 20_000
+
+
+def test_status_keeps_field_and_reason_around_long_value() -> None:
+    status = invalid("", "Pod", "p", [invalid_value("spec.x", "x" * 100_000, "must be short")] * 100).to_status()
+    *causes, last = status["details"]["causes"]
+    for message in (status["message"], causes[0]["message"]):
+        assert 'Invalid value: "xxx' in message
+        assert "characters omitted" in message
+        assert message.endswith('xxx": must be short')
+    assert last["message"] == f"Too many errors: {100 - len(causes)} more omitted"

@@ -120,6 +120,40 @@ async def test_yaml_alias_bomb_is_rejected(wire: RawConnection) -> None:
         assert_error_status(await wire(method, path, bomb, Content_Type=media), 400, "BadRequest", "excessive aliasing")
 
 
+@pytest.mark.parametrize(
+    ("method", "path", "media"),
+    [
+        ("POST", "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", YAML),
+        ("POST", "/api/v1/namespaces/default/secrets", YAML),
+        ("PUT", f"{MAPS}/a", YAML),
+        ("DELETE", f"{MAPS}/a", YAML),
+        ("PATCH", f"{MAPS}/a?fieldManager=x", "application/apply-patch+yaml"),
+    ],
+)
+async def test_aliases_of_long_string_are_rejected(wire: RawConnection, method: str, path: str, media: str) -> None:
+    bomb = b"s: &s %b\nspec: [%b]" % (b"x" * 100_000, b"*s," * 100)
+    response = await wire(method, path, bomb, Content_Type=media)
+    assert_error_status(response, 400, "BadRequest", "aliases expand to more than 3145728 bytes")
+
+
+@pytest.mark.parametrize(
+    "metadata",
+    [
+        {"name": "\x01" * 400_000},
+        {"name": "a", "labels": {"a": "x" * 2_000_000}},
+        {"name": "a", "labels": {f"a{number}": "\x01" * 400 for number in range(1000)}},
+        {"name": "a", "creationTimestamp": "x" * 2_000_000},
+        {"name": "!", **{f"{number}{'x' * 20_000}": 1 for number in range(100)}},
+    ],
+    ids=["name", "one cause", "many causes", "decoding", "warnings"],
+)
+async def test_error_response_is_small(wire: RawConnection, metadata: dict[str, object]) -> None:
+    response = await wire("POST", MAPS, {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})
+    assert response.status in (400, 422)
+    assert len(response.body) < 1 << 19
+    assert len(str(response.headers)) < 8192
+
+
 @pytest.mark.parametrize("number", [b"1" + b"0" * 400, b"1e999", b"-1e999", b"9" * 100_000, b"0." + b"1" * 100_000])
 async def test_oversized_numbers_cause_no_server_error(wire: RawConnection, number: bytes) -> None:
     body = b'{"apiVersion":"apps/v1","kind":"ControllerRevision","metadata":{"name":"n"},"revision":%b}' % number

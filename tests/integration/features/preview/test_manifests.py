@@ -126,7 +126,7 @@ def test_yaml_alias_bomb_is_rejected(tmp_path):
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x, x]"]
     lines += [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]" for n in range(1, 12)]
     assert file_errors(tmp_path, "\n".join(lines)) == [
-        "app.yaml, document 1: yaml: document contains excessive aliasing"
+        "app.yaml, document 1: yaml: document contains excessive aliasing: aliases expand to more than 100580 nodes"
     ]
 
 

@@ -77,6 +77,25 @@ def test_exponential_alias_expansion_is_rejected() -> None:
         loads("\n".join(lines).encode())
 
 
+@pytest.mark.parametrize(
+    ("anchor", "use"),
+    [
+        ("&a TEXT", "*a"),
+        ("&a [[TEXT]]", "*a"),
+        ("&a {k: TEXT}", "{<<: *a}"),
+        ("&a TEXT", "{*a : 1}"),
+        ("[&b TEXT, &a [*b]]", "*a"),
+    ],
+    ids=["scalar", "collection", "merge", "key", "alias of alias"],
+)
+def test_expanded_size_of_aliases_is_limited(anchor: str, use: str) -> None:
+    definition = anchor.replace("TEXT", "x" * 100_000)
+    value, _ = loads(f"[{definition}{f', {use}' * 30}]".encode())
+    assert len(value) == 31
+    with pytest.raises(YamlError, match="aliases expand to more than 3145728 bytes"):
+        loads(f"[{definition}{f', {use}' * 32}]".encode())
+
+
 @pytest.mark.parametrize("text", ["[{}]", "x: &x [1, 1, 1]\ny: [{}]"], ids=["nodes", "nodes behind aliases"])
 def test_parser_stops_at_node_limit(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     item, size = ("*x", 4) if "&x" in text else ("1", 1)

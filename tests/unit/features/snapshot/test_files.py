@@ -114,3 +114,20 @@ def test_file_is_written_atomically(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["state.jsonl"]
     with pytest.raises(CommandError, match="No such file or directory"), open_writer(str(tmp_path / "no" / "where")):
         pass
+
+
+def test_decompression_bomb_is_rejected(tmp_path: Path) -> None:
+    file = tmp_path / "state.gz"
+    file.write_bytes(gzip.compress(b" " * (1 << 20), mtime=0) * 100)
+    with pytest.raises(CommandError, match=r"more than the limit of \d+ MiB; if you trust the file"):
+        read_snapshot([str(file)])
+
+
+def test_yaml_documents_share_one_alias_limit(tmp_path: Path) -> None:
+    document = f"---\nkind: ConfigMap\ndata: [&a {'x' * 1000}{', *a' * 1000}]\n"
+    file = tmp_path / "state.yaml"
+    file.write_text(document * 3)
+    assert len(read_snapshot([str(file)]).lines) == 3
+    file.write_text(document * 4)
+    with pytest.raises(CommandError, match=r"document 4: .* aliases expand to more than"):
+        read_snapshot([str(file)])
