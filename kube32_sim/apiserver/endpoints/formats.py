@@ -19,8 +19,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis import conversion
-from kube32_sim.apiserver.endpoints.responses import LazyList, encode_protobuf_frame
-from kube32_sim.apiserver.endpoints.websockets import encode_message
+from kube32_sim.apiserver.endpoints.responses import LazyList, encode_protobuf_frame, encode_websocket_message
 from kube32_sim.apiserver.registry.field_manager import build_empty_object
 from kube32_sim.apiserver.registry.lists import Page
 from kube32_sim.storage.objects import StoredObject
@@ -369,12 +368,12 @@ def encode_json_frame(kind: str, obj: bytes) -> bytes:
 
 
 def _encode_json_message(kind: str, obj: bytes) -> bytes:
-    return encode_message(encode_json_frame(kind, obj), binary=False)
+    return encode_websocket_message(encode_json_frame(kind, obj), binary=False)
 
 
 def _encode_protobuf_message(kind: str, obj: bytes) -> bytes:
     """Encode an event without the four-byte length prefix, because the WebSocket message delimits it."""
-    return encode_message(encode_protobuf_frame(kind, obj)[4:], binary=True)
+    return encode_websocket_message(encode_protobuf_frame(kind, obj)[4:], binary=True)
 
 
 def encode_http_chunk(data: bytes) -> bytes:

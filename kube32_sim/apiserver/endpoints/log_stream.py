@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.options import parse_log_options
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
-from kube32_sim.apiserver.endpoints.responses import build_response, build_warning_header
+from kube32_sim.apiserver.endpoints.responses import build_response, build_warning_header, encode_websocket_message
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.logs import ContainerRun, LogContents, LogFormatter
@@ -98,7 +98,7 @@ class _LogWebSocket(websockets.OutputWebSocket):
             pieces.insert(0, b"")
         for piece in pieces:
             payload = b64encode(piece) if self._base64 else piece
-            await super().write(websockets.encode_message(payload, binary=not self._base64))
+            await super().write(encode_websocket_message(payload, binary=not self._base64))
 
 
 def _create_response(context: RequestContext) -> web.StreamResponse:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import struct
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache
@@ -66,6 +67,16 @@ def encode_protobuf_frame(kind: str, obj: bytes) -> bytes:
     from kube32_sim.apimachinery.serializer import protobuf
 
     return protobuf.encode_event(kind, to_protobuf(orjson.loads(obj)))
+
+
+def encode_websocket_message(data: bytes, *, binary: bool) -> bytes:
+    """Frame a WebSocket message from the server, as in RFC 6455, section 5.2."""
+    kind = 0x82 if binary else 0x81  # the FIN bit and the opcode
+    if len(data) < 126:
+        return struct.pack("!BB", kind, len(data)) + data
+    if len(data) < 1 << 16:
+        return struct.pack("!BBH", kind, 126, len(data)) + data
+    return struct.pack("!BBQ", kind, 127, len(data)) + data
 
 
 def to_yaml(value: Any) -> bytes:

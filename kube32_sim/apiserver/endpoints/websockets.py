@@ -1,30 +1,24 @@
 """Upgrade watch, log, exec and attach requests to WebSockets.
 
-aiohttp performs the handshake and reads the client's messages. Outgoing messages are framed here, so that a watch event
-is encoded once for all watchers and can be written without awaiting.
+aiohttp performs the handshake and reads the client's messages. Outgoing messages are framed by
+`responses.encode_websocket_message`, so that a watch event is encoded once for all watchers.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import struct
 from collections.abc import Collection
-from typing import TYPE_CHECKING
 
 from aiohttp import hdrs, web
 from aiohttp.abc import AbstractStreamWriter
 
 from kube32_sim.apimachinery import errors
-
-if TYPE_CHECKING:
-    from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext
 
 BEARER_PROTOCOL_PREFIX = "base64url.bearer.authorization.k8s.io."
 MAX_DATA_BYTES = 32 << 10  # per message of container output, as in upstream; clients limit the size of a message
 CLOSE_TIMEOUT = 5.0  # real seconds to wait for the client's reply to a close frame
-_FINAL_TEXT_FRAME = 0x81
-_FINAL_BINARY_FRAME = 0x82
 
 # aiohttp's warning about unknown subprotocols lists them, and one of them may hold a token.
 logging.getLogger("aiohttp.websocket").setLevel(logging.ERROR)
@@ -62,16 +56,6 @@ def select_protocol(request: web.BaseRequest, supported: Collection[str]) -> str
     return ""
 
 
-def encode_message(data: bytes, *, binary: bool) -> bytes:
-    """Frame a message from the server, as in RFC 6455, section 5.2."""
-    kind = _FINAL_BINARY_FRAME if binary else _FINAL_TEXT_FRAME
-    if len(data) < 126:
-        return struct.pack("!BB", kind, len(data)) + data
-    if len(data) < 1 << 16:
-        return struct.pack("!BBH", kind, 126, len(data)) + data
-    return struct.pack("!BBQ", kind, 127, len(data)) + data
-
-
 def split_data(data: bytes) -> list[bytes]:
     """Split container output into the payloads of consecutive messages."""
     return [data[start : start + MAX_DATA_BYTES] for start in range(0, len(data), MAX_DATA_BYTES)]
@@ -105,7 +89,7 @@ class OutputWebSocket(WebSocket):
         return writer
 
     async def write(self, data: bytes | bytearray | memoryview) -> None:
-        """Send messages that `encode_message` has framed."""
+        """Send messages that `encode_websocket_message` has framed."""
         await self._output.write(data)
 
     async def _discard_input(self) -> None:
