@@ -11,7 +11,7 @@ from functools import partial
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 
-from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.common.scheduler import Scheduler, build_creation_events
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -24,8 +24,6 @@ from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
-from kube32_sim.apiserver.authentication.authenticator import Authenticator
-from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
 from kube32_sim.apiserver.bootstrap import (
     API_SERVER_MANAGER,
     bootstrap,
@@ -36,14 +34,8 @@ from kube32_sim.apiserver.bootstrap import (
     ensure_storage_class,
     update_server_address,
 )
-from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, StoreCRDSource
-from kube32_sim.apiserver.filters.inflight import InflightLimiter
-from kube32_sim.apiserver.filters.origins import build_origin_filter
-from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.metrics.collector import MetricsCollector
-from kube32_sim.apiserver.metrics.requests import RequestMetrics
-from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES, ComputedEndpoints
+from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.apiserver.registry.custom_types import CRDController
 from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.policies import (
@@ -60,21 +52,19 @@ from kube32_sim.apiserver.registry.rbac import (
 )
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
-from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
-from kube32_sim.apiserver.server.handler import ApiHandler, RequestFilter
+from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.controller_manager import ControllerManager, MeteredBinder, create_recorder, create_scheduler
-from kube32_sim.cluster.credentials import ensure_signing_key
-from kube32_sim.cluster.dependencies import build_dependencies, build_fork_dependencies, build_server_tls
+from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, build_fork_dependencies
+from kube32_sim.cluster.handler_factory import build_handlers
 from kube32_sim.cluster.leadership import LazyComponents, LeaderCandidate, LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.wiring import (
     LazyForkResource,
-    RecordingSink,
     SimApiDependencies,
     Stoppable,
     build_admission_config,
@@ -82,11 +72,8 @@ from kube32_sim.cluster.wiring import (
     load_faults,
     register_metrics_api,
     register_virtual_resources,
-    wrap_with_faults,
 )
 from kube32_sim.features.replay.buffer import RecordingBuffer
-from kube32_sim.features.strict.warnings import wrap_with_warnings
-from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import OptionKeywords, ServeOptions, parse_webhook_routes
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -94,6 +81,7 @@ from kube32_sim.storage.watch import WatchBroadcaster
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
     from kube32_sim.features.fork.fork import Fork, ForkState
+    from kube32_sim.features.fork.resource import ForkQuota
 
 log = logging.getLogger(__name__)
 
@@ -113,14 +101,8 @@ class Cluster:
     A plain `with` statement runs the cluster in a background thread and returns a `BlockingCluster`.
     """
 
-    def __init__(
-        self,
-        options: ServeOptions | None = None,
-        *,
-        fork_state: ForkState | None = None,
-        **fields: Unpack[OptionKeywords],
-    ) -> None:
-        """Create a cluster that is not yet running. `fields` override `options`; `fork_state` is set only for forks.
+    def __init__(self, options: ServeOptions | None = None, **fields: Unpack[OptionKeywords]) -> None:
+        """Create a cluster that is not yet running. `fields` override `options`.
 
         Raises:
             OptionError: An option is unknown or invalid.
@@ -131,7 +113,6 @@ class Cluster:
         self.profile = resolve_profile(self.options)
         if self.options.board_file is not None:
             self.profile.load_node_types()  # Reject an invalid file before the store is opened.
-        self._fork_state = fork_state
         self.port = 0
         self.candidate: LeaderCandidate | None = None
         self._ready = False
@@ -156,61 +137,66 @@ class Cluster:
             raise
 
     async def _build(self) -> None:
-        options, fork_state = self.options, self._fork_state
-        deps = await build_dependencies(options) if fork_state is None else build_fork_dependencies(fork_state)
-        self._stop_stack += deps.closers
-        if options.profile is None:
-            options = self.options = replace(options, profile=deps.profile)
-            self.profile = resolve_profile(options)
-        self.clock, self.store, self.ids, table = deps.clock, deps.store, deps.ids, deps.table
-        if not self.profile.api.kube32_group:
-            remove_kube32_types(table)
-        self._users_by_token, self._token = deps.users_by_token, deps.token
-        if self.profile.api.lenient:
-            enable_leniency(table)
+        deps = await self._open_dependencies()
+        self._adopt_dependencies(deps)
         self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
-        external_broadcaster = (
-            WatchBroadcaster(self.store, self.clock.task_counter, durable_only=True)
-            if self.store.defers_durability
-            else self.broadcaster
-        )
-        scheduler = await create_scheduler(options, self.profile, self.store, may_yield=fork_state is not None)
+        http_broadcaster = self._build_http_broadcaster()
+        scheduler = await self._create_scheduler()
         self._metrics = ClusterMetrics(scheduler)
-        self.journal = (
-            Journal(self.clock, was_rolled_back=self.store.was_rolled_back)
-            if fork_state is None
-            else fork_state.journal
-        )
-        hooks = self.hooks = self._build_write_hooks(scheduler)
-        self.registry = self._build_registry(table, scheduler, {self.broadcaster, external_broadcaster})
+
+        self.hooks = self._build_write_hooks(scheduler)
+        self.registry = self._build_registry(deps.table, scheduler, {self.broadcaster, http_broadcaster})
         self.logs = self.registry.logs
-        if fork_state is not None:
-            self.logs.restore(fork_state.logs)
-        self.registry.signing_key = (
-            fork_state.credentials.key if fork_state else await ensure_signing_key(self.store, options.store_config)
-        )
-        virtual_resources = self._register_virtual_resources(scheduler)
-        hooks.watch(self.store, self.clock)
-        self._set_up_dynamic_admission(table)
+        if deps.logs:
+            self.logs.restore(deps.logs)
+        self.registry.signing_key = deps.credentials.key
+        virtual_resources = self._register_virtual_resources(scheduler, deps.fork_quota)
+        self.hooks.watch(self.store, self.clock)
+        self._set_up_dynamic_admission(deps.table)
         self.client = LocalClient(self.registry, self.broadcaster)
         self.recorder = create_recorder(self.client, self.clock)
-        await self._start_server(external_broadcaster)
+
+        # The default objects contain the server's port, which is not known until the server listens.
+        self._server = await self._start_server(deps, http_broadcaster)
         await self._bootstrap()
-        aggregation_client = self.client.with_identity(
-            AGGREGATION_MANAGER, build_service_account_user("kube-system", AGGREGATION_MANAGER)
-        )
-        self._aggregation = ClusterRoleAggregator(self.store, create_rules_writer(aggregation_client))
-        if self.profile.controllers:
-            hooks.add_post_write_hook(CLUSTER_ROLES, self._aggregation.sync)
+        self._aggregation = self._create_role_aggregator()
         await self._resume_unfinished_work()
+
         self.recorder.start()
         self._stop_stack.append(self.recorder)
-        await self._start_components(scheduler, table)
-        self._stop_stack += [self._server, *virtual_resources]  # stop clients before the controllers and kubelets
-        await self.store.persist_time(self.clock.now())  # also makes all earlier writes durable
-        if options.kubeconfig is not None:
-            write_kubeconfig(options.kubeconfig, self.access)
-        self._ready = True
+        await self._start_components(scheduler)
+        # The server is already on the stack in case startup fails. Push it again, so that a normal shutdown
+        # disconnects the clients before it stops the controllers and kubelets.
+        self._stop_stack += [self._server, *virtual_resources]
+        await self._finish_startup()
+
+    async def _open_dependencies(self) -> ClusterDependencies:
+        return await build_dependencies(self.options)
+
+    def _adopt_dependencies(self, deps: ClusterDependencies) -> None:
+        """Take ownership of the store, and apply its profile."""
+        self._stop_stack += deps.closers
+        self.clock = deps.clock
+        self.store = deps.store
+        self.ids = deps.ids
+        self.journal = deps.journal
+        self._credentials = deps.credentials
+        if self.options.profile is None:  # An existing store remembers its profile.
+            self.options = replace(self.options, profile=deps.profile)
+            self.profile = resolve_profile(self.options)
+        if not self.profile.api.kube32_group:
+            remove_kube32_types(deps.table)
+        if self.profile.api.lenient:
+            enable_leniency(deps.table)
+
+    def _build_http_broadcaster(self) -> WatchBroadcaster:
+        """Return the source of HTTP watches, whose clients must not see a write that can still be rolled back."""
+        if not self.store.defers_durability:
+            return self.broadcaster
+        return WatchBroadcaster(self.store, self.clock.task_counter, durable_only=True)
+
+    async def _create_scheduler(self) -> Scheduler | None:
+        return await create_scheduler(self.options, self.profile, self.store)
 
     def _build_write_hooks(self, scheduler: Scheduler | None) -> WriteHooks:
         options = self.options
@@ -250,45 +236,64 @@ class Cluster:
             authorizer=self._build_authorizer(),
         )
 
-    def _register_virtual_resources(self, scheduler: Scheduler | None) -> Sequence[Stoppable]:
+    def _register_virtual_resources(
+        self, scheduler: Scheduler | None, fork_quota: ForkQuota | None
+    ) -> Sequence[Stoppable]:
         """Register the simulator's API group and the metrics API, and return the resources that must be stopped."""
-        options, fork_state = self.options, self._fork_state
-        self._forks = LazyForkResource(self._create_fork, self.registry, fork_state.quota if fork_state else None)
+        self._forks = LazyForkResource(factory=self._create_fork, registry=self.registry, quota=fork_quota)
         self._recording_buffer = RecordingBuffer(
-            self.store, self.clock, self.registry.authorizer, lambda: get_placement_options(options)
+            store=self.store,
+            clock=self.clock,
+            authorizer=self.registry.authorizer,
+            options=partial(get_placement_options, self.options),
         )
-        self.faults = load_faults(options, self.clock)
-        components = options, self.registry, self.hooks, scheduler
+        self.faults = load_faults(self.options, self.clock)
         virtual_resources = register_virtual_resources(
             SimApiDependencies(
-                *components, self._run_exclusive, self._recording_buffer, self._forks, self.faults, self.journal
+                options=self.options,
+                registry=self.registry,
+                hooks=self.hooks,
+                scheduler=scheduler,
+                run_exclusive=self._run_exclusive,
+                recording_buffer=self._recording_buffer,
+                forks=self._forks,
+                faults=self.faults,
+                journal=self.journal,
             )
         )
-        if self.profile.api.lenient or self.profile.controllers or options.boards:  # not a bare upstream API server
+        # A bare upstream API server has no metrics server.
+        if self.profile.api.lenient or self.profile.controllers or self.options.boards:
             register_metrics_api(self.registry, uploads=self.profile.api.lenient)
         return virtual_resources
 
     async def _bootstrap(self) -> None:
-        """Create the default objects or, in a fork that has inherited them, only update the server address."""
-        options = self.options
-        if self._fork_state is not None:
-            await update_server_address(
-                self.client.with_identity(API_SERVER_MANAGER), self.store, options.service_network, self.port
-            )
-            return
         await self._ensure_default_objects()
-        if "RBAC" in options.authorization_modes:
+        if "RBAC" in self.options.authorization_modes:
             await ensure_default_roles(self.registry)
 
     async def _ensure_default_objects(self) -> None:
-        client, api = self.client.with_identity(API_SERVER_MANAGER), self.profile.api
+        client = self.client.with_identity(API_SERVER_MANAGER)
+        api = self.profile.api
         await bootstrap(
-            client, self.store, self.options.service_network, self.port, api.extra_namespaces, service=not api.strict
+            client,
+            self.store,
+            network=self.options.service_network,
+            port=self.port,
+            extra_namespaces=api.extra_namespaces,
+            service=not api.strict,
         )
         if api.system_config_maps:
-            await ensure_config_maps(client, self.store, (self.access.ca or b"").decode(), self.clock.now_rfc3339())
+            await ensure_config_maps(client, self.store, ca=self._credentials.ca_text, now=self.clock.now_rfc3339())
         if "persistentvolume-binder" in self.profile.controllers:
             await ensure_storage_class(client, self.store)
+
+    def _create_role_aggregator(self) -> ClusterRoleAggregator:
+        user = build_service_account_user("kube-system", AGGREGATION_MANAGER)
+        client = self.client.with_identity(AGGREGATION_MANAGER, user)
+        aggregator = ClusterRoleAggregator(self.store, create_rules_writer(client))
+        if self.profile.controllers:
+            self.hooks.add_post_write_hook(CLUSTER_ROLES, aggregator.sync)
+        return aggregator
 
     def _set_up_dynamic_admission(self, table: ResourceTable) -> None:
         registry = self.registry
@@ -311,88 +316,58 @@ class Cluster:
         self._stop_stack.append(webhooks)
 
     def _record_scheduling_events(self, pod: dict[str, object]) -> None:
-        from kube32_controllers.common.scheduler import build_creation_events
-
         for event in build_creation_events(pod):
             self.recorder.record(event)
 
-    async def _start_server(self, broadcaster: WatchBroadcaster) -> None:
-        """Build the handler chain and start serving. `broadcaster` feeds the watches of HTTP clients."""
-        options, fork_state = self.options, self._fork_state
-        context, ca = (
-            await build_server_tls(options, self.store)
-            if fork_state is None
-            else (fork_state.credentials.context, fork_state.credentials.ca)
-        )
-        self._tls_context = context
-        rejections = RejectionCounter() if fork_state is None else fork_state.handler.rejections
-        request_metrics, inflight = RequestMetrics(), InflightLimiter(options.limits)
-        sources = self._is_leader, rejections.counts, inflight.count_requests
-        metrics = MetricsCollector(self.store, broadcaster, self.clock, request_metrics, self._metrics, *sources)
-        computed = COMPUTED_RESOURCES if self.profile.api.computed_endpoints else ()
-        crds, health_error = StoreCRDSource(self.store), lambda: self.store.health_error
-        parts = self.registry.table, metrics.render_text, lambda: self._ready, crds, computed, health_error
-        non_resource_handler = NonResourceHandler(
-            *parts,
-            liveness_error=lambda: self.store.connection_error,
-            has_crashed=lambda: self.clock.crashes.has_crashed,
-        )
-        tokens = BearerTokenAuthenticator(
-            self._users_by_token, self.clock.now, self.registry.lookup, self.registry.signing_key
-        )
-        certificates = X509Authenticator() if options.client_ca_file is not None else None
-        authenticator = Authenticator(tokens, certificates, build_origin_filter(options))
-        handler = ApiHandler(
-            self.registry,
-            broadcaster,
-            authenticator,
-            non_resource_handler,
-            options.limits,
-            rejections,
-            request_metrics,
-            inflight,
-            middleware=[
-                partial(wrap_with_faults, self.faults),
-                *([partial(wrap_with_warnings, self.registry.blobs)] if self.profile.api.warn_about_boards else []),
-            ],
-            request_filter=self._enable_strict_mode(non_resource_handler) if self.profile.api.strict else None,
-            audit=RecordingSink(self._recording_buffer, self.registry),
+    async def _start_server(self, deps: ClusterDependencies, broadcaster: WatchBroadcaster) -> ApiServer:
+        """Start serving, and set `port`, `url` and `access`. `broadcaster` feeds the watches of HTTP clients."""
+        if self.profile.api.strict:
+            from kube32_sim.features.strict.storage import limit_storage  # Only --strict pays for this import.
+
+            limit_storage(self.registry, self.hooks)
+        handler, non_resource_handler = build_handlers(
+            options=self.options,
+            profile=self.profile,
+            deps=deps,
+            registry=self.registry,
+            broadcaster=broadcaster,
+            cluster_metrics=self._metrics,
+            faults=self.faults,
+            recording_buffer=self._recording_buffer,
+            is_ready=lambda: self._ready,
+            is_leader=self._is_leader,
         )
         self._streams = handler.streams
+        # Register the stored CRDs first, so that no request for a custom resource gets a 404 after a restart.
         await self._start_crd_controller()
-        server = self._server = (
-            ApiServer(handler, self.clock, options.limits) if fork_state is None else fork_state.server
-        )
-        self._stop_stack.append(server)
-        if fork_state is None:
-            await server.start(options.host, options.port, context)
-        else:
-            fork_state.handler.set_handler(handler)
-        check_exposure(options, server.addresses)
+        server = await self._listen(handler)
+        check_exposure(self.options, server.addresses)
+
         self.port = server.port
-        scheme = "https" if context is not None else "http"
-        host = format_url_host(options.host)
-        self.url = f"{scheme}://{host}:{self.port}"
-        non_resource_handler.discovery.address = f"{host}:{self.port}"
-        self.access = Access(f"{scheme}://{get_client_host(options.host)}:{self.port}", self._token, ca)
+        scheme = "https" if self._credentials.context is not None else "http"
+        address = f"{format_url_host(self.options.host)}:{self.port}"
+        self.url = f"{scheme}://{address}"
+        non_resource_handler.discovery.address = address
+        client_url = f"{scheme}://{get_client_host(self.options.host)}:{self.port}"
+        self.access = Access(client_url, self._credentials.token, self._credentials.ca)
+        return server
+
+    async def _listen(self, handler: ApiHandler) -> ApiServer:
+        server = ApiServer(handler, self.clock, self.options.limits)
+        self._stop_stack.append(server)  # A failed start also needs cleaning up.
+        await server.start(self.options.host, self.options.port, self._credentials.context)
+        return server
 
     async def _start_crd_controller(self) -> None:
         self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)
         self.hooks.add_post_write_hook(CRD_RESOURCE, self._crd_controller.after_write)
-        if self.store.is_optimistic:
+        if self.store.is_optimistic:  # Other replicas' writes do not call this replica's hooks.
             self.store.subscribe(self._crd_controller.handle_event, [CRD_RESOURCE])
         self._crd_recovery = self._crd_controller.recovery
-        if self.store.defers_durability:
+        if self.store.defers_durability:  # A rollback can undo part of a CRD's deletion.
             self.store.subscribe(self._crd_recovery.handle_event, [CRD_RESOURCE])
         self._stop_stack.append(self._crd_recovery)
         await self._crd_controller.start()
-
-    def _enable_strict_mode(self, documents: NonResourceHandler) -> RequestFilter:
-        from kube32_sim.features.strict.filter import StrictFilter
-        from kube32_sim.features.strict.storage import limit_storage
-
-        limit_storage(self.registry, self.hooks)
-        return StrictFilter(self.registry, documents)
 
     def _build_authorizer(self) -> Authorizer:
         """Build the authorizer that `--authorization-mode` selects.
@@ -401,40 +376,65 @@ class Cluster:
         """
         options = self.options
         allow_all = not options.authorization_mode
-        superusers = [user.name for user in (self._users_by_token or {}).values()] if allow_all else []
+        superusers = [user.name for user in (self._credentials.users_by_token or {}).values()] if allow_all else []
         return build_authorizer(options.authorization_modes, self.store, superusers, allow_certificates=allow_all)
 
-    async def _start_components(self, scheduler: Scheduler | None, table: ResourceTable) -> None:
-        """Start the controllers and kubelets, or defer them until this replica leads or this fork is used."""
-        options, ca = self.options, (self.access.ca or b"").decode()
-        key = self.registry.signing_key
-
-        def create_components(recorder: EventRecorder) -> tuple[ControllerManager, LocalKubelets]:
-            parts = options, scheduler, table, self.store, self.client, recorder, self.clock
-            is_fork = self._fork_state is not None
-            kubelets = LocalKubelets(
-                options, self.profile, self.store, self.client, self.clock, self.ids, resume=is_fork
-            )
-            return ControllerManager(*parts, ca, key, self._metrics, kubelets.get_next_renewal_time), kubelets
-
-        if options.leader_election_enabled:
-            parts = self.store, self.client, self.clock, self.ids, self.recorder, self.port
+    async def _start_components(self, scheduler: Scheduler | None) -> None:
+        """Start the controllers and kubelets, or defer them until this replica leads."""
+        if self.options.leader_election_enabled:
             self.candidate = LeaderCandidate(
-                options.election, *parts, self._on_started_leading, self._crd_recovery.run, create_components
+                election=self.options.election,
+                store=self.store,
+                client=self.client,
+                clock=self.clock,
+                ids=self.ids,
+                recorder=self.recorder,
+                port=self.port,
+                on_start=self._on_started_leading,
+                background=self._crd_recovery.run,
+                factory=partial(self._create_components, scheduler),
             )
             self.candidate.start()
             self._stop_stack.append(self.candidate)
             return
-        self.controller_manager, kubelets = create_components(self.recorder)
-        if self._fork_state is not None:
-            lazy_components = LazyComponents(self.controller_manager, kubelets, self.store, self.clock)
-            self._stop_stack.append(lazy_components)
-            lazy_components.start()
-            return
+        self.controller_manager, kubelets = self._create_components(scheduler, self.recorder)
         self.controller_manager.start()
-        self._stop_stack.append(self.controller_manager)
-        self._stop_stack.append(kubelets)
+        self._stop_stack += [self.controller_manager, kubelets]
         await kubelets.start()
+
+    def _create_components(
+        self, scheduler: Scheduler | None, recorder: EventRecorder
+    ) -> tuple[ControllerManager, LocalKubelets]:
+        """Create the controllers and kubelets without starting them. Each leadership term gets new ones."""
+        kubelets = LocalKubelets(
+            options=self.options,
+            profile=self.profile,
+            store=self.store,
+            client=self.client,
+            clock=self.clock,
+            ids=self.ids,
+        )
+        manager = ControllerManager(
+            options=self.options,
+            scheduler=scheduler,
+            table=self.registry.table,
+            store=self.store,
+            client=self.client,
+            recorder=recorder,
+            clock=self.clock,
+            ca=self._credentials.ca_text,
+            key=self._credentials.key,
+            cluster_metrics=self._metrics,
+            next_renewal_time=kubelets.get_next_renewal_time,
+        )
+        return manager, kubelets
+
+    async def _finish_startup(self) -> None:
+        # This also makes all earlier writes durable, which they must be before a client is told to connect.
+        await self.store.persist_time(self.clock.now())
+        if self.options.kubeconfig is not None:
+            write_kubeconfig(self.options.kubeconfig, self.access)
+        self._ready = True
 
     async def _run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
         """Run `work` and return its result, pausing the leader's controllers if leader election is enabled."""
@@ -463,23 +463,20 @@ class Cluster:
 
     async def _create_fork(self, port: int) -> Fork[Cluster]:
         """Copy this cluster's state into a fork that listens on `port`. The fork's components start on first use."""
-        from kube32_sim.features.fork.fork import Credentials, create_fork
+        from kube32_sim.features.fork.fork import create_fork  # Most clusters are never forked.
 
-        credentials = Credentials(
-            self._users_by_token, self._token, self.registry.signing_key, self._tls_context, self.access.ca
+        return await create_fork(
+            options=self.options,
+            store=self.store,
+            clock=self.clock,
+            ids=self.ids,
+            journal=self.journal,
+            logs=self.logs,
+            credentials=self._credentials,
+            quota=self._forks.quota,
+            port=port,
+            cluster_factory=_ForkedCluster,
         )
-        parts = (
-            self.options,
-            self.store,
-            self.clock,
-            self.ids,
-            self.journal,
-            self.logs,
-            credentials,
-            self._forks.quota,
-            port,
-        )
-        return await create_fork(*parts, lambda options, fork_state: Cluster(options, fork_state=fork_state))
 
     @asynccontextmanager
     async def fork(self, name: str = "", port: int = 0) -> AsyncIterator[Cluster]:
@@ -570,3 +567,35 @@ class Cluster:
     def __exit__(self, *_: object) -> None:
         if self._blocking is not None:
             self._blocking.close()
+
+
+class _ForkedCluster(Cluster):
+    """The cluster of a fork. It overrides the phases of startup whose results it inherits from its parent."""
+
+    def __init__(self, options: ServeOptions, state: ForkState) -> None:
+        super().__init__(options)
+        self._state = state
+
+    async def _open_dependencies(self) -> ClusterDependencies:
+        return build_fork_dependencies(self._state)
+
+    async def _create_scheduler(self) -> Scheduler | None:
+        # The parent serves requests on the same event loop, so loading a large store must not block that loop.
+        return await create_scheduler(self.options, self.profile, self.store, may_yield=True)
+
+    async def _listen(self, handler: ApiHandler) -> ApiServer:
+        server = self._state.server  # has been listening since the fork was created
+        self._stop_stack.append(server)
+        self._state.handler.set_handler(handler)
+        return server
+
+    async def _bootstrap(self) -> None:
+        # Default objects that were deleted in the parent must stay deleted.
+        client = self.client.with_identity(API_SERVER_MANAGER)
+        await update_server_address(client, self.store, network=self.options.service_network, port=self.port)
+
+    async def _start_components(self, scheduler: Scheduler | None) -> None:
+        self.controller_manager, kubelets = self._create_components(scheduler, self.recorder)
+        components = LazyComponents(self.controller_manager, kubelets, self.store, self.clock)
+        self._stop_stack.append(components)
+        components.start()

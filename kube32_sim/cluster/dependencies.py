@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import ssl
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -17,27 +17,34 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
 from kube32_sim.apiserver.authentication.client_certificates import configure_tls
+from kube32_sim.apiserver.authentication.credentials import Credentials
+from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
-from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, get_last_revision
+from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, ensure_signing_key, get_last_revision
 from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve_stored_profile
 from kube32_sim.cluster.wiring import Stoppable
+from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store, StoreUnavailableError
+from kube32_sim.storage.logs import LogsByPod
 
 if TYPE_CHECKING:
     from kube32_sim.features.fork.fork import ForkState
+    from kube32_sim.features.fork.resource import ForkQuota
 
 log = logging.getLogger(__name__)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterDependencies:
-    """The store, clock, ID generator and credentials that a cluster is built on.
+    """The state that a cluster is built on. A new cluster creates it, and a fork inherits it.
 
     Attributes:
-        users_by_token: Static bearer tokens, or None if the server requires no authentication.
-        token: Admin token for the kubeconfig.
+        journal: The recent writes, for `why`.
+        logs: The initial container logs.
+        rejections: Counts rejected requests. A fork's server counts them even before its cluster has started.
+        fork_quota: The quota that a fork shares with its parent, or None for a new cluster.
         closers: Resources to stop after all other components.
         profile: Name of the store's profile, or None for a fork, whose options already name it.
     """
@@ -46,8 +53,11 @@ class ClusterDependencies:
     store: Store
     ids: IdGenerator
     table: ResourceTable
-    users_by_token: dict[bytes, User] | None
-    token: str
+    credentials: Credentials
+    journal: Journal
+    logs: LogsByPod = field(default_factory=dict)
+    rejections: RejectionCounter = field(default_factory=RejectionCounter)
+    fork_quota: ForkQuota | None = None
     closers: Sequence[Stoppable] = ()
     profile: str | None = None
 
@@ -56,7 +66,8 @@ class _StoreCloser:
     """Shutdown step that persists the virtual time and closes the store."""
 
     def __init__(self, store: Store, clock: Clock) -> None:
-        self._store, self._clock = store, clock
+        self._store = store
+        self._clock = clock
 
     async def stop(self) -> None:
         try:
@@ -78,15 +89,21 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
     store = await open_store(
         options.store_config, table, clock, options.limits, partial(resolve_stored_profile, options)
     )
-    closer = _StoreCloser(store, clock)
     try:
         profile = await ensure_profile(store, options)
         if options.store_config.kind == "sqlite":
             warn_if_world_readable("--store", options.store_config.path)
-        seed = options.seed if options.seed is not None else (0 if virtual else None)
-        users_by_token, token = await _load_tokens(options, store)
+        seed = 0 if virtual and options.seed is None else options.seed
         return ClusterDependencies(
-            clock, store, IdGenerator(seed, get_last_revision(store)), table, users_by_token, token, (closer,), profile
+            clock=clock,
+            store=store,
+            # The revision keeps a restarted cluster from generating the same names and UIDs again.
+            ids=IdGenerator(seed, get_last_revision(store)),
+            table=table,
+            credentials=await _load_credentials(options, store),
+            journal=Journal(clock, was_rolled_back=store.was_rolled_back),
+            closers=(_StoreCloser(store, clock),),
+            profile=profile,
         )
     except BaseException:
         await store.close()
@@ -96,8 +113,23 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
 def build_fork_dependencies(state: ForkState) -> ClusterDependencies:
     """Return the dependencies of a fork, which were copied from its parent cluster."""
     return ClusterDependencies(
-        state.clock, state.store, state.ids, state.table, state.credentials.users_by_token, state.credentials.token
+        clock=state.clock,
+        store=state.store,
+        ids=state.ids,
+        table=state.table,
+        credentials=state.credentials,
+        journal=state.journal,
+        logs=state.logs,
+        rejections=state.handler.rejections,
+        fork_quota=state.quota,
     )
+
+
+async def _load_credentials(options: ServeOptions, store: Store) -> Credentials:
+    users_by_token, token = await _load_tokens(options, store)
+    key = await ensure_signing_key(store, options.store_config)
+    context, ca = await _build_server_tls(options, store)
+    return Credentials(users_by_token=users_by_token, token=token, key=key, context=context, ca=ca)
 
 
 async def _load_tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User] | None, str]:
@@ -110,9 +142,8 @@ async def _load_tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes,
     return None, ""
 
 
-async def build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
+async def _build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
     """Return the server's TLS context and the PEM certificate that clients trust. Both are None without TLS."""
-    context, ca = None, None
     if options.tls_self_signed:
         # Clients validate certificates against real time, so do not use the virtual clock.
         now = RealClock().now()
@@ -122,6 +153,7 @@ async def build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSL
         )
     elif options.tls_cert is not None and options.tls_key is not None:
         context, ca = tls.load_context_from_files(options.tls_cert, options.tls_key)
-    if context is not None:
-        configure_tls(context, options.client_ca_file)
+    else:
+        return None, None
+    configure_tls(context, options.client_ca_file)
     return context, ca

@@ -57,14 +57,8 @@ class LocalKubelets:
         client: LocalClient,
         clock: Clock,
         ids: IdGenerator,
-        *,
-        resume: bool = False,
     ) -> None:
-        """Prepare the kubelets without starting them.
-
-        With `resume`, `start` also takes over the nodes that are already running in the store, as a fork requires.
-        """
-        self._resuming = resume
+        """Prepare the kubelets without starting them."""
         self._profile = profile
         self._options, self._store, self._client, self._clock, self._ids = options, store, client, clock, ids
         self._kubelets: KubeletGroup | None = None
@@ -73,12 +67,15 @@ class LocalKubelets:
         self._starting: set[asyncio.Task[None]] = set()
         self._unsubscribe: Callable[[], None] = lambda: None
 
-    async def start(self) -> None:
-        """Start the kubelets and wait for their first registration attempt. Rejected kubelets retry later."""
+    async def start(self, *, resume: bool = False) -> None:
+        """Start the kubelets and wait for their first registration attempt. Rejected kubelets retry later.
+
+        With `resume`, also take over the nodes that are already running in the store, as a fork requires.
+        """
         self._context = copy_context()
         if self._options.boards:
             await self._ensure_kubelet_group().start()
-        if self._resuming:
+        if resume:
             await self._ensure_kubelet_group().resume(iter_running_nodes(self._store, self._clock.now()))
         self._unsubscribe = self._store.subscribe(self._on_event, [NODE_RESOURCE])
         self._pending.update(
@@ -165,7 +162,7 @@ class LazyComponents:
 
     async def _run(self) -> None:
         self._controllers.start()
-        await self._kubelets.start()
+        await self._kubelets.start(resume=True)
 
     async def stop(self) -> None:
         self._cancel_triggers()

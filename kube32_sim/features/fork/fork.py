@@ -7,20 +7,19 @@ observable, because the fork's virtual clock does not advance in the meantime.
 from __future__ import annotations
 
 import asyncio
-import ssl
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Generic, Protocol, TypeVar
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.hosts import get_client_host
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.service_account_tokens import TOKEN_SECRET_TYPE, SigningKey, holds_token, reissue_stored_token
+from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.features.fork.lazy_handler import LazyHandler
 from kube32_sim.features.fork.resource import ForkQuota
@@ -33,17 +32,6 @@ from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import StoredObject
 
 SECRETS = ("", "secrets")
-
-
-@dataclass(frozen=True, slots=True)
-class Credentials:
-    """A cluster's credentials. A fork inherits all but the signing key. `context` and `ca` are None without TLS."""
-
-    users_by_token: dict[bytes, User] | None
-    token: str = field(repr=False)
-    key: SigningKey = field(repr=False)
-    context: ssl.SSLContext | None
-    ca: bytes | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,7 +172,8 @@ async def create_fork(
     # Nothing below this line may suspend: the state must be copied atomically.
     fork_clock.jump_forward(clock.now())
     fork_point = f"revision {store.revision} at {fork_clock.now():.6f}"
-    table, fork_ids = build_builtin_table(), ids.fork(fork_point)
+    table = build_builtin_table()
+    fork_ids = ids.fork(fork_point)
     assert isinstance(store, MemoryStore)  # every backend subclasses MemoryStore
     fork_store = clone_store(store, table, fork_clock)
     scheme = "https" if credentials.context is not None else "http"
@@ -194,16 +183,16 @@ async def create_fork(
     credentials = replace(credentials, key=SigningKey(parent=credentials.key))
     await _remove_parent_tokens(fork_store, credentials.key)
     fork_state = ForkState(
-        table,
-        fork_store,
-        fork_clock,
-        fork_ids,
-        journal.fork(fork_clock),
-        logs.export(),
-        credentials,
-        server,
-        handler,
-        quota,
+        table=table,
+        store=fork_store,
+        clock=fork_clock,
+        ids=fork_ids,
+        journal=journal.fork(fork_clock),
+        logs=logs.export(),
+        credentials=credentials,
+        server=server,
+        handler=handler,
+        quota=quota,
     )
     fork.attach(cluster_factory(derive_fork_options(options), fork_state), server)
     handler.ensure_started = fork.ensure_started

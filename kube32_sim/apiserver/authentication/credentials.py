@@ -1,0 +1,33 @@
+"""The secrets with which a server authenticates itself and its clients."""
+
+from __future__ import annotations
+
+import ssl
+from dataclasses import dataclass, field
+
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apis.core.service_account_tokens import SigningKey
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Credentials:
+    """A cluster's credentials. A fork inherits all but the signing key.
+
+    Attributes:
+        users_by_token: Static bearer tokens, or None if the server requires no authentication.
+        token: Admin token for the kubeconfig.
+        key: Signs ServiceAccount tokens.
+        context: The server's TLS context, or None without TLS.
+        ca: The PEM certificate that clients trust, or None without TLS.
+    """
+
+    users_by_token: dict[bytes, User] | None = field(repr=False)
+    token: str = field(repr=False)
+    key: SigningKey = field(repr=False)
+    context: ssl.SSLContext | None
+    ca: bytes | None
+
+    @property
+    def ca_text(self) -> str:
+        """The CA certificate as ConfigMaps and Secrets publish it: empty without TLS."""
+        return (self.ca or b"").decode()

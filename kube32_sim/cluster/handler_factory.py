@@ -1,0 +1,105 @@
+"""Build the API server's handler chain: authentication, metrics, health checks and the features' middleware."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from kube32_sim.apimachinery.util.metrics import ClusterMetrics
+from kube32_sim.apiserver.authentication.authenticator import Authenticator
+from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
+from kube32_sim.apiserver.authentication.credentials import Credentials
+from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, StoreCRDSource
+from kube32_sim.apiserver.filters.inflight import InflightLimiter
+from kube32_sim.apiserver.filters.origins import build_origin_filter
+from kube32_sim.apiserver.metrics.collector import MetricsCollector
+from kube32_sim.apiserver.metrics.requests import RequestMetrics
+from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
+from kube32_sim.apiserver.server.handler import ApiHandler, Middleware, RequestFilter
+from kube32_sim.cluster.dependencies import ClusterDependencies
+from kube32_sim.cluster.profile import Profile
+from kube32_sim.cluster.wiring import RecordingSink, wrap_with_faults
+from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.features.replay.buffer import RecordingBuffer
+from kube32_sim.features.strict.warnings import wrap_with_warnings
+from kube32_sim.options import ServeOptions
+from kube32_sim.storage.watch import WatchBroadcaster
+
+
+def build_handlers(
+    *,
+    options: ServeOptions,
+    profile: Profile,
+    deps: ClusterDependencies,
+    registry: Registry,
+    broadcaster: WatchBroadcaster,
+    cluster_metrics: ClusterMetrics,
+    faults: FaultScenarioResource,
+    recording_buffer: RecordingBuffer,
+    is_ready: Callable[[], bool],
+    is_leader: Callable[[], bool | None],
+) -> tuple[ApiHandler, NonResourceHandler]:
+    """Return the handler of all HTTP requests, and the one to which it passes discovery, health and metrics.
+
+    Args:
+        broadcaster: Feeds the watches of HTTP clients.
+        is_leader: Returns None if leader election is disabled.
+    """
+    request_metrics = RequestMetrics()
+    inflight = InflightLimiter(options.limits)
+    metrics = MetricsCollector(
+        store=deps.store,
+        broadcaster=broadcaster,
+        clock=deps.clock,
+        request_metrics=request_metrics,
+        cluster_metrics=cluster_metrics,
+        is_leader=is_leader,
+        rejections=deps.rejections.counts,
+        inflight=inflight.count_requests,
+    )
+    non_resource_handler = NonResourceHandler(
+        table=registry.table,
+        metrics=metrics.render_text,
+        ready=is_ready,
+        definitions=StoreCRDSource(deps.store),
+        computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
+        health_error=lambda: deps.store.health_error,
+        liveness_error=lambda: deps.store.connection_error,
+        has_crashed=lambda: deps.clock.crashes.has_crashed,
+    )
+    middleware: list[Middleware] = [partial(wrap_with_faults, faults)]
+    if profile.api.warn_about_boards:
+        middleware.append(partial(wrap_with_warnings, registry.blobs))
+    handler = ApiHandler(
+        registry=registry,
+        broadcaster=broadcaster,
+        authenticator=_build_authenticator(options, deps.credentials, registry),
+        non_resource_handler=non_resource_handler,
+        limits=options.limits,
+        rejections=deps.rejections,
+        request_metrics=request_metrics,
+        inflight=inflight,
+        middleware=middleware,
+        request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
+        audit=RecordingSink(recording_buffer, registry),
+    )
+    return handler, non_resource_handler
+
+
+def _build_authenticator(options: ServeOptions, credentials: Credentials, registry: Registry) -> Authenticator:
+    tokens = BearerTokenAuthenticator(
+        static=credentials.users_by_token, now=registry.clock.now, cluster=registry.lookup, key=credentials.key
+    )
+    return Authenticator(
+        tokens=tokens,
+        certificates=X509Authenticator() if options.client_ca_file is not None else None,
+        origins=build_origin_filter(options),
+    )
+
+
+def _build_strict_filter(registry: Registry, documents: NonResourceHandler) -> RequestFilter:
+    from kube32_sim.features.strict.filter import StrictFilter  # Only --strict pays for this import.
+
+    return StrictFilter(registry, documents)
