@@ -51,16 +51,21 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
     status = _calculate_status(deployment, active, len(active) - len(stale), now)
     if is_terminating(deployment):
         return ReconcileResult(tuple(build_status_patches(DEPLOYMENTS, deployment, status)))
-    missing = deployment["spec"].get("replicas", 1) - len(active)
-    budget, resume_at = compute_creation_budget(active, now) if missing > 0 else (0, None)
+    desired = deployment["spec"].get("replicas", 1)
+    missing = desired - len(active)
+    budget = compute_creation_budget(deployment, desired, active)
     reference = build_object_reference("apps/v1", "Deployment", deployment)
     name, cause = reference["name"], _build_scaling_cause(deployment, len(active), len(stale))
     actions: list[Action] = []
-    for number in range(min(missing, budget)):
+    for number in range(min(missing, budget.pods)):
         pod = build_pod_from_template(
             deployment["spec"]["template"], reference, f"{name}-{current_hash}-", {HASH_LABEL: current_hash}
         )
-        actions.append(build_pod_creation(pod, reference, COMPONENT, emit_success=number < MAX_EVENTS, cause=cause))
+        actions.append(
+            build_pod_creation(
+                pod, reference, COMPONENT, emit_success=number < MAX_EVENTS, cause=cause, rejection=budget.rejection
+            )
+        )
     created = len(actions)
     if missing < 0:
         order = active[::-1]  # The sort is stable, so ties are deleted in reverse name order.
@@ -71,9 +76,7 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
     elif stale:
         message = f"the pod has an outdated template, and Deployment {name} is replacing it"
         actions.append(build_pod_deletion(stale[0], Cause(COMPONENT, "OldTemplate", message, cause.trigger)))
-    return ReconcileResult(
-        (*actions, *build_status_patches(DEPLOYMENTS, deployment, status, "replicas", created)), resume_at
-    )
+    return ReconcileResult((*actions, *build_status_patches(DEPLOYMENTS, deployment, status, "replicas", created)))
 
 
 def _build_scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:

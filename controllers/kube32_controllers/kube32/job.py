@@ -59,18 +59,20 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     # kube32 does not use the tracking finalizer, but imported pods and pods stored by older versions may have it.
     actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
     events = [] if find_finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
-    outcome, created, resume_at = find_finished_condition({"status": status}), 0, None
+    outcome = find_finished_condition({"status": status})
+    created = 0
     if outcome is None and not is_terminating(job):
-        desired, (budget, resume_at) = (
-            compute_desired_active_count(job, succeeded),
-            compute_creation_budget(active, now),
-        )
-        created = max(0, min(desired - len(active), budget))
+        desired = compute_desired_active_count(job, succeeded)
+        budget = compute_creation_budget(job, desired, active)
+        created = max(0, min(desired - len(active), budget.pods))
         summary = f"Job {owner.name} wants {pluralize(desired, 'pod')} to run and has {len(active)}"
         cause = Cause(COMPONENT, "Missing", f"{summary} ({succeeded} succeeded, {failed} failed)", owner)
         for _ in range(created):
+            pod = build_pod(job, reference)
             actions.append(
-                build_pod_creation(build_pod(job, reference), reference, COMPONENT, emit_success=True, cause=cause)
+                build_pod_creation(
+                    pod, reference, COMPONENT, emit_success=True, cause=cause, rejection=budget.rejection
+                )
             )
     elif outcome is not None and outcome["type"] == "Failed":
         cause = Cause(COMPONENT, "JobEnded", f"Job {owner.name} has failed ({outcome.get('reason', '')})", owner)
@@ -78,7 +80,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
         active = []
     status |= drop_zero_counts(active=len(active), succeeded=succeeded, failed=failed)
     status["ready"] = sum(map(is_running_and_ready, active))
-    return ReconcileResult((*actions, *build_status_patches(JOBS, job, status, "active", created), *events), resume_at)
+    return ReconcileResult((*actions, *build_status_patches(JOBS, job, status, "active", created), *events))
 
 
 def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed: int, now: float) -> list[Emit]:

@@ -67,9 +67,11 @@ class ReplicaSetController(AdoptingController):
         actions: list[Action] = []
         if missing > 0:
             delayed, retry_at = _compute_replacement_backoff(pods, now)
-            budget, resume_at = compute_creation_budget(active, now)
-            due += [retry_at, resume_at]
-            actions = self._plan_pod_creations(owner, len(active), min(missing - delayed, budget))
+            due.append(retry_at)
+            budget = compute_creation_budget(owner, owner["spec"]["replicas"], active)
+            # Subtract last, or a large ReplicaSet would replace rejected pods without ever backing off.
+            count = min(missing, budget.pods) - delayed
+            actions = self._plan_pod_creations(owner, len(active), count, budget.rejection)
         elif missing < 0:
             ranked = rank_for_deletion(active, self._list_related_pods(owner, lister), now)
             actions = self._plan_pod_deletions(owner, len(active), ranked[: min(-missing, BURST)])
@@ -79,7 +81,7 @@ class ReplicaSetController(AdoptingController):
             actions.append(status)
         return ReconcileResult(tuple(actions), find_earliest_after(now, due))
 
-    def _plan_pod_creations(self, owner: JsonObject, active: int, count: int) -> list[Action]:
+    def _plan_pod_creations(self, owner: JsonObject, active: int, count: int, rejection: str) -> list[Action]:
         metadata, reference = owner["metadata"], build_object_reference(self.api_version, self.kind, owner)
         status = owner.get("status", {})
         scaled = metadata.get("generation") != status.get("observedGeneration")
@@ -87,7 +89,10 @@ class ReplicaSetController(AdoptingController):
         cause = self._build_cause(owner, "ScaledUp" if scaled or next_burst else "Missing", active)
         prefix = f"{metadata['name']}-"[:253]
         pods = (build_pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count))
-        return [build_pod_creation(pod, reference, self.component, emit_success=True, cause=cause) for pod in pods]
+        return [
+            build_pod_creation(pod, reference, self.component, emit_success=True, cause=cause, rejection=rejection)
+            for pod in pods
+        ]
 
     def _plan_pod_deletions(self, owner: JsonObject, active: int, pods: Iterable[JsonObject]) -> list[Action]:
         reference = build_object_reference(self.api_version, self.kind, owner)

@@ -148,6 +148,7 @@ class ActiveTaskCounter:
     def __init__(self) -> None:
         self._busy = 0
         self._external = 0
+        self.times_idle = 0  # constant during one uninterrupted period of work
         self._waiters: list[asyncio.Future[None]] = []
         self._settle_waiters: list[asyncio.Future[None]] = []  # also wait for external calls
 
@@ -167,6 +168,7 @@ class ActiveTaskCounter:
 
     def _wake(self) -> None:
         if self._busy <= self._external:
+            self.times_idle += 1
             _wake_waiters(self._waiters)
         if self._busy == 0:
             _wake_waiters(self._settle_waiters)

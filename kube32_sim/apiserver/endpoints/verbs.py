@@ -79,9 +79,6 @@ class ResourceHandler:
         }
 
     async def __call__(self, context: RequestContext, accept: str) -> web.StreamResponse:
-        if context.info.verb not in READ_VERBS:
-            await self._registry.store.wait_until_writable()
-        await self._registry.clock.wait_until_idle()
         if paths.is_board_upload(context.resource_type, context.info):
             return await board_requests.handle_upload(self._registry, context)
         if context.resource_type.unlisted or context.info.subresource in ("activate", "data"):
@@ -176,7 +173,7 @@ class ResourceHandler:
 
     async def _get(self, context: RequestContext) -> web.StreamResponse:
         await self._registry.wait_for_revision(options.parse_get_options(context.query))
-        context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
+        context.stale_reason = await self._registry.ensure_fresh(context.resource_type) or context.stale_reason
         stored = self._registry.get(context.to_write_request())
         response_format = self._select_format(context, is_list=False)
         context.observed_revision = stored.revision
@@ -193,7 +190,7 @@ class ResourceHandler:
         version = opts.resource_version
         await self._registry.wait_for_revision(version)
         exact = opts.match == "Exact" or (version and opts.limit and not opts.match)
-        context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
+        context.stale_reason = await self._registry.ensure_fresh(context.resource_type) or context.stale_reason
         selection = build_selection(context.resource_type, context.info.namespace, opts.labels, opts.fields)
         if not context.resource_type.is_stored:
             page = await self._registry.virtual.list_page(context.resource_type, selection, opts.continue_)
@@ -219,7 +216,7 @@ class ResourceHandler:
         name = context.info.name
         opts = options.parse_list_options(context.query, resource_type, watch=True, name=name)
         response_format = self._select_format(context, is_list=False)
-        context.stale_reason = await self._registry.ensure_fresh(resource_type)
+        context.stale_reason = await self._registry.ensure_fresh(resource_type) or context.stale_reason
         version, initial = opts.resource_version, opts.send_initial_events
         await self._registry.wait_for_revision(version)
         if initial is not None:

@@ -41,6 +41,7 @@ from kube32_sim.apiserver.endpoints.responses import (
 )
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS, ResourceHandler
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
+from kube32_sim.apiserver.filters.idle import BUSY_WARNING, IdleWaiter
 from kube32_sim.apiserver.filters.inflight import HandlerFunc, InflightLimiter
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
@@ -148,6 +149,7 @@ class ApiHandler:
         self._resource_handler = ResourceHandler(registry, broadcaster, self.streams, authenticator.tokens)
         self.inflight = inflight or InflightLimiter(limits)
         self._request_metrics = request_metrics or RequestMetrics()
+        self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
         self._audit = audit
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
@@ -239,6 +241,7 @@ class ApiHandler:
         """
         while True:
             try:
+                await self._wait_for_turn(context)
                 response = await self._resource_handler(context, accept)
             except ApiError as error:
                 if await self._resource_handler.wait_for_durable_error(context, error):
@@ -250,6 +253,14 @@ class ApiHandler:
                 if self._audit is not None and self._audit.is_enabled:
                     await self._audit.record(context, response.status, response)
                 return response
+
+    async def _wait_for_turn(self, context: RequestContext) -> None:
+        if context.info.verb not in READ_VERBS:
+            await self._registry.store.wait_until_writable()
+        if context.info.subresource == "advance" and not context.resource_type.is_stored:
+            return  # An advance waits for all work by itself.
+        if not await self._idle_waiter.wait(context):
+            context.stale_reason = BUSY_WARNING
 
     async def _handle_non_resource(
         self, request: web.BaseRequest, info: RequestInfo, query: Query, accept: str

@@ -17,6 +17,9 @@ from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.lister import Event, LazyObject
 
+MAX_OBJECTS = 200_000
+"""Controllers create no more objects of a resource once the cluster has this many. Kubernetes supports 150,000 pods."""
+
 
 @dataclass(frozen=True, slots=True)
 class Create:

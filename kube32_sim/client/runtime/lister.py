@@ -126,6 +126,9 @@ class StoreLister:
         """Wait until the store does not contain a partial change, such as part of a snapshot."""
         await self._store.wait_until_writable()
 
+    def count(self, resource: Resource) -> int:
+        return self._store.count(to_group_resource(resource))
+
     def list_stored(self, resource: Resource) -> Sequence[Any]:
         """Return all objects of a resource without decoding them."""
         return self._store.list(to_group_resource(resource))

@@ -11,6 +11,7 @@ import logging
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
+from dataclasses import replace
 from heapq import heapify, heappop, heappush
 from math import ceil, floor
 from typing import Any, Protocol
@@ -20,7 +21,15 @@ from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.metrics import ControllerMetrics, stopwatch
 from kube32_sim.client import Client, Resource
 from kube32_sim.client.runtime.apply import EventSink, apply
-from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, SweepingController
+from kube32_sim.client.runtime.controller import (
+    MAX_OBJECTS,
+    Action,
+    Controller,
+    Create,
+    Lister,
+    ReconcileResult,
+    SweepingController,
+)
 from kube32_sim.client.runtime.lister import DECODE_BATCH_SIZE, MAX_DECODE_ROUNDS, Event, to_group_resource
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -40,6 +49,7 @@ INTERVAL_EPSILON = 1e-5  # rounding tolerance, as a fraction of the interval
 class Informer(Lister, Protocol):
     """A `Lister` that also delivers change events. Implemented by `lister.StoreLister`."""
 
+    def count(self, resource: Resource) -> int: ...
     def list_stored(self, resource: Resource) -> Iterable[Any]: ...
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
@@ -303,7 +313,8 @@ class ControllerRunner:
                 del lister
             if (duration := self._clock.monotonic() - before) > SLOW_RECONCILE_SECONDS:
                 self._paused_until = before + duration + min(duration * SLOW_RECONCILE_PAUSE_FACTOR, MAX_PAUSE_SECONDS)
-            stale = await apply(result.actions, self._client, self._recorder)
+            # Lazy, so that each creation sees the objects that the earlier ones added.
+            stale = await apply(map(self._enforce_object_limit, result.actions), self._client, self._recorder)
             done = True
         except ApiError as error:
             silent = _is_expected_error(error) or not self._record_error(key, error.message)
@@ -355,6 +366,16 @@ class ControllerRunner:
         """
         previous, self._logged_errors[key] = self._logged_errors.get(key), QUOTED_NAME.sub('""', message, count=1)
         return previous != self._logged_errors[key]
+
+    def _enforce_object_limit(self, action: Action) -> Action:
+        """Return the action, with a rejection if it would add an object to a resource that has `MAX_OBJECTS`."""
+        if not isinstance(action, Create) or action.subresource or self._informer.count(action.resource) < MAX_OBJECTS:
+            return action
+        rejection = (
+            f"the cluster has reached the simulator's limit of {MAX_OBJECTS} {action.resource.plural}; "
+            "delete some or scale down"
+        )
+        return replace(action, rejection=rejection)
 
     def _requeue_with_backoff(self, key: str, now: float, due: float | None = None) -> None:
         """Requeue a failed key with exponential backoff, but no later than the requested `due` time."""

@@ -5,8 +5,7 @@ from kube32_controllers.common.job.controller import JobController, reconcile_jo
 from kube32_controllers.common.job.indexes import parse_indexes, to_index_set
 from kube32_controllers.common.util.pod_control import (
     BURST,
-    PENDING_THRESHOLD,
-    THROTTLE_SECONDS,
+    CreationBudget,
     compute_creation_budget,
     plan_orphan_deletions,
 )
@@ -54,20 +53,34 @@ def test_orphaned_pods_are_deleted_in_bursts():
     assert len(plan_orphan_deletions(lister, "Deployment", "default/web/uid-web").actions) == BURST
 
 
-def test_many_pending_pods_throttle_creation():
-    deployment = make_deployment(MAX_INT32)
-    pending = pods_of(deployment, PENDING_THRESHOLD - 1, age=3.0)
-    assert compute_creation_budget(pending, NOW) == (BURST, None)
-    pending += pods_of(deployment, 1, age=3.0)
-    due = NOW - 3.0 + THROTTLE_SECONDS
-    result = reconcile_replica_set(deployment, pending, NOW)
-    assert not actions_of(result, Create)
-    assert result.requeue_at == due
-    assert len(actions_of(reconcile_replica_set(deployment, pending, due), Create)) == BURST
-    assert compute_creation_budget(pending * 2, due + 2.9 * THROTTLE_SECONDS) == (0, NOW - 3.0 + 4 * THROTTLE_SECONDS)
+@pytest.mark.parametrize(("desired", "limit"), [(150_000, 5000), (MAX_INT32, 500)])
+def test_unscheduled_pods_limit_creation(desired, limit):
+    owner = make_deployment(desired)
+    pending = pods_of(owner, limit)
+    assert compute_creation_budget(owner, desired, pending[1:]) == CreationBudget(1)
+    (creation,) = actions_of(reconcile_replica_set(owner, pending, NOW), Create)
+    assert f"limit of {limit} pods" in creation.rejection
     for pod in pending:
         pod["spec"]["nodeName"] = "esp32-0"
-    assert compute_creation_budget(pending, NOW) == (BURST, None)
+    assert compute_creation_budget(owner, desired, pending) == CreationBudget(BURST)
+    owner["spec"]["template"]["spec"]["nodeName"] = "esp32-0"
+    assert compute_creation_budget(owner, desired, pending).rejection
+
+
+def test_large_template_lowers_creation_limit():
+    owner = make_deployment(1000)
+    owner["spec"]["template"]["spec"]["containers"][0]["args"] = ["x" * (1 << 20)]
+    assert compute_creation_budget(owner, 1000, []) == CreationBudget(255)
+
+
+def test_huge_replica_set_backs_off_when_pods_are_rejected():
+    owner = make_deployment(MAX_INT32)
+    rejected = pods_of(owner, BURST, age=0.0)
+    for pod in rejected:
+        pod["status"] = {"phase": "Failed"}
+    result = reconcile_replica_set(owner, rejected, NOW)
+    assert not actions_of(result, Create)
+    assert result.requeue_at == NOW + 1
 
 
 def test_job_creates_and_deletes_pods_one_burst_at_a_time():
@@ -81,14 +94,6 @@ def test_job_creates_and_deletes_pods_one_burst_at_a_time():
         result = reconcile_job(stopped, running, NOW)
         assert len(actions_of(result, Delete)) == BURST
         assert not actions_of(result, Create)
-
-
-def test_throttled_job_is_requeued():
-    job = make_job(parallelism=MAX_INT32, completions=MAX_INT32)
-    pending = [make_pod(job, "Job", age=3.0) for _ in range(PENDING_THRESHOLD)]
-    result = reconcile_job(job, pending, NOW)
-    assert not actions_of(result, Create)
-    assert result.requeue_at == NOW - 3.0 + THROTTLE_SECONDS
 
 
 def test_huge_indexed_job_starts_lowest_free_indexes():

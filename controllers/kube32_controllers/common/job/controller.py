@@ -205,20 +205,20 @@ def _plan_pod_actions(
         surplus += sort_for_deletion(running)[: len(running) - desired]
     existing = running + (observed.terminating if replaces_only_failed_pods(job) else [])
     missing = max(0, desired - len(existing))
-    maximum, resume_at = compute_creation_budget(observed.active, now)
+    budget = compute_creation_budget(job, desired, observed.active)
     backoffs = compute_backoff_deadlines(job, pods, now) if missing else {}
     if WHOLE_JOB in backoffs:
         missing = 0
-    indexes = _find_first_pending_indexes(job, existing, min(maximum, missing), done | to_index_set(backoffs))
+    indexes = _find_first_pending_indexes(job, existing, min(budget.pods, missing), done | to_index_set(backoffs))
     summary = f"Job {reference['name']} wants {desired} pod{'s' if desired != 1 else ''} to run and has {len(running)}"
     details = f"{summary} ({counts.succeeded} succeeded, {counts.failed} failed)"
     create_cause = _build_job_cause(job, "Missing", details)
     creates = [
-        build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=create_cause)
+        build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=create_cause, rejection=budget.rejection)
         for pod in _build_pods(job, reference, indexes, pods)
     ]
     deletes = plan_uncounted_deletions(surplus, reference, _build_job_cause(job, "ScaledDown", summary))
-    return [*deletes, *creates], [resume_at, *backoffs.values()]
+    return [*deletes, *creates], list(backoffs.values())
 
 
 def _build_job_cause(job: JsonObject, reason: str, message: str) -> Cause:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import islice
+from typing import NamedTuple
 
 import orjson
 
@@ -15,18 +16,15 @@ from kube32_sim.apimachinery.util.ids import ALPHABET
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_terminating
 from kube32_sim.client import NAMESPACES, PODS, Resource
-from kube32_sim.client.runtime.controller import Create, Delete, Emit, Lister, ReconcileResult
+from kube32_sim.client.runtime.controller import MAX_OBJECTS, Create, Delete, Emit, Lister, ReconcileResult
 
 BURST = 500
 """Maximum pod creations or deletions per reconcile (kube-controller-manager's burst replicas).
 
 Each created or deleted pod requeues its owner, which then continues with the rest.
 """
-PENDING_THRESHOLD, THROTTLE_SECONDS = 10 * BURST, 50.0
-"""A workload with `PENDING_THRESHOLD` unscheduled pods waits `THROTTLE_SECONDS` between bursts of pod creations.
-
-Above the threshold, the delay grows with the square of the number of unscheduled pods.
-"""
+MAX_UNSCHEDULED_PODS = 10 * BURST  # per workload
+MAX_UNSCHEDULED_BYTES = 256 << 20  # per workload; lowers the limit for a large pod template
 
 
 @lru_cache(maxsize=1024)
@@ -202,28 +200,50 @@ def resolve_int_or_percent(value: int | str, total: int, *, up: bool) -> int:
     return value
 
 
-def compute_creation_budget(active: Sequence[JsonObject], now: float) -> tuple[int, float | None]:
-    """Return (`BURST`, None) if a workload may create pods now, or (0, retry time) if it must wait.
+class CreationBudget(NamedTuple):
+    """The most pods to create in one reconcile, and the `Create.rejection` to give each of those actions.
 
-    To limit memory and CPU use, creation is throttled once `PENDING_THRESHOLD` of the `active` pods are unscheduled.
+    A workload at its limit gets one rejected creation, so that it reports the limit as it would an exceeded quota.
     """
-    waiting = [pod for pod in active if not pod["spec"].get("nodeName")]
-    if len(waiting) < PENDING_THRESHOLD:
-        return BURST, None
-    newest: str = max(pod["metadata"]["creationTimestamp"] for pod in waiting)
-    due = parse_time(newest) + THROTTLE_SECONDS * (len(waiting) / PENDING_THRESHOLD) ** 2
-    return (BURST, None) if due <= now else (0, due)
+
+    pods: int
+    rejection: str = ""
+
+
+def compute_creation_budget(workload: JsonObject, desired: int, active: Sequence[JsonObject]) -> CreationBudget:
+    """Limit the creations of a workload that wants `desired` pods, so that unscheduled pods cannot exhaust memory."""
+    template = workload["spec"]["template"]
+    # A workload that can never be complete is a mistake. Stop it early, because a virtual clock waits for its pods.
+    limit = BURST if desired > MAX_OBJECTS else MAX_UNSCHEDULED_PODS
+    limit = min(limit, MAX_UNSCHEDULED_BYTES // len(orjson.dumps(template)))
+    if template["spec"].get("nodeName"):  # No node's capacity limits pods that bypass the scheduler.
+        unscheduled = len(active)
+    else:
+        unscheduled = sum(not pod["spec"].get("nodeName") for pod in active)
+    if unscheduled < limit:
+        return CreationBudget(min(BURST, limit - unscheduled))
+    rejection = (
+        f"the workload wants {desired} pods and has reached the simulator's limit of {limit} pods that the scheduler "
+        "has not placed; scale it down or add nodes"
+    )
+    return CreationBudget(1, rejection)
 
 
 def build_pod_creation(
-    pod: JsonObject, reference: JsonObject, component: str, *, emit_success: bool, cause: Cause | None = None
+    pod: JsonObject,
+    reference: JsonObject,
+    component: str,
+    *,
+    emit_success: bool,
+    cause: Cause | None = None,
+    rejection: str = "",
 ) -> Create:
     """Build the action that creates a pod. It records an event on failure, and optionally on success."""
     succeeded = (
         Emit(reference, "Normal", "SuccessfulCreate", "Created pod: {name}", component) if emit_success else None
     )
     failed = Emit(reference, "Warning", "FailedCreate", "Error creating: {error}", component)
-    return Create(PODS, reference["namespace"], pod, succeeded, failed, cause=cause)
+    return Create(PODS, reference["namespace"], pod, succeeded, failed, rejection=rejection, cause=cause)
 
 
 def build_pod_deletion_with_event(

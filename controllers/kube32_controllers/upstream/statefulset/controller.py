@@ -111,15 +111,14 @@ class _StatefulSetSync:
     def run(self) -> ReconcileResult:
         status, pods = self._build_status_patch(), list(self._pods.values())
         actions: list[Action] = [status] if status.patch else []
-        budget, resume_at = compute_creation_budget(pods, self._now)
         if not is_terminating(self._owner):
             for ordinal, pod in self._pods.items():
                 actions += self._plan_identity_repair(ordinal, pod)
             parallel = self._owner["spec"].get("podManagementPolicy") == "Parallel"
-            actions += self._sync_in_parallel(budget) if parallel else self._sync_in_order()
+            actions += self._sync_in_parallel() if parallel else self._sync_in_order()
             live = {self._current, *map(get_revision, pods)}
             actions += self._history.truncate(lambda revision: revision["metadata"]["name"] in live)
-        due = [resume_at, *(compute_available_time(pod, self._min_ready) for pod in pods)]
+        due = [compute_available_time(pod, self._min_ready) for pod in pods]
         due += [get_creation_time(pod) + MIN_AGE for pod in pods if is_finished(pod)]
         return ReconcileResult(tuple(actions), find_earliest_after(self._now, due))
 
@@ -134,9 +133,10 @@ class _StatefulSetSync:
         highest, *lower = self._condemned
         return self._scale_down(highest) if self._is_healthy(highest) or all(map(self._is_healthy, lower)) else ()
 
-    def _sync_in_parallel(self, budget: int) -> Iterator[Action]:
-        for ordinal in islice((ordinal for ordinal in self._ordinals if ordinal not in self._pods), budget):
-            yield from self._plan_replica_creation(ordinal)
+    def _sync_in_parallel(self) -> Iterator[Action]:
+        budget = compute_creation_budget(self._owner, len(self._ordinals), list(self._pods.values()))
+        for ordinal in islice((ordinal for ordinal in self._ordinals if ordinal not in self._pods), budget.pods):
+            yield from self._plan_replica_creation(ordinal, budget.rejection)
         for ordinal in sorted(self._pods, reverse=True):
             yield from self._delete_if_finished(ordinal) if ordinal in self._ordinals else self._scale_down(ordinal)
         yield from self._plan_rolling_update()
@@ -179,7 +179,7 @@ class _StatefulSetSync:
                 failure_event=failed,
             )
 
-    def _plan_replica_creation(self, ordinal: int) -> list[Action]:
+    def _plan_replica_creation(self, ordinal: int, rejection: str = "") -> list[Action]:
         """Return the actions that create an ordinal's missing claims or, if all claims exist, its pod.
 
         The pod is not created while another pod has its name or one of its claims is awaiting deletion.
@@ -196,7 +196,8 @@ class _StatefulSetSync:
         cause = self._build_cause(
             "Missing" if revision == self._current else "RolledOut", f"has no pod with ordinal {ordinal}"
         )
-        return [Create(PODS, self._namespace, pod, *self._build_events("Create", f"Pod {name}"), cause=cause)]
+        succeeded, failed = self._build_events("Create", f"Pod {name}")
+        return [Create(PODS, self._namespace, pod, succeeded, failed, rejection=rejection, cause=cause)]
 
     def _plan_claim_creations(self, pod: str) -> Iterator[Action]:
         for volume, template in get_claim_templates(self._owner).items():
