@@ -19,9 +19,8 @@ from typing import Any
 from benchmarks.measurement import Bench, Measurement
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.models import PodSpec, Request
-from kube32_sim.scheduler import kube32
-from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.kube32 import compute_pod_request
+from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
+from kube32_sim.scheduler.kube32.model import compute_pod_request
 
 Operations = list[Any]
 Measure = Callable[[Bench], Awaitable[list[Measurement]]]
@@ -182,15 +181,15 @@ async def measure_node_selection(bench: Bench) -> list[Measurement]:
 
 def _time_placements(nodes: int, pods: int) -> float:
     """Return the CPU seconds to place `pods` pods, after `WARM_UP` others."""
-    framework = Framework(kube32.PLUGINS)
-    cache = framework.cache
+    algorithm = Kube32Algorithm()
+    cache = algorithm.cache
     for number in range(nodes):
         cache.put_node(_build_board(f"n{number:05}"), number + 1)
     requests = [compute_pod_request(_build_pod_spec(number)) for number in range(WARM_UP + pods)]
 
     def place(batch: list[Request]) -> None:
         for request in batch:
-            node = framework.decide(PodSpec(request)).node
+            node = algorithm.decide(PodSpec(request)).node
             assert node is not None
             cache.table.reserve(cache.table.nodes[node], request.amounts)
 

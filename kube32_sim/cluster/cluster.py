@@ -201,7 +201,7 @@ class Cluster:
     def _build_write_hooks(self, scheduler: Scheduler | None) -> WriteHooks:
         options = self.options
         binder = None
-        if scheduler is not None and not scheduler.framework.plugins.event_driven:
+        if scheduler is not None and not scheduler.algorithm.event_driven:
             binder = MeteredBinder(scheduler, self._metrics.scheduling)
         low, high = options.node_ports.start, options.node_ports.stop - 1
         allocators = ServiceAllocators(self.ids, str(options.service_network), (low, high))
@@ -230,7 +230,7 @@ class Cluster:
             build_admission_config(self.options),
             self.hooks,
             cascade_by_default=self.profile.api.cascade_by_default,
-            force_status_writes=scheduler is not None and not scheduler.framework.plugins.event_driven,
+            force_status_writes=scheduler is not None and not scheduler.algorithm.event_driven,
             moves_evicted_pods=self.profile.api.kube32_group and scheduler is not None,
             computed=computed,
             authorizer=self._build_authorizer(),

@@ -37,6 +37,7 @@ from kube32_sim.cluster.on_demand_controllers import (
 )
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
+from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.storage.interface import Store
 
 EVENT_TTL_INTERVAL = 60.0  # seconds between checks for expired events
@@ -92,7 +93,7 @@ async def create_scheduler(
     """
     if "scheduler" not in profile.controllers:
         return None
-    scheduler = Scheduler(profile.scheduler_plugins, options.reconcile_interval)
+    scheduler = Scheduler(load_algorithm(profile.scheduler)(), options.reconcile_interval)
     if may_yield and scheduler.cache.model.load_order is None:  # Sorted pods cannot be loaded in batches.
         scheduler.cache.load(store.list(("", "nodes")), ())
         pods = store.list(("", "pods"))
@@ -187,7 +188,7 @@ class ControllerManager:
         self._runners: list[ControllerRunner | OnDemandControllers] = []
         self._add(EventTTLController(), EVENT_TTL_INTERVAL)
         if scheduler is not None:
-            interval = None if scheduler.framework.plugins.event_driven else options.reconcile_interval
+            interval = None if scheduler.algorithm.event_driven else options.reconcile_interval
             self._add(scheduler, interval).skip_first_pass()
         if self._profile.controllers:
             self._add_auxiliary_controllers()
@@ -210,8 +211,8 @@ class ControllerManager:
         if "horizontalpodautoscaling" in profile.controllers:
             self._runners.append(on_demand(AUTOSCALER_TRIGGERS, partial(load_autoscaler, self._table)))
         if profile.api.kube32_group:
-            framework = self._scheduler.framework if self._scheduler else None
-            self._runners.append(on_demand(KUBE32_GROUP_TRIGGERS, partial(load_kube32_group_controllers, framework)))
+            algorithm = self._scheduler.algorithm if self._scheduler else None
+            self._runners.append(on_demand(KUBE32_GROUP_TRIGGERS, partial(load_kube32_group_controllers, algorithm)))
 
     def _add_core_controllers(self, ca: str, key: SigningKey, timeouts: NodeTimeouts) -> None:
         """Add the enabled controllers for workloads, nodes, ServiceAccounts and the root CA ConfigMap."""

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.kube32 import GROUP, I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.client.runtime.runner import ControllerRunner
-from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -94,7 +94,7 @@ def load_autoscaler(table: ResourceTable) -> Iterable[Controller]:
     return (AutoscalerController(table, simulate_pod_usage, is_reporting_usage),)
 
 
-def load_kube32_group_controllers(framework: Framework | None) -> Iterable[Controller]:
+def load_kube32_group_controllers(algorithm: SchedulingAlgorithm | None) -> Iterable[Controller]:
     """Import and create the controllers of the `kube32.io` kinds and of kube32's Ingresses."""
     from kube32_controllers.kube32.checkpoint import CheckpointController
     from kube32_controllers.kube32.device.controller import DeviceController
@@ -103,7 +103,7 @@ def load_kube32_group_controllers(framework: Framework | None) -> Iterable[Contr
     from kube32_controllers.kube32.ingress import IngressController
 
     return (
-        CheckpointController(framework),
+        CheckpointController(algorithm),
         DeviceController(),
         DeviceDiscoveryController(),
         FirmwareRolloutController(),

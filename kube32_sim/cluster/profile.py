@@ -23,7 +23,6 @@ from kube32_sim.options import (
     KubeletRules,
     ServeOptions,
 )
-from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.node_types import NodeType
@@ -101,11 +100,11 @@ def _load_upstream_workloads() -> tuple[Controller, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """The API rules, controllers, scheduler plugins and node types of a cluster.
+    """The API rules, controllers, scheduler and node types of a cluster.
 
     Attributes:
         controllers: Names as in `--controllers`.
-        scheduler: Name of the plugin set, as in `--scheduler-profile`.
+        scheduler: Name of the algorithm, as in `--scheduler-profile`.
         load_node_types: Returns the node types by name. Deferred, so that a cluster without nodes starts faster.
     """
 
@@ -116,11 +115,6 @@ class Profile:
     scheduler: str
     load_node_types: Callable[[], Mapping[str, NodeType]]
     kubelet: KubeletRules = DEFAULT_KUBELET_RULES
-
-    @property
-    def scheduler_plugins(self) -> PluginSet:
-        """The scheduler's plugin set, which is imported on first use."""
-        return load_plugin_set(self.scheduler)
 
 
 def _load_upstream_node_lifecycle(now: Callable[[], float], timeouts: NodeTimeouts) -> tuple[Controller, ...]:

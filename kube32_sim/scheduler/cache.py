@@ -30,7 +30,7 @@ HOSTNAME_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/z
 
 
 class UnsupportedTerm(Protocol):
-    """An anti-affinity term that the plugins cannot evaluate."""
+    """An anti-affinity term that the algorithm cannot evaluate."""
 
     @property
     def problems(self) -> Iterable[object]: ...
@@ -42,9 +42,9 @@ class PodRequirements:
     """A pod's scheduling requirements.
 
     Attributes:
-        spec: Input of the plugins.
+        spec: Input of the algorithm.
         usage: Amounts that a board deducts from its report while the pod runs.
-        unsupported_reason: Reason why the plugins cannot schedule the pod, if any.
+        unsupported_reason: Reason why the algorithm cannot schedule the pod, if any.
         uncountable_field: Field that makes the pod's resource usage unknown. If set, its node accepts no more pods.
         unsupported_terms: Anti-affinity terms that are missing from `spec`.
         ordinary_spec: Replaces `spec` on nodes that are not boards, where the pod may reserve more memory.
@@ -106,7 +106,7 @@ class NodeInfo:
 
 @dataclass(frozen=True, slots=True)
 class ResourceModel:
-    """Conversion of API objects to the records that plugins evaluate.
+    """Conversion of API objects to the records that an algorithm evaluates.
 
     Attributes:
         resources: Kubernetes resource names, in the order of every `Amounts` tuple.
@@ -114,7 +114,7 @@ class ResourceModel:
         schedules_all_pods: Schedule pods regardless of their `spec.schedulerName` and `spec.schedulingGates`.
         capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
-        related_kinds: The kinds besides Node and Pod that the plugins read.
+        related_kinds: The kinds besides Node and Pod that the algorithm reads.
     """
 
     policy: SchedulingPolicy

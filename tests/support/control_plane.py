@@ -20,7 +20,7 @@ from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.scheduler import kube32
+from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.watch import WatchBroadcaster
 
@@ -42,7 +42,7 @@ class ControlPlane:
         enable_leniency(table)
         self.store = MemoryStore(table, self.clock)
         self.view = StoreLister(self.store)
-        self.scheduler = Scheduler(kube32.PLUGINS)
+        self.scheduler = Scheduler(Kube32Algorithm())
         self.scheduler.load(self.store)
         self.store.subscribe(self.scheduler.cache.observe, [("", "nodes"), ("", "pods")], [("", "nodes")])
         ids = IdGenerator(0)

@@ -1,6 +1,6 @@
-"""Apply the scheduling framework's decisions: bind pods, evict victims and retry pending pods.
+"""Apply the scheduling algorithm's decisions: bind pods, evict victims and retry pending pods.
 
-Unless the plugin set is event-driven, the registry calls `bind_on_create` during a create request. Pending pods are
+Unless the algorithm is event-driven, the registry calls `bind_on_create` during a create request. Pending pods are
 tried in queue order.
 """
 
@@ -31,7 +31,7 @@ from kube32_sim.client.runtime.controller import (
     build_object_reference,
 )
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key, get_scheduled_condition, needs_scheduling
-from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE, Decision, PluginSet
+from kube32_sim.scheduler.interface import BOUND_BY_CONTROLLER, SELECTED_NODE, Decision, SchedulingAlgorithm
 
 COMPONENT = "default-scheduler"
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
@@ -153,13 +153,13 @@ class Scheduler(SweepingController):
     watches: tuple[Resource, ...] = (PODS, NODES)
     heartbeats: tuple[Resource, ...] = (NODES,)
 
-    def __init__(self, plugins: PluginSet, interval: float = 1.0) -> None:
-        self.profile = plugins.name  # Metrics label.
-        self.framework = plugins.create_framework()
-        self.watches += tuple(Resource(group, "v1", plural) for group, plural in plugins.model.related_kinds)
-        self.cache = self.framework.cache
+    def __init__(self, algorithm: SchedulingAlgorithm, interval: float = 1.0) -> None:
+        self.profile = algorithm.name  # Metrics label.
+        self.algorithm = algorithm
+        self.watches += tuple(Resource(group, "v1", plural) for group, plural in algorithm.model.related_kinds)
+        self.cache = self.algorithm.cache
         self._interval = interval
-        self._retry_interval = IDLE_RETRY_PERIOD if plugins.event_driven else interval
+        self._retry_interval = IDLE_RETRY_PERIOD if algorithm.event_driven else interval
         self._attempt_counts: dict[Attempt, int] = {}
         self._last_sweep_position = -1
         self._last_reported: tuple[int, str, int] | tuple[()] = ()
@@ -185,13 +185,13 @@ class Scheduler(SweepingController):
         """
         if not self.handles(pod):
             return []
-        decision = self.framework.schedule(self.cache.read_incoming_pod(pod))
+        decision = self.algorithm.schedule(self.cache.read_incoming_pod(pod))
         if decision.node is None:
             condition = build_unschedulable_condition(decision.message, now, pod["metadata"].get("generation"))
         else:
             condition = build_scheduled_condition(now)
             pod["spec"]["nodeName"] = decision.node
-        record_placement(pod, self.framework.describe(decision))
+        record_placement(pod, self.algorithm.describe(decision))
         pod["status"] = with_condition(pod.get("status") or {}, condition)
         if decision.nominated:
             pod["status"]["nominatedNodeName"] = decision.nominated
@@ -201,7 +201,7 @@ class Scheduler(SweepingController):
         """Return the reason why a pod does not fit on a node, or ""."""
         if node not in self.cache.table.nodes:
             return "the node does not exist"
-        return self.framework.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node]
+        return self.algorithm.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node]
 
     def explain_by_node(self, pod: JsonObject) -> dict[str, str]:
         """Return a dict that maps each node name, in sorted order, to the reason why the pod does not fit on that node.
@@ -209,7 +209,7 @@ class Scheduler(SweepingController):
         The reason is "" if the pod fits.
         """
         info = self.cache.waiting.get(get_pod_key(pod)) or self.cache.read_pod(pod)
-        return dict(sorted(self.framework.explain(info, self.cache.table.nodes.values()).items()))
+        return dict(sorted(self.algorithm.explain(info, self.cache.table.nodes.values()).items()))
 
     def handle_heartbeat(self, event: Any) -> bool:
         """Return whether a scheduling pass is needed: pods are pending and the cache has changed."""
@@ -219,7 +219,7 @@ class Scheduler(SweepingController):
         """Yield the keys of the pods to reconcile in this scheduling pass.
 
         Pods that can be bound or nominated come first, in queue order, followed by pods with a new scheduling failure.
-        If the plugin set has `reclaims_pods`, pods that must be unbound because their node is missing come last.
+        If the algorithm has `reclaims_pods`, pods that must be unbound because their node is missing come last.
 
         Pods are evaluated lazily, so each decision accounts for the earlier bindings. A periodic None tells the runner
         to yield to the event loop.
@@ -243,13 +243,13 @@ class Scheduler(SweepingController):
                 continue
             if self.cache.waiting.get(pod.key) is not pod:
                 continue
-            decision = self.framework.schedule(pod)
+            decision = self.algorithm.schedule(pod)
             if decision.node is not None or decision.nominated:
                 yield pod.key
             elif pod.attempt_key not in self._attempt_counts or decision.message != pod.message:
                 rejected.append(pod)
         yield from self._select_next_rejected_batch(rejected)
-        if self.framework.plugins.reclaims_pods:
+        if self.algorithm.reclaims_pods:
             yield from self._find_pods_of_missing_nodes(lister)
 
     def _find_pods_of_missing_nodes(self, lister: Lister) -> list[str]:
@@ -270,7 +270,7 @@ class Scheduler(SweepingController):
         if node in self.cache.table.nodes or is_terminating(pod) or is_daemon_pod(pod):
             return ()
         spec = self.cache.read_pod(pod).requirements.spec
-        message = self.framework.decide(replace(spec, request=spec.request._replace(node_name=node))).message
+        message = self.algorithm.decide(replace(spec, request=spec.request._replace(node_name=node))).message
         unbound = build_unbound_pod(pod)
         condition = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
         unbound["status"] = with_condition(unbound["status"], condition)
@@ -296,14 +296,14 @@ class Scheduler(SweepingController):
         record = self.cache.waiting.get(key)
         namespace, _, name = key.partition("/")
         pod = lister.get(PODS, namespace, name)
-        if pod is not None and pod["spec"].get("nodeName") and self.framework.plugins.reclaims_pods:
+        if pod is not None and pod["spec"].get("nodeName") and self.algorithm.reclaims_pods:
             return ReconcileResult(self._unbind_if_node_is_missing(pod, format_rfc3339(now)))
         if record is None or pod is None or pod["metadata"].get("uid", "") != record.uid:
             return ReconcileResult()
-        decision = self.framework.schedule(record)
+        decision = self.algorithm.schedule(record)
         if decision.node is not None:
             bind = build_bind_actions(
-                pod, decision.node, self.framework.describe(decision), self.framework.plugins.reclaims_pods
+                pod, decision.node, self.algorithm.describe(decision), self.algorithm.reclaims_pods
             )
             return ReconcileResult((*self._reserve_volumes(namespace, decision), *bind))
         tries = self._attempt_counts[record.attempt_key] = self._attempt_counts.get(record.attempt_key, 0) + 1

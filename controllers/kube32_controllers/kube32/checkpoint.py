@@ -29,7 +29,7 @@ from kube32_sim.client.runtime.controller import (
     Update,
     build_object_reference,
 )
-from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 COMPONENT = "checkpoint-controller"
 MOVE_TIMEOUT, RETENTION = 60, 3600  # seconds
@@ -38,14 +38,14 @@ MOVE_TIMEOUT, RETENTION = 60, 3600  # seconds
 class CheckpointController(Controller):
     """Saves and moves pods, and deletes old Checkpoints.
 
-    `framework` selects the target node of a move. It is None if the scheduler is disabled, and moves then fail.
+    `algorithm` selects the target node of a move. It is None if the scheduler is disabled, and moves then fail.
     """
 
     name = "checkpoint"
     watches = (CHECKPOINTS, PODS)
 
-    def __init__(self, framework: Framework | None) -> None:
-        self._framework = framework
+    def __init__(self, algorithm: SchedulingAlgorithm | None) -> None:
+        self._algorithm = algorithm
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name = get_name(obj) if resource == CHECKPOINTS else get_annotations(obj).get(RESTORE_FROM)
@@ -107,9 +107,9 @@ class CheckpointController(Controller):
 
     def _select_target(self, target: JsonObject, pod: JsonObject) -> tuple[str, str]:
         """Choose the node to move a pod to. Return (node name, ""), or ("", reason) if no other node fits."""
-        if self._framework is None:
+        if self._algorithm is None:
             return "", "the scheduler is disabled"
-        cache, spec, wanted = self._framework.cache, dict(pod["spec"]), target.get("nodeName")
+        cache, spec, wanted = self._algorithm.cache, dict(pod["spec"]), target.get("nodeName")
         source = spec.pop("nodeName")
         nodes = [node for name, node in cache.table.nodes.items() if name != source and wanted in (None, name)]
         if wanted and not nodes:
@@ -118,7 +118,7 @@ class CheckpointController(Controller):
         if own | added != added | own:
             return "", "spec.target.nodeSelector contradicts the pod's nodeSelector"
         unbound = {"metadata": pod["metadata"], "spec": spec | {"nodeSelector": own | added}}
-        scores, rejected = self._framework.evaluate(cache.read_pod(unbound).requirements.spec, nodes)
+        scores, rejected = self._algorithm.evaluate(cache.read_pod(unbound).requirements.spec, nodes)
         if not scores:
             return "", ", ".join(sorted(set(rejected.values()))) or "there is no other node"
         return min(scores, key=lambda name: (-scores[name], name)), ""

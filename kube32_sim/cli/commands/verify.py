@@ -24,9 +24,10 @@ from kube32_sim.features.preview.boards import copy_nodes_without_pods, get_revi
 from kube32_sim.features.preview.kinds import OTHER_KINDS
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES, resolve_priorities
-from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
-from kube32_sim.scheduler.kestrel import get_binding_sort_key
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.algorithms import load_algorithm
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from kube32_sim.storage.objects import StoredObject
 
 if TYPE_CHECKING:
@@ -58,9 +59,9 @@ async def find_mismatches(
     # With a virtual clock, only our own requests change the cluster.
     options = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual", scheduler_profile=profile)
     state = release_pods(resolve_priorities(state), state.replaced)  # Free the replaced pods' resources.
-    plugins = load_plugin_set(profile)
+    algorithm = load_algorithm(profile)
     async with Cluster(options) as cluster:
-        for kind in (*plugins.model.related_kinds.values(), "RuntimeClass"):
+        for kind in (*algorithm.model.related_kinds.values(), "RuntimeClass"):
             await _store_objects(cluster, ((OTHER_KINDS[kind], obj) for obj in state.objects.get(kind, ())))
         await _store_objects(
             cluster, _order_by_revision(state) if PROFILES[profile].models_boards else _order_by_age(state)
@@ -70,7 +71,7 @@ async def find_mismatches(
         if PROFILES[profile].models_boards:
             messages = [await _verify_placement(cluster, placement) for placement in placements]
         else:
-            messages = await PreemptionVerifier(cluster, state, plugins).compare(placements)
+            messages = await PreemptionVerifier(cluster, state, algorithm).compare(placements)
     return [line for line in messages if line]
 
 
@@ -93,7 +94,7 @@ def _order_by_age(state: ClusterState) -> list[StoreItem]:
     timestamps are removed, because Kestrel treats terminating pods like running pods.
     """
     from kube32_sim.scheduler.cache import needs_scheduling
-    from kube32_sim.scheduler.kestrel import get_binding_sort_key
+    from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 
     pods = sorted(
         (_copy_without_deletion_metadata(pod) for pod in state.pods if not needs_scheduling(pod)),
@@ -198,8 +199,8 @@ class PreemptionVerifier:
     The cluster must use a virtual clock and run only the scheduler.
     """
 
-    def __init__(self, cluster: Cluster, state: ClusterState, plugins: PluginSet) -> None:
-        self._cluster, self._upstream = cluster, plugins.event_driven
+    def __init__(self, cluster: Cluster, state: ClusterState, algorithm: type[SchedulingAlgorithm]) -> None:
+        self._cluster, self._upstream = cluster, algorithm.event_driven
         bound = (pod for pod in state.pods if pod["spec"].get("nodeName") and not is_finished(pod))
         self._bind_order = {
             format_namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=get_binding_sort_key))

@@ -12,9 +12,9 @@ from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import WatchEvent
-from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache, get_pod_key
-from kube32_sim.scheduler.kube32 import index_amounts_by_name
+from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
+from kube32_sim.scheduler.kube32.model import index_amounts_by_name
 from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests, parse_amounts
 
 CPU, MEMORY, PSRAM, PINS = "cpu", "memory", "esp32.io/psram", "esp32.io/gpio"
@@ -102,7 +102,7 @@ class ClusterCache:
 
     def __init__(self, namespace: str = "") -> None:
         self._namespace = namespace
-        self._cache = SchedulerCache(kube32.PLUGINS.model)
+        self._cache = SchedulerCache(Kube32Algorithm.model)
         self._nodes: dict[str, _NodeSummary] = {}
         self._pods: dict[str, _PodSummary] = {}
         self.changes = 0

@@ -12,8 +12,8 @@ from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_no
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32 import read_node
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kube32.model import read_node
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.admission import ResourceGrant, ResourceLedger

@@ -23,7 +23,7 @@ from kube32_sim.features.preview.simulation import (
     compute_resource_totals,
     count_shortages,
 )
-from kube32_sim.scheduler.translation.resources import get_pod_limit
+from kube32_sim.scheduler.kestrel.translation.resources import get_pod_limit
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
 _MAX_EMPTY_ROUNDS = 2  # pods that consume nothing fit without limit, so stop early
@@ -256,7 +256,7 @@ class CapacityPlanner:
         obj = template.pod.obj
         if rejection:
             return StopReason(template.name, rejection, {}, {})
-        reasons = self.simulation.framework.count_rejections(self.simulation.get_spec(obj))
+        reasons = self.simulation.algorithm.count_rejections(self.simulation.get_spec(obj))
         return StopReason(template.name, "", dict(reasons.most_common()), count_shortages(self.simulation, obj))
 
     def _summarize(

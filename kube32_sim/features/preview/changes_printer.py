@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_tab
 from kube32_sim.features.preview.explain import Explanation
 from kube32_sim.features.preview.pod_changes import ProposedChange
 from kube32_sim.features.preview.printer import NONE, Row, abbreviate_names, dump_yaml
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 
 _MAX_WIDTH = 40  # longer values are truncated in tables
 

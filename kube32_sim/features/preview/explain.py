@@ -29,8 +29,8 @@ from kube32_sim.features.preview.pod_changes import (
 )
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import SchedulingSimulation
-from kube32_sim.scheduler.kestrel import CachingTranslator, Translator
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.objects import CachingTranslator, Translator
 
 MAX_SUGGESTIONS = 3  # for each of: uncordon a node, make a node Ready, delete a pod
 _MAX_ATTEMPTS = 12  # candidates verified per kind; most of them pass

@@ -25,9 +25,9 @@ from kube32_sim.features.preview.profiles import collect_kube32_warnings
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.cache import get_pod_key
-from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.kestrel import PodTranslation, Translator, translate_node, translate_pod
-from kube32_sim.scheduler.translation.unsupported import FieldProblem
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.kestrel.translation.objects import PodTranslation, Translator, translate_node, translate_pod
+from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -132,7 +132,7 @@ def _find_owned_pods(store: Store, uid: str) -> Iterator[StoredObject]:
 
 
 @contextmanager
-def simulate_live(framework: Framework, store: Store, state: ClusterState) -> Iterator[SchedulingSimulation]:
+def simulate_live(algorithm: SchedulingAlgorithm, store: Store, state: ClusterState) -> Iterator[SchedulingSimulation]:
     """Yield a simulation that runs on the live scheduler cache, and roll back all changes on exit.
 
     The simulation includes the nodes that `state` adds, and excludes the pods that it replaces.
@@ -148,7 +148,7 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
         bound = store.list_by_field(PODS, "spec.nodeName", name)
         return (stored.get_object() for stored in bound if stored.key not in replaced)
 
-    cache = framework.cache
+    cache = algorithm.cache
     with cache.transaction():
         for obj in added.values():
             cache.put_node(obj, 0)
@@ -159,7 +159,7 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
                 # The maximum revision marks this report as including all of the board's running pods.
                 cache.put_node(copy_node_without_pods(node, pods, 0), sys.maxsize)
         warnings = collect_kube32_warnings(state.nodes, sorted(cache.waiting))
-        yield SchedulingSimulation(framework, KubeletAdmission(get_node, iter_pods_on_node), warnings)
+        yield SchedulingSimulation(algorithm, KubeletAdmission(get_node, iter_pods_on_node), warnings)
 
 
 def _find_added_nodes(nodes: Iterable[JsonObject], store: Store) -> dict[str, JsonObject]:

@@ -19,8 +19,8 @@ from kube32_sim.features.preview.profiles import PROFILES
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
 from kube32_sim.scheduler.cache import ZONE_LABEL
-from kube32_sim.scheduler.kestrel import UNSCHEDULABLE
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.objects import UNSCHEDULABLE
 
 MAX_REMOVALS = 500  # pod deletions to simulate
 _NOT_READY_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
@@ -45,7 +45,7 @@ def _score_fixed_node(simulation: SchedulingSimulation, pod: JsonObject, obj: Js
     """Return the pod's score on a modified Node, or None if it does not fit."""
     name = obj["metadata"]["name"]
     with simulation.override_node(obj):
-        return simulation.framework.evaluate(simulation.get_spec(pod), [simulation.table.nodes[name]])[0].get(name)
+        return simulation.algorithm.evaluate(simulation.get_spec(pod), [simulation.table.nodes[name]])[0].get(name)
 
 
 def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, JsonObject]]:
@@ -170,7 +170,7 @@ def propose_node_additions(
     from kube32_sim.kubelet.node_object import build_node
     from kube32_sim.kubelet.node_types import detect_node_type, load_board_types, load_machine_types
 
-    models_boards = PROFILES[simulation.framework.plugins.name].models_boards
+    models_boards = PROFILES[simulation.algorithm.name].models_boards
     boards = {} if simulation.is_upstream and not any(map(reports_free_resources, state.nodes)) else load_board_types()
     node_types = {**boards, **({} if models_boards else load_machine_types())}
     known = (*map(detect_node_type, state.nodes), *state.board_types)

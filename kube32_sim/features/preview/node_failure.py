@@ -22,8 +22,8 @@ from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import passes_static_filters
 from kube32_sim.scheduler.cache import ZONE_LABEL
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
-from kube32_sim.scheduler.translation.unsupported import find_pinned_node
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
 
 NODE = "node"
 _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"

@@ -138,7 +138,7 @@ class NodeResult(NamedTuple):
         reason: The first failing filter's reason, or "" if the node is feasible.
         percentages: The share of each scored resource that would remain free.
         detail: Specifics of the reason, such as the taint or the free amount.
-        plugins: The weighted score of each plugin, if the plugin set names them.
+        plugins: The weighted score of each plugin, if the scheduling algorithm names them.
     """
 
     node: str

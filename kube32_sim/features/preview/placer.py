@@ -29,11 +29,12 @@ from kube32_sim.kestrel.filters import (
 )
 from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.cache import needs_scheduling
-from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.kestrel import Translator
-from kube32_sim.scheduler.kube32 import PSRAM
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
-from kube32_sim.scheduler.translation.resources import NANOS_PER_UNIT
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.objects import Translator
+from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
+from kube32_sim.scheduler.kube32.model import PSRAM
+from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 MAX_NODE_RESULTS = 250_000  # per response; one result takes a few hundred bytes as JSON and ten times that in memory
 KINDS_WITHOUT_CONTROLLER = frozenset(("StatefulSet", "ReplicaSet", "ReplicationController"))
@@ -43,11 +44,11 @@ class PodPlacer:
     """Scheduler for previewed pods. Each placed pod uses up resources in the simulation for later pods."""
 
     def __init__(self, simulation: SchedulingSimulation) -> None:
-        self.profile = simulation.framework.plugins.name
+        self.profile = simulation.algorithm.name
         self.warnings = simulation.warnings
         self.rejected = 0  # pods that their kubelet would not start
-        self.simulation, self._framework, self._cache = simulation, simulation.framework, simulation.cache
-        self._evaluator = (PluginEvaluator if simulation.is_upstream else NodeEvaluator)(self._framework)
+        self.simulation, self._algorithm, self._cache = simulation, simulation.algorithm, simulation.cache
+        self._evaluator = (PluginEvaluator if simulation.is_upstream else NodeEvaluator)(self._algorithm)
         self._placed: list[Pod] = []
         self._names: dict[Pod, str] = {}
         self._objects: dict[Pod, JsonObject] = {}
@@ -74,7 +75,7 @@ class PodPlacer:
                 return Placement(pod, "", None, f"spec.nodeName refers to unknown node {node}")
             return Placement(pod, node, None, skipped, note=self._bind(pod, entry, node) if node else "")
         results = self._evaluator.evaluate(spec) if details else ()
-        decision = self._framework.decide(spec)
+        decision = self._algorithm.decide(spec)
         node = decision.node or decision.nominated
         if not node:
             return Placement(pod, "", None, decision.message, node_results=results)
@@ -83,7 +84,7 @@ class PodPlacer:
         elif details:
             tied = [result.node for result in results if result.score == decision.score]
         else:
-            tied = self._framework.list_nodes_with_score(spec, decision.score)
+            tied = self._algorithm.list_nodes_with_score(spec, decision.score)
         evicted = [self._cache.bindings.get_pods_on_node(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
@@ -91,7 +92,7 @@ class PodPlacer:
         self.simulation.reserve_volumes(pod.namespace, decision)
         note = self._bind(pod, entry, node)
         for victim in sorted(evicted, key=get_reschedule_sort_key):
-            if self._is_recreated(victim) and (selected := self._framework.select_node(victim.spec)):
+            if self._is_recreated(victim) and (selected := self._algorithm.select_node(victim.spec)):
                 self._cache.assume(victim, selected[1].name)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
         self._warn_about_pod_limits({node, *(victim.node for victim in victims)})
@@ -157,7 +158,7 @@ class PodPlacer:
         relaxed = {**spec, "affinity": affinity, "tolerations": [{"operator": "Exists"}]}
         relaxed |= {"nodeName": "", "topologySpreadConstraints": [], "volumes": []}
         probe = self.simulation.get_spec({"metadata": {**pod["metadata"], "labels": {}}, "spec": relaxed})
-        reason = self._framework.run_filters(probe, [self._cache.table.nodes[node]]).get(node)
+        reason = self._algorithm.run_filters(probe, [self._cache.table.nodes[node]]).get(node)
         return f"{node} rejects the pod: {reason}" if reason else ""
 
     def _warn(self, text: str) -> None:
@@ -197,8 +198,8 @@ class NodeEvaluator:
     Results are reused for identical nodes and for consecutive pods with identical requests.
     """
 
-    def __init__(self, framework: Framework) -> None:
-        self._framework, self._model = framework, framework.plugins.model
+    def __init__(self, algorithm: SchedulingAlgorithm) -> None:
+        self._algorithm, self._model = algorithm, algorithm.model
         self._scored = [self._model.resources[index] for index in self._model.policy.scored_indexes]
         self._request: Request | None = None
         self._position = 0
@@ -206,10 +207,12 @@ class NodeEvaluator:
 
     def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
         """Return the results of all nodes, sorted by name."""
-        framework, table, request = self._framework, self._framework.cache.table, spec.request
+        algorithm, table, request = self._algorithm, self._algorithm.cache.table, spec.request
         # Reuse requires that a node's result depends on no other node.
         reusable = (
-            framework.plugins.vectorized and framework.build_affinity_filter(spec) is None and not request.node_name
+            isinstance(algorithm, PolicyAlgorithm)
+            and algorithm.build_affinity_filter(spec) is None
+            and not request.node_name
         )
         changed = table.list_changed_since(self._position) if reusable and request == self._request else None
         if changed is None:
@@ -225,7 +228,7 @@ class NodeEvaluator:
                 else name
             )
             groups.setdefault(key, []).append(node)
-        scores, rejected = framework.evaluate(spec, [group[0] for group in groups.values()])
+        scores, rejected = algorithm.evaluate(spec, [group[0] for group in groups.values()])
         for group in groups.values():
             node = group[0]
             reason, score = rejected.get(node.name, ""), scores.get(node.name)
@@ -261,10 +264,10 @@ class PluginEvaluator(NodeEvaluator):
     """A `NodeEvaluator` for the kubernetes profile that also reports each scheduler plugin's score."""
 
     def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
-        nodes = self._framework.cache.table.nodes
+        nodes = self._algorithm.cache.table.nodes
         rejected, scores = (
-            self._framework.run_filters(spec, nodes.values()),
-            self._framework.compute_plugin_scores(spec),
+            self._algorithm.run_filters(spec, nodes.values()),
+            self._algorithm.compute_plugin_scores(spec),
         )
         results = []
         for name, node in sorted(nodes.items()):

@@ -14,9 +14,9 @@ from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, get_container_requ
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.filters import find_untolerated_taint
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
-from kube32_sim.scheduler.translation.resources import NANOS_PER_UNIT
-from kube32_sim.scheduler.translation.unsupported import REQUIRED, find_pinned_node
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
+from kube32_sim.scheduler.kestrel.translation.unsupported import REQUIRED, find_pinned_node
 
 Edit = Callable[[ClusterState, JsonObject], tuple[ClusterState, JsonObject]]
 BYTE_RESOURCES = frozenset(("memory", "ephemeral-storage", "esp32.io/psram", "esp.io/psram"))

@@ -1,4 +1,4 @@
-"""Validate a cluster state for a plugin set and load it into a simulation."""
+"""Validate a cluster state for a scheduling algorithm and load it into a simulation."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from kube32_sim.features.preview.boards import KubeletAdmission, get_revision, r
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.models import NODE, ZONE, Node
-from kube32_sim.scheduler import kestrel, kube32, kubernetes
 from kube32_sim.scheduler.cache import (
     HOSTNAME_LABEL,
     UNCOUNTABLE_REASON,
@@ -26,18 +25,21 @@ from kube32_sim.scheduler.cache import (
     get_pod_key,
     needs_scheduling,
 )
-from kube32_sim.scheduler.framework import Framework, PluginSet
-from kube32_sim.scheduler.kestrel import (
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.objects import (
     PodTranslation,
     Translator,
     get_binding_sort_key,
     list_soft_taints,
     validate_new_pod,
 )
+from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, get_pod_limit
+from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
+from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
+from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.scheduler.kubernetes.model import check_resource_claims
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
-from kube32_sim.scheduler.translation.resources import RESOURCES, get_pod_limit
-from kube32_sim.scheduler.translation.unsupported import FieldProblem
 
 _VOLUME_PATTERN = re.compile(r"spec\.volumes\[(\d+)\]")
 
@@ -55,7 +57,7 @@ class TranslatedPod:
 
 @dataclass(frozen=True, slots=True)
 class PreviewProfile:
-    """Preview settings for a plugin set.
+    """Preview settings for a scheduling algorithm.
 
     Attributes:
         load: Builds a simulation from the state and the pods that will be placed.
@@ -74,7 +76,7 @@ def create_simulation(
     """Load a state for placing the `candidates` pods. Pass `translator` to reuse translations between similar states.
 
     Raises:
-        PreviewError: The plugin set does not support a node or pod. The message has one line per problem.
+        PreviewError: The scheduling algorithm does not support a node or pod. The message has one line per problem.
     """
     return PROFILES[profile].load(state, candidates, translator or Translator())
 
@@ -82,7 +84,7 @@ def create_simulation(
 def _load_kube32(
     state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
 ) -> SchedulingSimulation:
-    return _load_cache(kube32.PLUGINS, state, partial(collect_kube32_warnings, state.nodes))
+    return _load_cache(Kube32Algorithm(), state, partial(collect_kube32_warnings, state.nodes))
 
 
 def _load_kubernetes(
@@ -92,7 +94,7 @@ def _load_kubernetes(
         f"{pod.source}: {reason}" for pod in candidates if (reason := check_resource_claims(pod.obj["spec"]))
     ]:
         raise PreviewError("\n".join(dict.fromkeys(problems)))
-    return _load_cache(kubernetes.PLUGINS, resolve_priorities(state), collect_pending_pod_warnings)
+    return _load_cache(KubernetesAlgorithm(), resolve_priorities(state), collect_pending_pod_warnings)
 
 
 def resolve_priorities(state: ClusterState) -> ClusterState:
@@ -100,12 +102,12 @@ def resolve_priorities(state: ClusterState) -> ClusterState:
 
 
 def _load_cache(
-    plugins: PluginSet, state: ClusterState, warn: Callable[[list[str]], Iterable[str]]
+    algorithm: SchedulingAlgorithm, state: ClusterState, warn: Callable[[list[str]], Iterable[str]]
 ) -> SchedulingSimulation:
     """Load the state as the live scheduler does. `warn` receives the names of the pending pods."""
-    state, framework = release_pods(state, state.replaced), plugins.create_framework()
-    cache = framework.cache
-    for kind in plugins.model.related_kinds.values():
+    state = release_pods(state, state.replaced)
+    cache = algorithm.cache
+    for kind in algorithm.model.related_kinds.values():
         for obj in state.objects.get(kind, ()):
             cache.put_object(kind, obj)
     for node in state.nodes:
@@ -119,8 +121,8 @@ def _load_cache(
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
     warnings = warn(sorted(cache.waiting))
-    reports = () if plugins.model.capacity_is_allocatable else state.nodes
-    return SchedulingSimulation(framework, KubeletAdmission.from_state(state), warnings, list_existing, reports=reports)
+    reports = () if algorithm.model.capacity_is_allocatable else state.nodes
+    return SchedulingSimulation(algorithm, KubeletAdmission.from_state(state), warnings, list_existing, reports=reports)
 
 
 def _load_kestrel(
@@ -158,21 +160,21 @@ def _load_kestrel(
                 warnings.append(f"{_format_problem(pod, problem)}; the node is excluded")
                 reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
                 nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
-    framework = Framework(kestrel.PLUGINS)
+    algorithm = KestrelAlgorithm()
     for node in nodes.values():
-        framework.cache.set_node(NodeInfo(node))
-    existing = list(_assume_bound_pods(framework.cache, bound, state.nodes))
+        algorithm.cache.set_node(NodeInfo(node))
+    existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
     limits = {node["metadata"]["name"]: get_pod_limit(node) for node in state.nodes}
     admit_all = KubeletAdmission.from_state(ClusterState((), ()))
-    return SchedulingSimulation(framework, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
+    return SchedulingSimulation(algorithm, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
 
 
 PROFILES = {
-    kestrel.PLUGINS.name: PreviewProfile(_load_kestrel, models_boards=False),
-    kube32.PLUGINS.name: PreviewProfile(_load_kube32, models_boards=True),
-    kubernetes.PLUGINS.name: PreviewProfile(_load_kubernetes, models_boards=False, lenient=False),
+    KestrelAlgorithm.name: PreviewProfile(_load_kestrel, models_boards=False),
+    Kube32Algorithm.name: PreviewProfile(_load_kube32, models_boards=True),
+    KubernetesAlgorithm.name: PreviewProfile(_load_kubernetes, models_boards=False, lenient=False),
 }
-DEFAULT_PROFILE = kube32.PLUGINS.name
+DEFAULT_PROFILE = Kube32Algorithm.name
 
 
 def has_upstream_controllers(state: ClusterState, profile: str) -> bool:
@@ -187,8 +189,8 @@ def has_upstream_controllers(state: ClusterState, profile: str) -> bool:
 def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
     """Return a scheduler profile and the reason for it: kube32 if any node is a board, or else kubernetes."""
     if any(map(reports_free_resources, nodes)):
-        return kube32.PLUGINS.name, "the cluster has kube32 boards"
-    return kubernetes.PLUGINS.name, "the cluster has no kube32 boards"
+        return Kube32Algorithm.name, "the cluster has kube32 boards"
+    return KubernetesAlgorithm.name, "the cluster has no kube32 boards"
 
 
 def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:

@@ -43,7 +43,7 @@ from kube32_sim.features.preview.printer import build_document
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
 from kube32_sim.features.preview.rollout import needs_rollout_plan, plan_changes
 from kube32_sim.features.preview.workloads import expand_manifests
-from kube32_sim.scheduler import kestrel
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "SchedulingPreview"
@@ -113,7 +113,7 @@ class PreviewResource:
             return None  # The preview is too large, or it has an error that `_compute_status` reports.
         if needs_rollout_plan(pods, state, request.profile):
             return None
-        with simulate_live(scheduler.framework, store, state) as simulation:
+        with simulate_live(scheduler.algorithm, store, state) as simulation:
             return _build_status(PodPlacer(simulation), pods, state, request)
 
     async def _preview_offloaded(self, request: _PreviewRequest) -> JsonObject:
@@ -123,7 +123,7 @@ class PreviewResource:
         and pods in total.
         """
         captured = CapturedState(self._registry.store)
-        if request.profile != kestrel.PLUGINS.name:
+        if request.profile != KestrelAlgorithm.name:
             return await offload(self._compute_status, request, captured, None)
         translations = self._translations or TranslationCache()
         self._drop_translations()  # Take the cache, so that concurrent previews cannot share it.

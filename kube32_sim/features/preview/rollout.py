@@ -15,7 +15,7 @@ from kube32_sim.features.preview.admission import QuotaLedger, find_restricted_n
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, WorkloadOutcome, get_object_key
 from kube32_sim.features.preview.placer import PodPlacer, create_placer
 from kube32_sim.features.preview.profiles import has_upstream_controllers
-from kube32_sim.scheduler import kubernetes
+from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
 if TYPE_CHECKING:
     from kube32_sim.features.preview.strategies import Rollout
@@ -28,7 +28,7 @@ def needs_rollout_plan(pods: Sequence[CandidatePod], state: ClusterState, profil
     under the kubernetes profile, a pod may have an affinity to a later pod.
     """
     limited = find_restricted_namespaces(state)
-    retries = profile == kubernetes.PLUGINS.name and len(pods) > 1
+    retries = profile == KubernetesAlgorithm.name and len(pods) > 1
     return bool(state.updates) or any(
         pod.namespace in limited or (retries and "podAffinity" in (pod.obj["spec"].get("affinity") or ()))
         for pod in pods

@@ -17,10 +17,10 @@ from kube32_sim.features.preview.volumes import CLAIM, VOLUME
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import find_static_rejection_reason
 from kube32_sim.kestrel.models import Amounts, PodSpec, Request
-from kube32_sim.scheduler.framework import SELECTED_NODE, Decision, Framework
-from kube32_sim.scheduler.kubernetes import KubernetesFramework
-from kube32_sim.scheduler.translation.affinity import ParsedTerm
-from kube32_sim.scheduler.translation.unsupported import FieldProblem
+from kube32_sim.scheduler.interface import SELECTED_NODE, Decision, SchedulingAlgorithm
+from kube32_sim.scheduler.kestrel.translation.affinity import ParsedTerm
+from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
+from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
 
 class BoundPod(NamedTuple):
@@ -29,7 +29,7 @@ class BoundPod(NamedTuple):
     Attributes:
         entry: The pod's binding in the cache.
         ignored: Unsupported constraints that matter only if the pod is rescheduled.
-        unsupported_terms: Anti-affinity terms that the plugins cannot evaluate.
+        unsupported_terms: Anti-affinity terms that the algorithm cannot evaluate.
     """
 
     obj: JsonObject
@@ -40,12 +40,12 @@ class BoundPod(NamedTuple):
 
 
 class SchedulingSimulation:
-    """A simulation that adds and removes hypothetical pods in a scheduler framework's cache.
+    """A simulation that adds and removes hypothetical pods in a scheduling algorithm's cache.
 
     A `cache.transaction()` rolls back `add` and `remove`, including their effect on kubelet admission.
 
     Args:
-        framework: Holds the initial state.
+        algorithm: Holds the initial state.
         admission: Predicts kubelet admission.
         warnings: Messages about the parts of the initial state that the simulation ignores.
         list_existing: Lists the initially bound pods, oldest first. Called on demand.
@@ -55,7 +55,7 @@ class SchedulingSimulation:
 
     def __init__(
         self,
-        framework: Framework,
+        algorithm: SchedulingAlgorithm,
         admission: KubeletAdmission,
         warnings: Iterable[str],
         list_existing: Callable[[], Iterable[BoundPod]] = tuple,
@@ -63,10 +63,10 @@ class SchedulingSimulation:
         reports: Iterable[JsonObject] = (),
     ) -> None:
         self._reports = {node["metadata"]["name"]: node for node in reports}
-        self.framework, self.cache, self.table = framework, framework.cache, framework.cache.table
+        self.algorithm, self.cache, self.table = algorithm, algorithm.cache, algorithm.cache.table
         self.policy, self.resources = self.cache.model.policy, self.cache.model.resources
         self.admission = admission
-        self.is_upstream = isinstance(framework, KubernetesFramework)  # Its filters go beyond `policy`.
+        self.is_upstream = isinstance(algorithm, KubernetesAlgorithm)  # Its filters go beyond `policy`.
         self.warnings = tuple(warnings)
         self.list_existing = list_existing
         self.pod_limits = pod_limits or {}
@@ -98,7 +98,7 @@ class SchedulingSimulation:
         On failure, return a string instead: the kubelet's rejection message, or "" if no node fits.
         """
         spec = self.get_spec(obj)
-        best = self.framework.select_node(spec)
+        best = self.algorithm.select_node(spec)
         if best is None:
             return ""
         if rejection := self.admission.find_rejection_reason(obj, best[1].name):
@@ -156,7 +156,7 @@ class SchedulingSimulation:
 
     def iter_feasible_nodes(self, obj: JsonObject) -> Iterator[str]:
         """Yield the nodes that pass both the filters and kubelet admission."""
-        rejected = self.framework.run_filters(self.get_spec(obj), self.table.nodes.values())
+        rejected = self.algorithm.run_filters(self.get_spec(obj), self.table.nodes.values())
         return (
             name
             for name in self.table.nodes
@@ -164,11 +164,11 @@ class SchedulingSimulation:
         )
 
     def can_run(self, obj: JsonObject) -> bool:
-        """Return whether at least one node could run a pod, allowing preemption if the plugin set supports it."""
+        """Return whether at least one node could run a pod, allowing preemption if the algorithm supports it."""
         spec = self.get_spec(obj)
-        best = self.framework.select_node(spec)
+        best = self.algorithm.select_node(spec)
         if best is None:
-            return self.framework.run_post_filters(spec) is not None
+            return self.algorithm.find_preemption(spec) is not None
         return not self.admission.find_rejection_reason(obj, best[1].name) or any(self.iter_feasible_nodes(obj))
 
 
@@ -176,7 +176,7 @@ def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[s
     """Count, per resource, the otherwise eligible nodes that have too little of it for a pod."""
     request, shortages = simulation.get_request(obj), Counter[str]()
     if simulation.is_upstream:
-        for reasons in simulation.framework.run_filters(
+        for reasons in simulation.algorithm.run_filters(
             simulation.get_spec(obj), simulation.table.nodes.values()
         ).values():
             shortages.update(re.findall(r"(?:Insufficient|Too many) ([^,]+)", reasons))

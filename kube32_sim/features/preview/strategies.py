@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.features.preview.placements import CandidatePod, WorkloadUpdate, get_object_key
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL
-from kube32_sim.scheduler.translation.unsupported import find_pinned_node
+from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
 
 
 class Rollout:

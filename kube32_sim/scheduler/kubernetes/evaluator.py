@@ -9,7 +9,7 @@ import numpy as np
 
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.framework import Decision
+from kube32_sim.scheduler.interface import Decision
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
 from kube32_sim.scheduler.kubernetes.pipeline import run_filters, run_scores
 from kube32_sim.scheduler.kubernetes.plugins.volumes import select_volumes

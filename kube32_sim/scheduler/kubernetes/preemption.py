@@ -9,7 +9,7 @@ from typing import NamedTuple
 import numpy as np
 
 from kube32_sim.apimachinery.selectors import compile_label_selector
-from kube32_sim.scheduler.framework import Decision
+from kube32_sim.scheduler.interface import Decision
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
 from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, format_reasons, refilter_node
 from kube32_sim.scheduler.kubernetes.snapshot import PodChange, Rejection, SchedulingCycle

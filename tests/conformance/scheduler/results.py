@@ -20,8 +20,8 @@ from pathlib import Path
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.kubernetes import PLUGINS
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from tests.support.objects import with_kind
 
 RECORDED_CASES = 150
@@ -51,27 +51,27 @@ def cluster_objects(case: JsonObject) -> Iterator[JsonObject]:
             yield with_kind("Pod", {"metadata": metadata, "spec": spec, "status": status})
 
 
-def put_objects(framework: Framework, objects: Iterable[JsonObject]) -> None:
+def put_objects(algorithm: SchedulingAlgorithm, objects: Iterable[JsonObject]) -> None:
     for obj in objects:
         if obj["kind"] == "Node":
-            framework.cache.put_node(obj, 0)
+            algorithm.cache.put_node(obj, 0)
         elif obj["kind"] == "Pod":
-            framework.cache.put_pod(obj, 0)
+            algorithm.cache.put_pod(obj, 0)
         else:
-            framework.cache.put_object(obj["kind"], obj)
+            algorithm.cache.put_object(obj["kind"], obj)
 
 
-def build_framework(objects: Iterable[JsonObject]) -> Framework:
-    framework = PLUGINS.create_framework()
-    put_objects(framework, objects)
-    return framework
+def build_algorithm(objects: Iterable[JsonObject]) -> SchedulingAlgorithm:
+    algorithm = KubernetesAlgorithm()
+    put_objects(algorithm, objects)
+    return algorithm
 
 
-def simulate(framework: Framework, pod: JsonObject) -> JsonObject:
+def simulate(algorithm: SchedulingAlgorithm, pod: JsonObject) -> JsonObject:
     """Return the simulator's result for a new pod."""
-    info = framework.cache.read_pod(pod)
-    spec, decision = info.requirements.spec, framework.schedule(info)
-    totals, _ = framework.evaluate(spec, framework.cache.table.nodes.values())
+    info = algorithm.cache.read_pod(pod)
+    spec, decision = info.requirements.spec, algorithm.schedule(info)
+    totals, _ = algorithm.evaluate(spec, algorithm.cache.table.nodes.values())
     feasible = sorted(totals)
     if decision.node is None:
         result: JsonObject = {"outcome": "unschedulable", "feasible": feasible, "top": [], "message": decision.message}
@@ -81,11 +81,11 @@ def simulate(framework: Framework, pod: JsonObject) -> JsonObject:
     result = {
         "outcome": "scheduled",
         "feasible": feasible,
-        "top": framework.list_nodes_with_score(spec, decision.score),
+        "top": algorithm.list_nodes_with_score(spec, decision.score),
     }
     assert decision.node == result["top"][0]
     if len(feasible) > 1:
-        plugins = framework.compute_plugin_scores(spec)
+        plugins = algorithm.compute_plugin_scores(spec)
         result["totals"] = [totals[name] for name in feasible]
         result["plugins"] = {plugin: [scores[name] for name in feasible] for plugin, scores in plugins.items()}
     return result

@@ -6,31 +6,31 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.scheduler.cache import get_pod_key
-from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kubernetes import snapshot
 from kube32_sim.scheduler.kubernetes.constraints import REQUIRED
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, namespaces
-from tests.conformance.scheduler.results import build_framework, put_objects, simulate
+from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
 from tests.support.objects import container, node, pod, with_kind
 from tests.support.seeds import seeds
 
 Objects = dict[tuple[str, str], JsonObject]
 
 
-def change_cluster(generator: ObjectGenerator, framework: Framework, objects: Objects) -> None:
+def change_cluster(generator: ObjectGenerator, algorithm: SchedulingAlgorithm, objects: Objects) -> None:
     """Apply one random change to both the cache and `objects`."""
     name, action = generator.choice(NODE_NAMES), generator.random()
     pods = [key for kind, key in objects if kind == "Pod"]
     if action < 0.05:
         objects.pop(("Node", f"/{name}"), None)
-        framework.cache.drop_node(name)
+        algorithm.cache.drop_node(name)
     elif action < 0.25 and pods:
-        framework.cache.drop_pod(get_pod_key(objects.pop(("Pod", generator.choice(pods)))))
+        algorithm.cache.drop_pod(get_pod_key(objects.pop(("Pod", generator.choice(pods)))))
     else:
         generate = generator.one_of(generator.node, generator.nominated_pod, *[generator.bound_pod] * 3)
         changed = list(generator.related_objects()) if action > 0.9 else [generate(name)]
         objects.update({(obj["kind"], get_pod_key(obj)): obj for obj in changed})
-        put_objects(framework, changed)
+        put_objects(algorithm, changed)
 
 
 @pytest.mark.parametrize("seed", seeds(range(5)))
@@ -40,14 +40,14 @@ def test_updated_cache_agrees_with_new_cache(seed: int, monkeypatch: pytest.Monk
         monkeypatch.setattr(snapshot, "MAX_LOG_LENGTH", 8)
     generator = ObjectGenerator(seed)
     objects = {(obj["kind"], get_pod_key(obj)): obj for obj in (*namespaces(), *map(generator.node, NODE_NAMES))}
-    framework, probes = build_framework(objects.values()), [generator.pod() for _ in range(8)]
+    algorithm, probes = build_algorithm(objects.values()), [generator.pod() for _ in range(8)]
     for _ in range(40):
         probe, hypothetical = generator.choice(probes), dict(objects)
-        with framework.cache.transaction():
-            change_cluster(generator, framework, hypothetical)
-            assert simulate(framework, probe) == simulate(build_framework(hypothetical.values()), probe)
-        change_cluster(generator, framework, objects)
-        assert simulate(framework, probe) == simulate(build_framework(objects.values()), probe)
+        with algorithm.cache.transaction():
+            change_cluster(generator, algorithm, hypothetical)
+            assert simulate(algorithm, probe) == simulate(build_algorithm(hypothetical.values()), probe)
+        change_cluster(generator, algorithm, objects)
+        assert simulate(algorithm, probe) == simulate(build_algorithm(objects.values()), probe)
 
 
 @pytest.mark.parametrize(
@@ -62,19 +62,19 @@ def test_updated_cache_agrees_with_new_cache(seed: int, monkeypatch: pytest.Monk
     ],
 )
 def test_unusual_existing_pod_does_not_block_its_node(spec: JsonObject) -> None:
-    framework = build_framework(
+    algorithm = build_algorithm(
         [with_kind("Node", node("n")), with_kind("Pod", pod("a", spec=spec | {"nodeName": "n"}))]
     )
-    assert simulate(framework, pod("b", requests={"memory": "1Ki"}))["top"] == ["n"]
+    assert simulate(algorithm, pod("b", requests={"memory": "1Ki"}))["top"] == ["n"]
 
 
 def test_restricted_node_is_rejected_until_rollback() -> None:
-    framework = build_framework([with_kind("Node", node("n"))])
-    with framework.cache.transaction():
-        framework.cache.restrict_node("n", "node(s) failed", ())
-        assert simulate(framework, pod("p"))["message"].startswith("0/1 nodes are available: 1 node(s) failed.")
-    assert simulate(framework, pod("p"))["top"] == ["n"]
+    algorithm = build_algorithm([with_kind("Node", node("n"))])
+    with algorithm.cache.transaction():
+        algorithm.cache.restrict_node("n", "node(s) failed", ())
+        assert simulate(algorithm, pod("p"))["message"].startswith("0/1 nodes are available: 1 node(s) failed.")
+    assert simulate(algorithm, pod("p"))["top"] == ["n"]
 
 
 def test_empty_cluster_reports_no_nodes_available() -> None:
-    assert simulate(build_framework([]), pod("p"))["message"] == "no nodes available to schedule pods"
+    assert simulate(build_algorithm([]), pod("p"))["message"] == "no nodes available to schedule pods"

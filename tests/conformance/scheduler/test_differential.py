@@ -18,7 +18,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.scheduler.cache import get_pod_key
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, build, namespaces
-from tests.conformance.scheduler.results import build_framework, put_objects, simulate
+from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
 from tests.support.objects import pod_spec, with_kind
 from tests.support.real_control_plane import Component, RealControlPlane, object_path, running_control_plane
 
@@ -123,14 +123,14 @@ def run_cluster(
     nodes = create_cluster(plane, generator)
     synchronize(plane, scheduler, nodes[0], '"Update event for node"')
     objects = [*namespaces(), *related, *nodes]
-    framework = build_framework(objects)
+    algorithm = build_algorithm(objects)
     for _ in range(PODS_PER_CLUSTER):
         synchronize(plane, scheduler, SENTINEL, '"Update event for scheduled pod" pod="default/sentinel"')
         existing = list_pods(plane)
-        put_objects(framework, existing)
+        put_objects(algorithm, existing)
         pod = plane.create(generator.pod())
         expected = read_result(scheduler, get_pod_key(pod))
-        yield {"objects": objects + existing, "pod": pod, "expected": expected, "actual": simulate(framework, pod)}
+        yield {"objects": objects + existing, "pod": pod, "expected": expected, "actual": simulate(algorithm, pod)}
         if expected["outcome"] == "scheduled" and len(expected["top"]) == 1:
             plane.request("PATCH", f"{object_path(pod)}/status", {"status": {"startTime": generator.start_time()}})
         else:  # A random choice among tied nodes would make the later cases irreproducible.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conformance.scheduler.results import RECORDED_CASES, build_framework, cluster_objects, load_case, simulate
+from tests.conformance.scheduler.results import RECORDED_CASES, build_algorithm, cluster_objects, load_case, simulate
 
 
 @pytest.mark.parametrize("number", range(RECORDED_CASES))
@@ -14,4 +14,4 @@ def test_decision_matches_recorded_case(number: int) -> None:
     for pod in (*case["bound"], case["pod"]):  # The cases hold pods as they were before admission.
         if found := classes.get(pod["spec"].get("priorityClassName")):
             pod["spec"] |= {"priority": found["value"], "preemptionPolicy": found.get("preemptionPolicy")}
-    assert simulate(build_framework(cluster_objects(case)), case["pod"]) == case["expected"]
+    assert simulate(build_algorithm(cluster_objects(case)), case["pod"]) == case["expected"]

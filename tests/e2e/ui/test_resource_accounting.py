@@ -17,9 +17,9 @@ from kube32_sim.apimachinery.serializer.yamltext import YamlError, loads
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.apiserver import ui
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.kube32 import compute_pod_request, parse_amount
+from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
+from kube32_sim.scheduler.kube32.model import compute_pod_request, parse_amount
 from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests
 from tests.support import programs
 
@@ -142,7 +142,7 @@ def build_object(step: dict[str, Any], revision: int) -> dict[str, Any]:
 @HYPOTHESIS_SETTINGS
 @given(steps=st.lists(pods | nodes, max_size=14))
 def test_free_resources_match_scheduler_cache(modules: Modules, steps: list[dict[str, Any]]) -> None:
-    cache, events = SchedulerCache(kube32.PLUGINS.model), []
+    cache, events = SchedulerCache(Kube32Algorithm.model), []
     bound: dict[str, str] = {}
     for revision, step in enumerate(map(dict, steps), 1):
         if step["what"] == "pod":

@@ -196,7 +196,11 @@ LAZY_MODULES = {
     "kube32_sim.apis.apiextensions.structural",
     "kube32_sim.apis.apiextensions.validation",
     *("cel_expr_python", "cryptography", "google.protobuf", "jwt", "prometheus_client", "re2", "rich", "tzdata"),
-    *("kube32_sim.scheduler.kestrel", "kube32_sim.scheduler.plugins.preemption", "kube32_sim.scheduler.translation"),
+    *(
+        "kube32_sim.scheduler.kestrel",
+        "kube32_sim.scheduler.plugins.preemption",
+        "kube32_sim.scheduler.kestrel.translation",
+    ),
 }
 """Modules that load on first use of custom resources, policies, patterns, tokens or the Kestrel scheduler."""
 

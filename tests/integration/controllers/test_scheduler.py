@@ -11,7 +11,7 @@ from kube32_controllers.common.util.pod_conditions import with_condition
 
 from kube32_sim.client import EVENTS, NODES, PODS
 from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
-from kube32_sim.scheduler import kube32
+from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from tests.support.control_plane import control_plane
 from tests.support.scheduling_objects import node, pod
 
@@ -33,7 +33,7 @@ def condition(obj, kind="PodScheduled"):
 
 
 def scheduler_with(*nodes):
-    scheduler = Scheduler(kube32.PLUGINS)
+    scheduler = Scheduler(Kube32Algorithm())
     for revision, obj in enumerate(nodes, 1):
         scheduler.cache.put_node(obj, revision)
     return scheduler

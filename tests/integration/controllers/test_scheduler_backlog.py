@@ -20,9 +20,9 @@ class WorkCounter:
         self.current = {"decided": 0, "written": 0}
         self.peak = {"decided": 0, "written": 0}
         self.total = {"decided": 0, "written": 0}
-        decide = plane.scheduler.framework.decide
+        decide = plane.scheduler.algorithm.decide
         monkeypatch.setattr(
-            plane.scheduler.framework, "decide", lambda request: self._count("decided") or decide(request)
+            plane.scheduler.algorithm, "decide", lambda request: self._count("decided") or decide(request)
         )
         plane.store.subscribe(lambda event: self._count("written"), [("", "pods"), ("", "events")])
 

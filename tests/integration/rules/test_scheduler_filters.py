@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES
 from kube32_sim.kestrel.filters import evaluate_node
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.kube32 import compute_pod_request, read_node
+from kube32_sim.scheduler.kube32.model import compute_pod_request, read_node
 from tests.integration.rules.environment import ClusterEnv, MakeEnv
 from tests.integration.rules.scheduling import (
     add_node,

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import random
+from collections import Counter
 from copy import deepcopy
-from dataclasses import replace
 from itertools import count
 
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.scheduler import kestrel
-from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from tests.integration.features.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator
@@ -23,8 +23,8 @@ class Churn:
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
         self.writer = SequenceGenerator(PRESETS["mixed"], random.Random(f"churn:{seed}"))
-        self.framework = Framework(kestrel.PLUGINS)
-        self.cache = self.framework.cache
+        self.algorithm = KestrelAlgorithm()
+        self.cache = self.algorithm.cache
         self.nodes: dict[str, tuple[JsonObject, int]] = {}
         self.pods: dict[str, tuple[JsonObject, int]] = {}
         self.revisions, self.uids = count(1), count(1)
@@ -86,13 +86,13 @@ class Churn:
             del self.pods[name]
             self.cache.drop_pod(f"default/{name}")
 
-    def rebuild(self) -> Framework:
-        framework = Framework(kestrel.PLUGINS)
+    def rebuild(self) -> SchedulingAlgorithm:
+        algorithm = KestrelAlgorithm()
         for name in sorted(self.pods):
-            framework.cache.put_pod(*self.pods[name])
+            algorithm.cache.put_pod(*self.pods[name])
         for name in sorted(self.nodes):
-            framework.cache.put_node(*self.nodes[name])
-        return framework
+            algorithm.cache.put_node(*self.nodes[name])
+        return algorithm
 
     def probe(self) -> JsonObject:
         """Build a random pod that never preempts, because a rebuilt cache does not know the order of victims."""
@@ -112,13 +112,13 @@ def test_incremental_cache_equals_rebuilt_cache(seed: int) -> None:
         assert churn.cache.waiting.keys() == rebuilt.cache.waiting.keys()
         for _ in range(5):
             pod = churn.cache.read_pod(churn.probe())
-            assert churn.framework.schedule(pod) == rebuilt.schedule(pod)
+            assert churn.algorithm.schedule(pod) == rebuilt.schedule(pod)
         for key in sorted(rebuilt.cache.waiting):
             cached, fresh = churn.cache.waiting[key], rebuilt.cache.waiting[key]
-            node_name = churn.framework.schedule(cached).node
+            node_name = churn.algorithm.schedule(cached).node
             assert node_name == rebuilt.schedule(fresh).node
             if node_name is not None:
-                assert churn.framework.explain(cached, churn.cache.table.nodes.values())[node_name] == ""
+                assert churn.algorithm.explain(cached, churn.cache.table.nodes.values())[node_name] == ""
 
 
 def test_scheduling_does_not_modify_cache() -> None:
@@ -127,24 +127,26 @@ def test_scheduling_does_not_modify_cache() -> None:
         churn.step()
         before = {name: node.free for name, node in churn.cache.table.nodes.items()}, churn.cache.position
         for record in churn.cache.waiting.values():
-            churn.framework.schedule(record)
+            churn.algorithm.schedule(record)
         assert before == ({name: node.free for name, node in churn.cache.table.nodes.items()}, churn.cache.position)
 
 
 @pytest.mark.parametrize("seed", seeds(range(10)))
-def test_plugins_agree_with_vectorized_evaluation(seed: int) -> None:
-    fast, plain = Churn(seed), Churn(seed)
-    plain.framework.plugins = replace(kestrel.PLUGINS, vectorized=False)
+def test_per_node_results_agree_with_node_selection(seed: int) -> None:
+    churn = Churn(seed)
+    algorithm = churn.algorithm
     for _ in range(150):
-        results = []
-        for churn in (fast, plain):
-            churn.step()
-            pod = churn.cache.read_pod(churn.probe())
-            decision = churn.framework.schedule(pod)
-            results.append(
-                (decision, churn.framework.list_nodes_with_score(pod.requirements.spec, decision.score or 0))
-            )
-        assert results[0] == results[1]
+        churn.step()
+        spec = churn.cache.read_pod(churn.probe()).requirements.spec
+        scores, rejected = algorithm.evaluate(spec, churn.cache.table.nodes.values())
+        if not scores:
+            assert algorithm.select_node(spec) is None
+            assert +algorithm.count_rejections(spec) == Counter(rejected.values())
+            continue
+        best = max(scores.values())
+        tied = sorted(name for name in scores if scores[name] == best)
+        assert algorithm.select_node(spec) == (best, churn.cache.table.nodes[tied[0]])
+        assert algorithm.list_nodes_with_score(spec, best) == tied
 
 
 @pytest.mark.parametrize("seed", seeds(range(10)))
@@ -156,7 +158,7 @@ def test_nested_transactions_roll_back_all_changes(seed: int) -> None:
         for _ in range(50):
             churn.step()
         pods = [*cache.waiting.values(), cache.read_pod(churn.probe())]
-        decisions = [churn.framework.schedule(pod) for pod in pods]
+        decisions = [churn.algorithm.schedule(pod) for pod in pods]
         before = deepcopy((cache.table.nodes, cache.pods, cache.waiting, cache.priorities, cache.position))
         with cache.transaction():
             if depth:
@@ -165,6 +167,6 @@ def test_nested_transactions_roll_back_all_changes(seed: int) -> None:
                 cache.assume(cache.new_pod(pods[-1].requirements.spec), name)
                 cache.restrict_node(name, "lost", ())
         assert (cache.table.nodes, cache.pods, cache.waiting, cache.priorities, cache.position) == before
-        assert [churn.framework.schedule(pod) for pod in pods] == decisions
+        assert [churn.algorithm.schedule(pod) for pod in pods] == decisions
 
     change_and_check(2)

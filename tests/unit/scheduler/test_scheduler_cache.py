@@ -2,7 +2,6 @@
 
 import random
 from collections import Counter
-from dataclasses import replace
 
 import pytest
 
@@ -11,10 +10,10 @@ from kube32_sim.kestrel.filters import evaluate_node, format_fit_error
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.kestrel.score import build_rank_key
-from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.framework import Decision, Framework
-from kube32_sim.scheduler.kube32 import compute_pod_request, read_node
+from kube32_sim.scheduler.interface import Decision
+from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
+from kube32_sim.scheduler.kube32.model import compute_pod_request, read_node
 from tests.support.scheduling_objects import container, node, pod
 from tests.support.seeds import seeds
 
@@ -53,8 +52,8 @@ class Cluster:
 
     def __init__(self, seed):
         self.rng = random.Random(seed)
-        self.framework = Framework(kube32.PLUGINS)
-        self.cache = self.framework.cache
+        self.algorithm = Kube32Algorithm()
+        self.cache = self.algorithm.cache
         self.nodes, self.pods, self.revision = {}, {}, 0
 
     def random_spec(self):
@@ -101,7 +100,7 @@ class Cluster:
         self.cache.put_pod(obj, self.revision)
 
 
-SELECTION_MODES = {"scan": (99, 10**9), "ranked": (0, 10**9), "vectorized": (0, 0), "plugins": (0, 0)}
+SELECTION_MODES = {"scan": (99, 10**9), "ranked": (0, 10**9), "vectorized": (0, 0)}
 
 
 @pytest.mark.parametrize("mode", SELECTION_MODES)
@@ -112,16 +111,20 @@ def test_decisions_match_reference_after_every_change(seed, mode, monkeypatch):
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", threshold)
     monkeypatch.setattr(selection, "is_numpy_loaded", lambda: False)
     cluster = Cluster(seed)
-    cluster.framework.plugins = replace(kube32.PLUGINS, vectorized=mode != "plugins")
     for _ in range(120):
         cluster.rng.choice((cluster.change_node, cluster.change_pod))()
         spec = cluster.random_spec()
         expected = reference_decision(cluster.nodes, cluster.pods, spec)
-        assert cluster.framework.decide(PodSpec(compute_pod_request(spec))) == expected
+        pod = PodSpec(compute_pod_request(spec))
+        assert cluster.algorithm.decide(pod) == expected
+        scores, rejected = cluster.algorithm.evaluate(pod, cluster.cache.table.nodes.values())
+        assert max(scores.values(), default=None) == expected.score
+        if expected.node is None:
+            assert format_fit_error(Counter(rejected.values()), len(rejected)) == expected.message
 
 
 def test_only_unbound_schedulable_pods_are_waiting():
-    cache = SchedulerCache(kube32.PLUGINS.model)
+    cache = SchedulerCache(Kube32Algorithm.model)
     cache.put_pod(pod("a", schedulingGates=[{"name": "ignored"}]), 1)
     cache.put_pod(pod("bound", node_name="n"), 4)
     cache.put_pod(pod("done", phase="Failed"), 5)
@@ -134,7 +137,7 @@ def test_only_unbound_schedulable_pods_are_waiting():
 
 
 def test_recreated_pod_replaces_old_requests():
-    cache = SchedulerCache(kube32.PLUGINS.model)
+    cache = SchedulerCache(Kube32Algorithm.model)
     cache.put_node(node("n", allocatable=NODE_RESOURCES), 1)
     cache.put_pod(pod("a", {"memory": "20Ki"}, node_name="n"), 2)
     recreated = pod("a", {"memory": "50Ki"}, node_name="n")
@@ -144,7 +147,7 @@ def test_recreated_pod_replaces_old_requests():
 
 
 def test_known_limitation_any_node_write_stops_subtracting_running_pods():
-    cache = SchedulerCache(kube32.PLUGINS.model)
+    cache = SchedulerCache(Kube32Algorithm.model)
     cache.put_node(node("n", allocatable=NODE_RESOURCES), 1)
     cache.put_pod(pod("a", {"memory": "20Ki"}, node_name="n", phase="Running"), 2)
     assert cache.table.nodes["n"].free[0] == 80 * 1024
@@ -153,7 +156,7 @@ def test_known_limitation_any_node_write_stops_subtracting_running_pods():
 
 
 def test_unchanged_node_does_not_advance_cache_position():
-    cache = SchedulerCache(kube32.PLUGINS.model)
+    cache = SchedulerCache(Kube32Algorithm.model)
     cache.put_node(node("n", allocatable=NODE_RESOURCES), 1)
     before = cache.position
     cache.put_node(node("n", allocatable=NODE_RESOURCES), 2)
@@ -170,14 +173,14 @@ def record_evaluations(cache, monkeypatch):
 
 
 def test_identical_pods_reevaluate_only_changed_nodes(monkeypatch):
-    framework = Framework(kube32.PLUGINS)
-    cache = framework.cache
+    algorithm = Kube32Algorithm()
+    cache = algorithm.cache
     for number in range(300):
         cache.put_node(node(f"n{number:03}", allocatable=NODE_RESOURCES), number + 1)
     evaluated, placements = record_evaluations(cache, monkeypatch), []
     for number in range(100):
         new = pod(f"p{number:03}", {"memory": "3Ki"})
-        placements.append(framework.decide(PodSpec(compute_pod_request(new["spec"]))).node)
+        placements.append(algorithm.decide(PodSpec(compute_pod_request(new["spec"]))).node)
         new["spec"]["nodeName"] = placements[-1]
         cache.put_pod(new, 1000 + number)
     warmup_scans = 300 // 128 + 3
@@ -197,8 +200,8 @@ class HeartbeatEvent:
 
 @pytest.mark.parametrize("mode", ["report", "heartbeat"])
 def test_rolled_back_node_report_subtracts_its_pods_again(mode):
-    framework = Framework(kube32.PLUGINS)
-    cache = framework.cache
+    algorithm = Kube32Algorithm()
+    cache = algorithm.cache
     allocatable = {"memory": "100Ki", "esp32.io/gpio": "10"}
     obj = node("n", allocatable=allocatable, capacity=allocatable)
     bound = pod("a", containers=[container({"memory": "60Ki"})], nodeName="n")
@@ -206,13 +209,13 @@ def test_rolled_back_node_report_subtracts_its_pods_again(mode):
     request = compute_pod_request({"containers": [container({"memory": "60Ki"})]})
     cache.put_node(obj, 1)
     cache.put_pod(bound, 2)
-    assert framework.decide(PodSpec(request)).node is None
+    assert algorithm.decide(PodSpec(request)).node is None
     cache.put_node(obj, 3)  # This report already accounts for the pod.
-    assert framework.decide(PodSpec(request)).node == "n"
+    assert algorithm.decide(PodSpec(request)).node == "n"
     if mode == "report":
         cache.put_node(obj, 1)
     else:
         cache.observe(HeartbeatEvent(obj, 1))
-    assert framework.decide(PodSpec(request)).node is None
+    assert algorithm.decide(PodSpec(request)).node is None
     cache.drop_pod("default/a")
-    assert framework.decide(PodSpec(request)).node == "n"
+    assert algorithm.decide(PodSpec(request)).node == "n"

@@ -31,7 +31,7 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     build_object_reference,
 )
-from kube32_sim.scheduler.framework import BOUND_BY_CONTROLLER, SELECTED_NODE
+from kube32_sim.scheduler.interface import BOUND_BY_CONTROLLER, SELECTED_NODE
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
 from kube32_sim.scheduler.kubernetes.volume_matching import (
     find_matching_volumes,

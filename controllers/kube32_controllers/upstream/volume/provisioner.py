@@ -11,7 +11,7 @@ from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER
 from kube32_sim.client import NODES
 from kube32_sim.client.runtime.controller import Action, Create, Emit, Lister, build_object_reference
-from kube32_sim.scheduler.framework import SELECTED_NODE
+from kube32_sim.scheduler.interface import SELECTED_NODE
 
 PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 _HOSTNAME = "kubernetes.io/hostname"

@@ -7,7 +7,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.default_classes import get_storage_class
-from kube32_sim.scheduler.framework import SELECTED_NODE
+from kube32_sim.scheduler.interface import SELECTED_NODE
 from kube32_sim.scheduler.kubernetes.constraints import NodeTerm, parse_node_selector, parse_node_term
 from kube32_sim.scheduler.kubernetes.model import KubernetesNode, KubernetesPod
 from kube32_sim.scheduler.kubernetes.snapshot import Mask, Rejection, SchedulingCycle

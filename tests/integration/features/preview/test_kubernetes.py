@@ -5,8 +5,8 @@ import pytest
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.kestrel.models import NODE, ZONE, Taint, Term, Toleration
-from kube32_sim.scheduler.kestrel import translate_node, translate_pod
-from kube32_sim.scheduler.translation.affinity import NAMESPACE
+from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
+from kube32_sim.scheduler.kestrel.translation.objects import translate_node, translate_pod
 from tests.integration.features.preview.translated import (
     REQUIRED,
     TOPOLOGY_KEYS,

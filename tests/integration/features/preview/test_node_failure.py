@@ -12,8 +12,8 @@ from kube32_sim.features.preview.explain import would_run
 from kube32_sim.features.preview.node_failure import analyze_failures, estimate_resilient_capacity, find_failure_domains
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.scheduler.kestrel import get_binding_sort_key
-from kube32_sim.scheduler.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from tests.integration.features.preview.random_states import StateGenerator
 
 PROFILES = ("kube32", "kestrel")

@@ -12,8 +12,8 @@ from kube32_sim.cli import main
 from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.kubelet.resume import iter_running_nodes
+from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.framework import load_plugin_set
 from tests.support import objects
 from tests.support.snapshots import load_files
 
@@ -126,7 +126,7 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
 def test_pods_are_recounted_when_a_board_becomes_an_ordinary_node(
     profile: str, memory_index: int, deleted: bool
 ) -> None:
-    cache = SchedulerCache(load_plugin_set(profile).model)
+    cache = SchedulerCache(load_algorithm(profile).model)
     cache.put_pod(RUNNING_POD, 1)
     cache.put_node(make_node(**{"esp32.io/gpio": "1"}), 2)
     assert cache.table.nodes["linux-0"].free[memory_index] == 15 << 30

@@ -4,7 +4,7 @@ import pytest
 
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.scheduler.kestrel import translate_pod, validate_new_pod
+from kube32_sim.scheduler.kestrel.translation.objects import translate_pod, validate_new_pod
 from tests.integration.features.preview.preview_objects import expand, workload
 from tests.integration.features.preview.translated import (
     REQUIRED,

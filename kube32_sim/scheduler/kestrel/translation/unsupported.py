@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
-from kube32_sim.scheduler.translation.resources import RESOURCES, iter_requests
+from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, iter_requests
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"

@@ -1,4 +1,4 @@
-"""The `kube32` plugin set, which schedules by memory, GPIO pins and peripherals."""
+"""Convert Nodes and Pods to the amounts of memory, GPIO pins and peripherals that kube32 schedules by."""
 
 from __future__ import annotations
 
@@ -14,15 +14,13 @@ from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, ge
 from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceCheck
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
-from kube32_sim.scheduler.framework import PluginSet
-from kube32_sim.scheduler.plugins.gpio import NAMED_BUSES, filter_gpio, filter_peripherals
-from kube32_sim.scheduler.plugins.node_constraints import filter_node_name, filter_node_selector, filter_unschedulable
-from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit, score_least_allocated
 
 PSRAM = "esp32.io/psram"
 _PREFIX, _ALIAS_PREFIX = "esp32.io/", "esp.io/"
 UNSCHEDULABLE = "node(s) were unschedulable"
 NOT_READY = "node(s) were not ready"
+NAMED_BUSES = {"esp32.io/i2c-bus-": "esp32.io/i2c", "esp32.io/uart-": "esp32.io/uart"}
+"""Map from the resource name prefix of a specific bus to the resource that counts buses of that kind."""
 
 _ALIAS_NAME_PAIRS = [(name.replace(_PREFIX, _ALIAS_PREFIX), name) for name in KUBE32.fitted]
 
@@ -136,18 +134,4 @@ def index_amounts_by_name(amounts: Amounts) -> dict[str, int]:
     return dict(zip(KUBE32.fitted, amounts, strict=True))
 
 
-PLUGINS = PluginSet(
-    KUBE32.name,
-    ResourceModel(KUBE32, KUBE32.fitted, read_node, _read_pod, schedules_all_pods=True),
-    filters=(
-        filter_unschedulable,
-        filter_node_name,
-        filter_node_selector,
-        NodeResourcesFit("memory", PSRAM),
-        filter_gpio,
-        filter_peripherals,
-    ),
-    scores=((score_least_allocated, 1),),
-    reclaims_pods=True,
-    vectorized=True,
-)
+MODEL = ResourceModel(KUBE32, KUBE32.fitted, read_node, _read_pod, schedules_all_pods=True)

@@ -1,39 +1,22 @@
-"""The `kestrel` plugin set: CPU and memory, taints, inter-pod affinity and preemption.
-
-A pod that uses a scheduling field that Kestrel does not support is rejected with a reason that names the field.
-"""
+"""Convert Nodes and Pods to Kestrel's model."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
 from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, build_request
-from kube32_sim.kestrel.policies import KESTREL
-from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, PodRequirements, ResourceModel, SchedulerCache
-from kube32_sim.scheduler.framework import PluginSet
-from kube32_sim.scheduler.kube32 import get_container_memory
-from kube32_sim.scheduler.plugins.inter_pod_affinity import check_topology, filter_inter_pod_affinity
-from kube32_sim.scheduler.plugins.node_constraints import (
-    filter_node_name,
-    filter_node_selector,
-    filter_taints,
-    filter_unschedulable,
-)
-from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit, score_least_allocated
-from kube32_sim.scheduler.plugins.preemption import PriorityPreemption
-from kube32_sim.scheduler.translation.affinity import (
-    NAMESPACE,
+from kube32_sim.scheduler.cache import ZONE_LABEL
+from kube32_sim.scheduler.kestrel.translation.affinity import (
     ParsedTerm,
     build_labels_with_namespace,
     check_preferred_terms,
     format_namespaced_name,
     parse_required_terms,
 )
-from kube32_sim.scheduler.translation.resources import (
+from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
     compute_effective_requests,
     find_quantity_error,
@@ -41,7 +24,7 @@ from kube32_sim.scheduler.translation.resources import (
     get_node_quantities,
     iter_requests,
 )
-from kube32_sim.scheduler.translation.unsupported import (
+from kube32_sim.scheduler.kestrel.translation.unsupported import (
     EFFECTS,
     FieldProblem,
     build_unsupported_problem,
@@ -232,76 +215,3 @@ def _iter_affinity_caveats(spec: PodSpec) -> Iterator[FieldProblem]:
             "spec.affinity.podAffinity",
             "lets different pods satisfy each term, whereas kube-scheduler counts only pods that match all terms",
         )
-
-
-def _read_node(obj: JsonObject) -> Node:
-    node, problems = translate_node(obj)
-    if problems:
-        node.unschedulable_reason = f"node(s) had a field that Kestrel cannot parse ({problems[0].field})"
-    return node
-
-
-def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
-    if previous is not None and _can_reuse_requirements(previous, pod):
-        old, labels = previous.requirements, build_labels_with_namespace(pod)
-        return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
-    result = translate_pod(pod)
-    return PodRequirements(
-        result.spec,
-        usage=(0, compute_effective_pod_requests(pod["spec"], get_container_memory).get("memory", 0)),
-        unsupported_reason="; ".join(map(str, validate_new_pod(pod, result))),
-        uncountable_field=result.accounting_problems[0].field if result.accounting_problems else "",
-        unsupported_terms=result.unsupported_terms,
-    )
-
-
-def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
-    """Return whether the requirements computed for an earlier revision of a pod are still valid.
-
-    They are not if the pod's usage was unknown, the pod has left its node, or its status affects its requests, as
-    during a resize.
-    """
-    status = pod.get("status") or {}
-    containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
-    return not (
-        previous.requirements.uncountable_field
-        or previous.node not in ("", pod["spec"].get("nodeName"))
-        or status.get("nodeAllocatableResourceClaimStatuses")
-        or any(container.get("resources") or container.get("allocatedResources") for container in containers)
-    )
-
-
-def check_supported(cache: SchedulerCache, pod: PodInfo) -> str:
-    """Return the reason why Kestrel cannot schedule a pod, or "" if the pod is supported.
-
-    A pod is rejected if it uses unsupported fields, or if a bound pod's unsupported anti-affinity term may select it.
-    """
-    if pod.requirements.unsupported_reason or not cache.unsupported:
-        return pod.requirements.unsupported_reason
-    labels = dict(pod.requirements.spec.labels)
-    identity = {"metadata": {"namespace": labels.pop(NAMESPACE), "labels": labels}}
-    for key, other in sorted(cache.unsupported.items()):
-        for term in other.requirements.unsupported_terms:
-            if key != pod.key and term.may_select(identity):
-                return f"pod {key} on node {other.node}: {'; '.join(map(str, term.problems))}"
-    return ""
-
-
-PLUGINS = PluginSet(
-    KESTREL.name,
-    ResourceModel(
-        KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=get_binding_sort_key
-    ),
-    pre_filters=(check_supported, check_topology),
-    filters=(
-        filter_unschedulable,
-        filter_node_name,
-        filter_node_selector,
-        filter_taints,
-        NodeResourcesFit(*RESOURCES),
-        filter_inter_pod_affinity,
-    ),
-    scores=((score_least_allocated, 1),),
-    post_filters=(PriorityPreemption,),
-    vectorized=True,
-)

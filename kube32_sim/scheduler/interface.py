@@ -1,0 +1,135 @@
+"""Define the interface that the three scheduling algorithms implement.
+
+Live scheduling, preview and capacity planning all get their decisions here. An algorithm never binds a pod.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import ClassVar
+
+from kube32_sim.apimachinery.util.causes import Placement
+from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.scheduler.cache import PodInfo, ResourceModel, SchedulerCache
+
+BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
+"""Annotation that requests a volume for a claim on the given node."""
+
+Nomination = tuple[str, tuple[str, ...]]
+"""A node name, and the keys of the pods to evict from that node, in eviction order."""
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """The result of a scheduling cycle.
+
+    Attributes:
+        node: The selected node, or None if the pod is unschedulable for the reason in `message`.
+        score: The selected node's score. None if no nodes were scored, as when a pod takes its nominated node.
+        nominated: A node that will fit the pod after preemption.
+        victims: Keys of the pods to evict, in order.
+        displaced: Keys of the pending pods that lose their nomination.
+        volumes: The pod's unbound claims, each with the volume to reserve for it, or "" to provision one.
+    """
+
+    node: str | None
+    message: str = ""
+    score: int | None = None
+    nominated: str = ""
+    victims: tuple[str, ...] = ()
+    displaced: tuple[str, ...] = ()
+    volumes: tuple[tuple[str, str], ...] = ()
+
+
+class SchedulingAlgorithm(ABC):
+    """A set of scheduling rules, and the cache of nodes and pods that they are evaluated against.
+
+    Attributes:
+        name: The value of `--scheduler-profile`.
+        model: Converts API objects to the records in the cache.
+        event_driven: Pods are bound after their creation and retried when the cluster changes. Otherwise they are bound
+            during creation and retried periodically.
+        reclaims_pods: The pods of missing nodes are unbound, and binding discards a pod's earlier conditions.
+    """
+
+    name: ClassVar[str]
+    model: ClassVar[ResourceModel]
+    event_driven: ClassVar[bool] = False
+    reclaims_pods: ClassVar[bool] = False
+
+    def __init__(self) -> None:
+        self.cache = SchedulerCache(self.model)
+
+    @abstractmethod
+    def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
+        """Select a node, preferring the nominated one, or look for pods to preempt if none fits."""
+
+    @abstractmethod
+    def select_node(self, spec: PodSpec) -> tuple[int, Node] | None:
+        """Return the highest score and its node, or None if no node is feasible. Ties are broken by name."""
+
+    @abstractmethod
+    def get_runner_up(self) -> tuple[int, str] | None:
+        """Return the second-best score and node of the last selection, or None if only one node was feasible."""
+
+    @abstractmethod
+    def list_nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
+        """Return the sorted names of the feasible nodes that have this score."""
+
+    @abstractmethod
+    def run_filters(self, spec: PodSpec, nodes: Collection[Node]) -> dict[str, str]:
+        """Return the reason of the first failing filter for each rejected node."""
+
+    @abstractmethod
+    def evaluate(self, spec: PodSpec, nodes: Collection[Node]) -> tuple[dict[str, int], dict[str, str]]:
+        """Return the total scores of the feasible nodes and the reasons of the rejected nodes."""
+
+    def find_unsupported_reason(self, pod: PodInfo) -> str:
+        """Return why the algorithm cannot evaluate a pod on any node, or "" if it can."""
+        return ""
+
+    def find_preemption(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
+        """Return a node and the pods to evict from it so that an unschedulable pod fits, or None."""
+        return None
+
+    def compute_plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
+        """Return the weighted scores by plugin name and feasible node, or `{}` if there is only one score."""
+        return {}
+
+    def count_rejections(self, spec: PodSpec) -> Counter[str]:
+        """Count the rejected nodes by reason."""
+        return Counter(self.run_filters(spec, self.cache.table.nodes.values()).values())
+
+    def schedule(self, pod: PodInfo) -> Decision:
+        """Run a full scheduling cycle for a pod, and return the decision.
+
+        Resources that are already reserved for this pod on its nominated node count as free.
+        """
+        if reason := self.find_unsupported_reason(pod):
+            return Decision(None, reason)
+        reservation = self.cache.get_assigned_pod(pod.key)
+        if reservation is None:
+            return self.decide(pod.requirements.spec)
+        nominated = reservation.node
+        with self.cache.transaction():
+            self.cache.forget(reservation)
+            return self.decide(pod.requirements.spec, nominated)
+
+    def explain(self, pod: PodInfo, nodes: Collection[Node]) -> dict[str, str]:
+        """Return each node's reason for rejecting the pod, or "" if it fits."""
+        if reason := self.find_unsupported_reason(pod):
+            return {node.name: reason for node in nodes}
+        with self.cache.transaction():
+            if reservation := self.cache.get_assigned_pod(pod.key):
+                self.cache.forget(reservation)
+            rejected = self.run_filters(pod.requirements.spec, nodes)
+        return {node.name: rejected.get(node.name, "") for node in nodes}
+
+    def describe(self, decision: Decision) -> Placement:
+        """Convert the most recent decision into the record that `why` reports."""
+        runner_up = None if decision.score is None else self.get_runner_up()
+        return Placement(decision.node or "", decision.score, runner_up, decision.message)

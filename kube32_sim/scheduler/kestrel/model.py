@@ -1,0 +1,66 @@
+"""Read Nodes and Pods into the scheduler cache."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
+from kube32_sim.kestrel.models import Node
+from kube32_sim.kestrel.policies import KESTREL
+from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
+from kube32_sim.scheduler.kestrel.translation.affinity import (
+    build_labels_with_namespace,
+)
+from kube32_sim.scheduler.kestrel.translation.objects import (
+    get_binding_sort_key,
+    translate_node,
+    translate_pod,
+    validate_new_pod,
+)
+from kube32_sim.scheduler.kestrel.translation.resources import (
+    RESOURCES,
+)
+from kube32_sim.scheduler.kube32.model import get_container_memory
+
+
+def _read_node(obj: JsonObject) -> Node:
+    node, problems = translate_node(obj)
+    if problems:
+        node.unschedulable_reason = f"node(s) had a field that Kestrel cannot parse ({problems[0].field})"
+    return node
+
+
+def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
+    if previous is not None and _can_reuse_requirements(previous, pod):
+        old, labels = previous.requirements, build_labels_with_namespace(pod)
+        return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
+    result = translate_pod(pod)
+    return PodRequirements(
+        result.spec,
+        usage=(0, compute_effective_pod_requests(pod["spec"], get_container_memory).get("memory", 0)),
+        unsupported_reason="; ".join(map(str, validate_new_pod(pod, result))),
+        uncountable_field=result.accounting_problems[0].field if result.accounting_problems else "",
+        unsupported_terms=result.unsupported_terms,
+    )
+
+
+def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
+    """Return whether the requirements computed for an earlier revision of a pod are still valid.
+
+    They are not if the pod's usage was unknown, the pod has left its node, or its status affects its requests, as
+    during a resize.
+    """
+    status = pod.get("status") or {}
+    containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
+    return not (
+        previous.requirements.uncountable_field
+        or previous.node not in ("", pod["spec"].get("nodeName"))
+        or status.get("nodeAllocatableResourceClaimStatuses")
+        or any(container.get("resources") or container.get("allocatedResources") for container in containers)
+    )
+
+
+MODEL = ResourceModel(
+    KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=get_binding_sort_key
+)

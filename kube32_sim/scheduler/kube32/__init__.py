@@ -1,0 +1,1 @@
+"""kube32's scheduler, which places pods by memory, GPIO pins and peripherals."""

@@ -1,1 +1,0 @@
-"""Filter, score and post-filter plugins. `scheduler.framework` defines their signatures."""

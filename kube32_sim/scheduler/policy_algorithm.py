@@ -1,0 +1,86 @@
+"""Schedule pods with the Kestrel library. The `kube32` and `kestrel` algorithms differ in the policy that they give it.
+
+The filters and scores are in `kube32_sim.kestrel.filters`, and the policies in `kube32_sim.kestrel.policies`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from typing import NamedTuple
+
+from kube32_sim.kestrel.affinity import AffinityFilter, build_affinity_filter
+from kube32_sim.kestrel.filters import evaluate_node, format_fit_error
+from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
+
+
+class _Failure(NamedTuple):
+    """The decision for a pod that did not fit, and the position of the cache at that time."""
+
+    position: int
+    spec: PodSpec
+    decision: Decision
+
+
+class PolicyAlgorithm(SchedulingAlgorithm):
+    """An algorithm that applies the Kestrel policy in `model.policy`."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._last_failure: _Failure | None = None
+
+    def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
+        cache = self.cache
+        if nominated is not None:
+            if not self.run_filters(spec, (nominated,)):
+                return Decision(nominated.name)
+        elif (last := self._last_failure) and last.position == cache.position and last.spec == spec:
+            return last.decision  # The next replica of a workload fails for the same reasons.
+
+        if best := self.select_node(spec):
+            score, node = best
+            return Decision(node.name, score=score)
+
+        message = format_fit_error(self.count_rejections(spec), len(cache.table.nodes))
+        node_name, victims = self.find_preemption(spec, nominated) or ("", ())
+        decision = Decision(None, message, nominated=node_name, victims=victims)
+        if not cache.in_transaction:  # A rollback reuses `position` values, which would make this entry stale.
+            self._last_failure = _Failure(cache.position, spec, decision)
+        return decision
+
+    def select_node(self, spec: PodSpec) -> tuple[int, Node] | None:
+        return self.cache.picker.choose(spec.request, self.build_affinity_filter(spec))
+
+    def get_runner_up(self) -> tuple[int, str] | None:
+        return self.cache.picker.get_runner_up()
+
+    def list_nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
+        return self.cache.picker.list_nodes_with_score(spec.request, score, self.build_affinity_filter(spec))
+
+    def count_rejections(self, spec: PodSpec) -> Counter[str]:
+        return self.cache.picker.count_rejections(spec.request, self.build_affinity_filter(spec))
+
+    def run_filters(self, spec: PodSpec, nodes: Collection[Node]) -> dict[str, str]:
+        _, rejected = self.evaluate(spec, nodes)
+        return rejected
+
+    def evaluate(self, spec: PodSpec, nodes: Collection[Node]) -> tuple[dict[str, int], dict[str, str]]:
+        affinity = self.build_affinity_filter(spec)
+        scores: dict[str, int] = {}
+        rejected: dict[str, str] = {}
+        for node in nodes:
+            result = evaluate_node(self.model.policy, spec.request, node)
+            if isinstance(result, str):
+                rejected[node.name] = result
+            elif affinity is not None and (reason := affinity.find_rejection_reason(node)):
+                rejected[node.name] = reason
+            else:
+                scores[node.name] = result
+        return scores, rejected
+
+    def build_affinity_filter(self, spec: PodSpec) -> AffinityFilter | None:
+        """Return the inter-pod constraints that currently apply to a pod, or None if there are none."""
+        if not self.model.policy.affinity:
+            return None
+        return build_affinity_filter(self.cache.bindings.affinity.get_info(spec))
