@@ -45,6 +45,9 @@ class RemoteCommands(Protocol):
     It cancels a call when the client disconnects or the pod's status shows that the container has exited.
     """
 
+    async def prepare(self) -> None:
+        """Start the kubelets if that was deferred, as it is in a fork."""
+
     def check_supported(self, pod: JsonObject, container: str, action: str) -> None:
         """Raise ApiError if `action`, which is `exec` or `attach`, is not possible in a running container."""
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from aiohttp import hdrs, web
+
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer, format_forbidden_message
 from kube32_sim.apimachinery.field_selectors import parse_field_selector
@@ -11,6 +13,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.registry.registry import Registry
 
 VERBS = frozenset(("create", "get", "list", "watch", "update", "patch", "delete", "deletecollection"))
+POD_CONNECT_SUBRESOURCES = frozenset(("exec", "attach", "portforward"))
 APPLY_PATCH_PREFIX = "application/apply-patch+"
 
 
@@ -55,6 +58,19 @@ def authorize(authorizer: Authorizer, user: User, attributes: AuthorizationAttri
         if attributes.path:
             text = f"forbidden: {text}"
         raise errors.forbidden(attributes.group, attributes.resource, attributes.name, text)
+
+
+def authorize_pod_connection(
+    authorizer: Authorizer, user: User, attributes: AuthorizationAttributes, request: web.BaseRequest
+) -> None:
+    """Authorize exec, attach or portforward. A WebSocket starts with a GET, but needs `create` too, as in upstream."""
+    if attributes.verb == "get" and not attributes.group:
+        # On a real cluster, kubectl works without `get`, because it falls back to a POST with SPDY. The simulator has
+        # no SPDY, so it accepts the WebSocket instead. This grants nothing, because `create` already allows a POST.
+        if not request.headers.get(hdrs.USER_AGENT, "").startswith("kubectl"):
+            authorize(authorizer, user, attributes)
+        attributes = attributes._replace(verb="create")
+    authorize(authorizer, user, attributes)
 
 
 def authorize_create_on_update(registry: Registry, context: RequestContext) -> None:

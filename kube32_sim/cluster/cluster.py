@@ -74,6 +74,7 @@ from kube32_sim.cluster.wiring import (
     register_virtual_resources,
 )
 from kube32_sim.features.replay.buffer import RecordingBuffer
+from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.options import OptionKeywords, ServeOptions, parse_webhook_routes
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -149,6 +150,7 @@ class Cluster:
         self.logs = self.registry.logs
         if deps.logs:
             self.logs.restore(deps.logs)
+        self.executor = ContainerExecutor(self.clock)
         self.registry.signing_key = deps.credentials.key
         virtual_resources = self._register_virtual_resources(scheduler, deps.fork_quota)
         self.hooks.watch(self.store, self.clock)
@@ -331,6 +333,7 @@ class Cluster:
             deps=deps,
             registry=self.registry,
             broadcaster=broadcaster,
+            commands=self.executor,
             cluster_metrics=self._metrics,
             faults=self.faults,
             recording_buffer=self._recording_buffer,
@@ -599,3 +602,4 @@ class _ForkedCluster(Cluster):
         components = LazyComponents(self.controller_manager, kubelets, self.store, self.clock)
         self._stop_stack.append(components)
         components.start()
+        self.executor.start_kubelets = self.clock.settle  # Like an advance, this starts the components.

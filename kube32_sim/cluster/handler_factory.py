@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from kube32_sim.apimachinery.remote_command import RemoteCommands
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
@@ -35,6 +36,7 @@ def build_handlers(
     deps: ClusterDependencies,
     registry: Registry,
     broadcaster: WatchBroadcaster,
+    commands: RemoteCommands,
     cluster_metrics: ClusterMetrics,
     faults: FaultScenarioResource,
     recording_buffer: RecordingBuffer,
@@ -81,6 +83,7 @@ def build_handlers(
         rejections=deps.rejections,
         request_metrics=request_metrics,
         inflight=inflight,
+        commands=commands,
         middleware=middleware,
         request_filter=_build_strict_filter(registry, non_resource_handler) if profile.api.strict else None,
         audit=RecordingSink(recording_buffer, registry),

@@ -11,7 +11,7 @@ from typing import Any
 
 NAMESPACED = "/api/v1/namespaces/{namespace}"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
-NOTHING_RUNS = "{what} is not supported: {kind} it is simulated and runs no code"
+NOTHING_RUNS = "{what} is not supported: {kind} it is simulated and has no network"
 
 
 @dataclass(frozen=True)
@@ -33,8 +33,6 @@ def _pod_subresource(subresource: str, description: str) -> UnsupportedRequest:
 
 
 UNSUPPORTED_REQUESTS = (
-    _pod_subresource("exec", "`kubectl exec`, `kubectl cp`"),
-    _pod_subresource("attach", "`kubectl attach`, `kubectl run -it`"),
     _pod_subresource("portforward", "`kubectl port-forward`"),
     _pod_subresource("proxy", "Proxying to a pod"),
     UnsupportedRequest(
@@ -49,7 +47,7 @@ UNSUPPORTED_REQUESTS = (
         "GET",
         "/api/v1/nodes/{node}/proxy/stats",
         501,
-        "proxy is not supported: node {node} is simulated and runs no code",
+        "proxy is not supported: node {node} is simulated and has no network",
     ),
     UnsupportedRequest(
         "Writing Endpoints in the default profile",

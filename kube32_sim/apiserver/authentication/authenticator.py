@@ -6,6 +6,7 @@ import csv
 import logging
 import re
 import unicodedata
+from base64 import urlsafe_b64decode
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
+from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.filters.origins import OriginFilter
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
@@ -121,6 +123,20 @@ def _parse_record(record: Sequence[str], number: int) -> tuple[bytes, User]:
     return token.encode(), User(name, uid, (*groups, "system:authenticated"))
 
 
+def _read_websocket_authorization(request: web.BaseRequest) -> str | None:
+    """Return the Authorization header that a WebSocket's subprotocol stands for. Browsers cannot set that header."""
+    if hdrs.SEC_WEBSOCKET_PROTOCOL not in request.headers or not websockets.is_upgrade(request):
+        return None
+    for protocol in websockets.list_protocols(request, with_token=True):
+        if protocol.startswith(websockets.BEARER_PROTOCOL_PREFIX):
+            encoded = protocol.removeprefix(websockets.BEARER_PROTOCOL_PREFIX)
+            try:
+                return f"Bearer {urlsafe_b64decode(encoded + '==').decode()}"
+            except ValueError:
+                raise errors.unauthorized() from None
+    return None
+
+
 class Authenticator:
     """Authenticator that identifies the sender of an HTTP request by certificate or bearer token.
 
@@ -153,7 +169,7 @@ class Authenticator:
             ApiError: 401 for invalid credentials, or 403 for a disallowed origin.
         """
         self.check_origin(request)
-        authorization = request.headers.get(hdrs.AUTHORIZATION)
+        authorization = request.headers.get(hdrs.AUTHORIZATION) or _read_websocket_authorization(request)
         if self._certificates is None:
             return self._authenticate_token(authorization)
         try:

@@ -13,6 +13,7 @@ from multidict import CIMultiDict
 from kube32_sim.apimachinery import errors, options, paths
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.redaction import REDACTED, redact_error_values
+from kube32_sim.apimachinery.remote_command import RemoteCommands
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.serializer.field_validation import STRICT
@@ -34,6 +35,7 @@ from kube32_sim.apiserver.endpoints.formats import (
 from kube32_sim.apiserver.endpoints.list_stream import send_list
 from kube32_sim.apiserver.endpoints.log_stream import serve_log
 from kube32_sim.apiserver.endpoints.patch import Patcher, select_patch_type
+from kube32_sim.apiserver.endpoints.remote_command import RemoteCommandHandler
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, EncodedResponse, build_response
 from kube32_sim.apiserver.endpoints.watch import StreamTracker, WatchOptions, WatchStream
@@ -57,6 +59,7 @@ class ResourceHandler:
         registry: Registry,
         broadcaster: WatchBroadcaster,
         streams: StreamTracker,
+        commands: RemoteCommands,
         tokens: BearerTokenAuthenticator | None = None,
     ) -> None:
         self._registry = registry
@@ -67,6 +70,7 @@ class ResourceHandler:
         self._codec = VersioningCodec(registry.table)
         self._json = JsonFormat(self._codec)
         self.streams = streams
+        self._remote_command_handler = RemoteCommandHandler(registry, broadcaster, streams, commands)
         self._verbs: dict[str, Callable[[RequestContext], Awaitable[web.StreamResponse]]] = {
             "get": self._get,
             "list": self._list,
@@ -411,9 +415,10 @@ class ResourceHandler:
             negotiation.check_log_accept(accept)
             return await serve_log(context, self._registry, self._broadcaster, self.streams)
         if name in ("exec", "attach", "portforward", "proxy"):
-            container = (context.query.get("container") or ("",))[0]
             await connections.admit(self._registry, context.to_write_request(), context.query)
-            raise await connections.build_connect_error(self._registry, context.to_write_request(), container)
+            if name in ("exec", "attach"):
+                return await self._remote_command_handler(context)
+            raise await connections.build_connect_error(self._registry, context.to_write_request())
         context.accepted = negotiation.negotiate(accept, context.resource_type, table=name in ("status", "scale"))
         if name == "scale":
             return await self._handle_scale(context)

@@ -2,7 +2,7 @@
 
 A request holds a seat while it is processed. If none is free, it joins a FIFO queue, and gets a 429 if the queue is
 full or the wait is too long. Reads and writes have separate seats, so slow webhooks cannot block reads. Watches, logs,
-clock advances and single-object GETs without query parameters are exempt. All timeouts use real time.
+exec, attach, clock advances and single-object GETs without query parameters are exempt. All timeouts use real time.
 """
 
 from __future__ import annotations
@@ -265,6 +265,6 @@ def parse_timeout(query: Query) -> float:
 def is_long_running(context: RequestContext) -> bool:
     """Return whether a request is exempt from the timeout and concurrency limits."""
     info = context.info
-    if info.verb == "watch" or info.subresource == "log":
+    if info.verb == "watch" or info.subresource in ("log", "exec", "attach"):
         return True
     return info.subresource == "advance" and not context.resource_type.is_stored

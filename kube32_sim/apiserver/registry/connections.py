@@ -1,17 +1,16 @@
-"""Validate exec, attach, portforward and proxy requests, then reject them because no containers run."""
+"""Admit CONNECT requests. Validate portforward and proxy requests, then reject them because pods have no network."""
 
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.paths import Query
+from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.ip_validation import parse_ip_sloppy
-from kube32_sim.apis.sim.annotations import RUN_SECONDS
 from kube32_sim.apiserver.admission.request import CONNECT
 from kube32_sim.apiserver.endpoints.bodies import build_body_type
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.logs import check_node_exists, resolve_container
+from kube32_sim.apiserver.registry.logs import check_node_exists
 from kube32_sim.apiserver.registry.registry import Registry
 
 _STREAM_FLAGS = ("stdin", "stdout", "stderr", "tty")
@@ -28,7 +27,7 @@ async def admit(registry: Registry, request: WriteRequest, query: Query) -> None
 def _build_connect_options(kind: str, query: Query) -> JsonObject:
     """Convert query parameters to an options object such as PodExecOptions."""
     first = {name: values[0] for name, values in query.items() if values}
-    options: JsonObject = {name: True for name in _STREAM_FLAGS if first.get(name, "").lower() in ("1", "t", "true")}
+    options: JsonObject = {name: True for name in _STREAM_FLAGS if parse_bool_param(query.get(name))}
     if kind == "PodPortForwardOptions":
         ports = [_parse_port(port) for values in query.get("ports", ()) for port in values.split(",")]
         return {"ports": ports} if ports else {}
@@ -50,8 +49,8 @@ def _parse_port(text: str) -> int:
     )
 
 
-async def build_connect_error(registry: Registry, request: WriteRequest, container: str = "") -> errors.ApiError:
-    """Validate an exec, attach, portforward or proxy request and return the 501 error that rejects it.
+async def build_connect_error(registry: Registry, request: WriteRequest) -> errors.ApiError:
+    """Validate a portforward or proxy request and return the 501 error that rejects it.
 
     Raises:
         ApiError: Upstream would also reject the request, for example because the pod does not exist.
@@ -65,24 +64,22 @@ async def build_connect_error(registry: Registry, request: WriteRequest, contain
     else:
         obj = registry.get(request).get_object()
         if request.resource_type.kind == "Pod":
-            _check_pod(registry, obj, request, container)
-    message = (
-        f"{action} is not supported: {request.resource_type.kind.lower()} {request.name} is simulated and runs no code"
-    )
-    if action == "attach":  # a client that attaches usually waits for the container to exit
-        message += f"; the {RUN_SECONDS} annotation controls when it exits"
-    return errors.not_implemented(message)
+            _check_pod(registry, obj, request)
+    target = f"{request.resource_type.kind.lower()} {request.name}"
+    return errors.not_implemented(f"{action} is not supported: {target} is simulated and has no network")
 
 
-def _check_pod(registry: Registry, pod: JsonObject, request: WriteRequest, container: str) -> None:
-    if request.subresource == "proxy":
-        if not _is_reachable(pod):
-            raise errors.bad_request("address not allowed")
-        return
-    if request.subresource != "portforward":
-        resolve_container(pod, request.name, container)
+def _check_pod(registry: Registry, pod: JsonObject, request: WriteRequest) -> None:
+    if request.subresource == "portforward":
+        check_node_assigned(registry, pod)
+    elif not _is_reachable(pod):
+        raise errors.bad_request("address not allowed")
+
+
+def check_node_assigned(registry: Registry, pod: JsonObject) -> None:
+    """Raise ApiError unless the pod is bound to a node that exists."""
     if not pod["spec"].get("nodeName"):
-        raise errors.bad_request(f"pod {request.name} does not have a host assigned")
+        raise errors.bad_request(f"pod {pod['metadata']['name']} does not have a host assigned")
     check_node_exists(registry, pod)
 
 

@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.redaction import is_sensitive_path
+from kube32_sim.apimachinery.remote_command import RemoteCommands
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
@@ -26,7 +27,13 @@ from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apis.builtin import get_deprecation_warning
 from kube32_sim.apiserver.authentication import impersonation, openid
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
-from kube32_sim.apiserver.authorization import authorize, authorize_create_on_update, build_attributes
+from kube32_sim.apiserver.authorization import (
+    POD_CONNECT_SUBRESOURCES,
+    authorize,
+    authorize_create_on_update,
+    authorize_pod_connection,
+    build_attributes,
+)
 from kube32_sim.apiserver.endpoints import board_requests
 from kube32_sim.apiserver.endpoints.aggregation import reject_aggregated
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, has_route
@@ -136,6 +143,7 @@ class ApiHandler:
         request_metrics: RequestMetrics | None = None,
         inflight: InflightLimiter | None = None,
         *,
+        commands: RemoteCommands,
         middleware: Sequence[Middleware] = (),
         audit: AuditSink | None = None,
         request_filter: RequestFilter | None = None,
@@ -146,7 +154,7 @@ class ApiHandler:
         self._non_resource_handler = non_resource_handler
         self.rejections = rejections or RejectionCounter()
         self.streams = StreamTracker(limits, self.rejections)
-        self._resource_handler = ResourceHandler(registry, broadcaster, self.streams, authenticator.tokens)
+        self._resource_handler = ResourceHandler(registry, broadcaster, self.streams, commands, authenticator.tokens)
         self.inflight = inflight or InflightLimiter(limits)
         self._request_metrics = request_metrics or RequestMetrics()
         self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
@@ -201,7 +209,10 @@ class ApiHandler:
         authorizer = self._registry.authorizer
         if impersonation.is_impersonation_requested(request.headers):
             user = impersonation.impersonate(user, request.headers, authorizer, attributes)
-        authorize(authorizer, user, attributes)
+        if info.subresource in POD_CONNECT_SUBRESOURCES and info.plural == "pods":
+            authorize_pod_connection(authorizer, user, attributes, request)
+        else:
+            authorize(authorizer, user, attributes)
         if info.kind != "resource":
             if info.kind != "other":
                 holder.info = info

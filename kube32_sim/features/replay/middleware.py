@@ -28,7 +28,7 @@ async def record(
         info.verb not in METHODS
         or (info.group == GROUP and info.plural != container_behaviors.PLURAL)
         or not context.resource_type.is_stored
-        or info.subresource == "log"
+        or info.subresource in ("log", "exec", "attach")
     ):
         return
     body, content_type = await _read_body(context)

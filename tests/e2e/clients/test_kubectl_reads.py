@@ -258,16 +258,10 @@ def test_logs_and_events_are_available_for_running_pod(kubectl):
         assert "Scheduled" in kubectl.run_without_warnings("events", "--for", "pod/blinky")
 
 
-def test_unsupported_commands_fail_with_a_reason(kubectl, tmp_path):
+def test_port_forward_fails_with_a_reason(kubectl):
     start_pod(kubectl)
-    (tmp_path / "file").write_text("x")
-    reason = "is not supported: pod blinky is simulated and runs no code"
-    for verb, command in {
-        "exec": ("exec", "blinky", "--", "true"), "attach": ("attach", "blinky"),
-        "portforward": ("port-forward", "pod/blinky", ":80"),
-    }.items():  # fmt: skip
-        assert f"{verb} {reason}" in kubectl.fails(*command)
-    assert f"exec {reason}" in kubectl.fails("cp", str(tmp_path / "file"), "blinky:/file")
+    reason = "portforward is not supported: pod blinky is simulated and has no network"
+    assert reason in kubectl.fails("port-forward", "pod/blinky", ":80")
 
 
 def test_top_lists_pods_and_nodes(kubectl):

@@ -41,11 +41,8 @@ def test_pods_run_without_volumes_images_or_probes(http: Http, namespace: str, k
     pods = f"/api/v1/namespaces/{namespace}/pods"
     http.post(pods, pod("unsatisfiable", UNSATISFIABLE_SPEC))
     kubectl("wait", "--for=condition=Ready", "pod/unsatisfiable")
-    assert "is not supported" in kubectl.fails("exec", "unsatisfiable", "--", "ls")
-    assert [
-        http.request("GET", f"{pods}/unsatisfiable/{subresource}")[0]
-        for subresource in ("proxy", "portforward", "attach")
-    ] == [501] * 3
+    for subresource in ("proxy", "portforward"):
+        assert http.request("GET", f"{pods}/unsatisfiable/{subresource}")[0] == 501
 
 
 def test_endpoint_slice_writes_are_rejected(http: Http, namespace: str) -> None:

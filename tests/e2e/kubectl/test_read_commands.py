@@ -3,8 +3,6 @@
 import json
 import re
 
-import pytest
-
 from tests.support.kubectl import Kubectl
 from tests.support.manifests import POD, start_pod
 from tests.support.text import rows, section
@@ -147,14 +145,9 @@ def test_logs_follow_ends_when_pod_is_deleted(kubectl):
     assert lines.seen == ["LED on", "LED off"]
 
 
-@pytest.mark.parametrize(
-    ("verb", "command"),
-    [("exec", ["exec", "blinky", "--", "true"]), ("attach", ["attach", "blinky"]),
-     ("portforward", ["port-forward", "pod/blinky", ":80"])],
-)  # fmt: skip
-def test_exec_attach_and_port_forward_are_rejected(kubectl, verb, command):
+def test_port_forward_is_rejected(kubectl):
     start_pod(kubectl)
-    assert f"{verb} is not supported: pod blinky is simulated" in kubectl.fails(*command)
+    assert "portforward is not supported: pod blinky is simulated" in kubectl.fails("port-forward", "pod/blinky", ":80")
 
 
 def test_get_events_lists_pod_lifecycle_events(kubectl):

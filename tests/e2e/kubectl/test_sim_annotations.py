@@ -1,7 +1,5 @@
 """Test the warnings that kubectl shows for simulator annotations."""
 
-import pytest
-
 from kube32_sim.apis.sim.annotations import FAULT_SYNTAX
 from tests.support.waiting import until
 
@@ -40,25 +38,8 @@ def test_unknown_node_fault_produces_warning_and_event(kubectl):
         kubectl("annotate", "node", "esp32-node-02", "sim.kube32.io/fault-")
 
 
-ATTACH_ERROR = "attach is not supported: pod p is simulated and runs no code"
-
-
-@pytest.mark.parametrize("restart", ["Never", "OnFailure", "Always"])
-@pytest.mark.slow
-def test_interactive_run_reports_unsupported_attach_and_deletes_pod(kubectl, restart):
-    result = kubectl.run("run", "p", "--rm", "-i", "--image=i", f"--restart={restart}", "--", "echo", "hi")
-    assert result.returncode == 0
-    assert ATTACH_ERROR in result.stderr
-    assert 'pod "p" deleted' in result.stdout
-    assert kubectl("get", "pods", "-o", "name") == ""
-
-
-def test_attach_error_explains_how_to_stop_the_container(kubectl):
-    command = ("run", "p", "--attach", "--rm", "--image=i", "--restart=Never")
-    with kubectl.streaming(*command) as lines:
-        lines.wait_for(
-            lambda line: ATTACH_ERROR in line and "sim.kube32.io/run-seconds annotation controls when it exits" in line,
-            "attach error",
-        )
+def test_attached_run_ends_when_an_annotation_stops_the_container(kubectl):
+    with kubectl.streaming("run", "p", "--attach", "--rm", "--image=i", "--restart=Never") as lines:
+        lines.wait_for(lambda line: "command prompt" in line, "kubectl attaches")
         kubectl("annotate", "pod", "p", "sim.kube32.io/run-seconds=0", "sim.kube32.io/exit-code=3")
         lines.wait_for(lambda line: "terminated (Error)" in line, "end")

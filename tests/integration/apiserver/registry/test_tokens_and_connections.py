@@ -104,36 +104,26 @@ async def test_token_request_metadata_must_match_account(
 SPECS: dict[str, JsonObject] = {
     "one": {},
     "two": {"containers": [{"name": name, "image": "i"} for name in ("a", "b")]},
-    "bound": {"nodeName": "n"},
 }
 NO_HOST = "pod one does not have a host assigned"
 
 
 @pytest.mark.parametrize(
-    ("name", "subresource", "container", "message"),
+    ("name", "subresource", "message"),
     [
-        ("one", "exec", "", NO_HOST),
-        ("one", "portforward", "", NO_HOST),
-        ("one", "attach", "zz", "container zz is not valid for pod one"),
-        ("two", "exec", "", "a container name must be specified for pod two, choose one of: [a b]"),
-        ("two", "attach", "b", "pod two does not have a host assigned"),
-        ("two", "portforward", "", "pod two does not have a host assigned"),
-        ("bound", "exec", "zz", "container zz is not valid for pod bound"),
-        ("one", "proxy", "", "address not allowed"),
-        ("http:one:80", "proxy", "", "address not allowed"),
-        ("ftp:one:80", "proxy", "", 'invalid pod request "ftp:one:80"'),
-        ("a:b:c:d", "proxy", "", 'invalid pod request "a:b:c:d"'),
+        ("one", "portforward", NO_HOST),
+        ("two", "portforward", "pod two does not have a host assigned"),
+        ("one", "proxy", "address not allowed"),
+        ("http:one:80", "proxy", "address not allowed"),
+        ("ftp:one:80", "proxy", 'invalid pod request "ftp:one:80"'),
+        ("a:b:c:d", "proxy", 'invalid pod request "a:b:c:d"'),
     ],
 )
-async def test_invalid_pod_connection_returns_400(
-    cluster: Cluster, name: str, subresource: str, container: str, message: str
-) -> None:
+async def test_invalid_pod_connection_returns_400(cluster: Cluster, name: str, subresource: str, message: str) -> None:
     for object_name, spec in SPECS.items():
         await cluster.client.create(PODS, "default", pod(object_name, spec=spec))
     with pytest.raises(ApiError) as caught:
-        await connections.build_connect_error(
-            cluster.registry, write_request(cluster, "pods", name, subresource), container
-        )
+        await connections.build_connect_error(cluster.registry, write_request(cluster, "pods", name, subresource))
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
@@ -145,8 +135,8 @@ async def test_invalid_pod_connection_returns_400(
         ("alone", 404, 'endpoints "alone" not found'),
         ("alone:80", 404, 'endpoints "alone" not found'),
         ("ftp:s:80", 400, 'invalid service request "ftp:s:80"'),
-        ("s:80", 501, "proxy is not supported: service s is simulated and runs no code"),
-        ("http:s:web", 501, "proxy is not supported: service s is simulated and runs no code"),
+        ("s:80", 501, "proxy is not supported: service s is simulated and has no network"),
+        ("http:s:web", 501, "proxy is not supported: service s is simulated and has no network"),
     ],
 )
 async def test_service_proxy_resolves_target_before_returning_501(
@@ -167,13 +157,12 @@ async def test_service_proxy_resolves_target_before_returning_501(
 
 async def test_valid_pod_connection_returns_501(cluster: Cluster) -> None:
     created = await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
-    for subresource in ("exec", "attach", "portforward"):
-        with pytest.raises(ApiError, match=r'^pods "n" not found$'):
-            await connections.build_connect_error(cluster.registry, write_request(cluster, "pods", "p", subresource))
+    with pytest.raises(ApiError, match=r'^pods "n" not found$'):
+        await connections.build_connect_error(cluster.registry, write_request(cluster, "pods", "p", "portforward"))
     await cluster.client.create(NODES, "", node("n"))
     ip = {"status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}]}}
     await cluster.client.patch(PODS, "default", created["metadata"]["name"], ip, subresource="status")
-    for subresource in ("exec", "attach", "portforward", "proxy"):
+    for subresource in ("portforward", "proxy"):
         error = await connections.build_connect_error(
             cluster.registry, write_request(cluster, "pods", "p", subresource)
         )

@@ -1,0 +1,290 @@
+"""Tests for the exec and attach protocols, and for functions that answer exec."""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from textwrap import dedent
+from typing import Any
+from urllib.parse import urlencode
+
+import aiohttp
+import pytest
+import pytest_asyncio
+
+from kube32_sim.apiserver.endpoints import channels
+from kube32_sim.client import PODS
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.testing import ExecResult
+from tests.support.objects import container, pod
+from tests.support.waiting import eventually
+from tests.support.wire import connected
+
+V4 = "v4.channel.k8s.io"
+V5 = "v5.channel.k8s.io"
+SUCCESS = {"metadata": {}, "status": "Success"}
+
+
+@dataclass
+class Output:
+    stdout: bytes = b""
+    stderr: bytes = b""
+    status: Any = None
+
+    @property
+    def exit_code(self) -> int:
+        return 0 if self.status == SUCCESS else int(self.status["details"]["causes"][0]["message"])
+
+
+@pytest_asyncio.fixture
+async def cluster() -> AsyncIterator[Cluster]:
+    """A cluster in which the pod `p` is running."""
+    async with Cluster(profile="kubernetes", clock="virtual", nodes=1) as started:
+        await start_pod(started, "p")
+        yield started
+
+
+@pytest_asyncio.fixture
+async def http(cluster: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
+    async with aiohttp.ClientSession(cluster.url) as session:
+        yield session
+
+
+async def start_pod(cluster: Cluster, name: str, **fields: Any) -> None:
+    await cluster.settle()
+    spec = {"containers": [container(**fields)], "restartPolicy": "Never"}
+    await cluster.client.create(PODS, "default", pod(name, spec=spec))
+    await cluster.advance(0)
+
+
+def build_path(*command: str, name: str = "p", **flags: Any) -> str:
+    query = urlencode({"command": command, "stdout": True, "stderr": True, **flags}, doseq=True)
+    return f"/api/v1/namespaces/default/pods/{name}/{'exec' if command else 'attach'}?{query}"
+
+
+async def read_output(socket: aiohttp.ClientWebSocketResponse) -> Output:
+    output = Output()
+    async for message in socket:
+        channel = message.data[0]
+        if channel == 1:
+            output.stdout += message.data[1:]
+        elif channel == 2:
+            output.stderr += message.data[1:]
+        elif message.data[1:]:
+            output.status = json.loads(message.data[1:])
+    return output
+
+
+async def run(http: aiohttp.ClientSession, *command: str, name: str = "p", **flags: Any) -> Output:
+    async with http.ws_connect(build_path(*command, name=name, **flags), protocols=[V4]) as socket:
+        return await read_output(socket)
+
+
+async def get_error(cluster: Cluster, path: str, method: str = "GET", **headers: str) -> tuple[int, str]:
+    async with connected(cluster.port) as wire:
+        response = await wire(method, path, **{"Upgrade": "websocket", "Connection": "Upgrade", **headers})
+    return response.status, response.json()["message"]
+
+
+@pytest.mark.parametrize("method", ["GET", "POST"])
+@pytest.mark.parametrize(("offered", "chosen"), [([V4], V4), ([V4, V5], V5)])
+async def test_exec_reports_output_and_exit_code(cluster, http, method, offered, chosen) -> None:
+    cluster.executor.functions.append(lambda request: ExecResult(" ".join(request.command), b"\xff", 3))
+    async with http.ws_connect(build_path("a", "b c"), method=method, protocols=offered) as socket:
+        assert socket.protocol == chosen
+        assert await socket.receive_bytes() == b"\x01"
+        output = await read_output(socket)
+    assert (output.stdout, output.stderr, output.exit_code) == (b"a b c", b"\xff", 3)
+    assert output.status["reason"] == "NonZeroExitCode"
+
+
+@pytest.mark.parametrize(
+    ("protocols", "messages"),
+    [
+        ([], [b"\x01", b"\x01hi"]),
+        (["channel.k8s.io"], [b"\x01", b"\x01hi"]),
+        (["base64.channel.k8s.io"], ["1", "1aGk="]),
+    ],
+)
+async def test_old_protocols_send_no_status_on_success(cluster, http, protocols, messages) -> None:
+    cluster.executor.functions.append(lambda request: "hi")
+    async with http.ws_connect(build_path("a"), protocols=protocols) as socket:
+        assert [message.data async for message in socket] == messages
+
+
+async def test_only_requested_streams_are_sent(cluster, http) -> None:
+    cluster.executor.functions.append(lambda request: ExecResult("out", "err"))
+    assert await run(http, "a", stdout=False) == Output(b"", b"err", SUCCESS)
+
+
+async def test_large_input_and_output_pass_until_stdin_is_closed(cluster, http) -> None:
+    cluster.executor.functions.append(lambda request: request.read_stdin())
+    piece = bytes(range(256)) * 1024
+    async with http.ws_connect(build_path("a", stdin=True), protocols=[V5]) as socket:
+        for _ in range(20):
+            await socket.send_bytes(b"\x00" + piece)
+        await socket.send_bytes(b"\xff\x00")
+        assert await read_output(socket) == Output(piece * 20, b"", SUCCESS)
+
+
+async def test_terminal_echoes_input_and_ignores_resizing(cluster, http) -> None:
+    cluster.executor.functions.append(lambda request: ExecResult(stderr=request.read_stdin().upper()))
+    async with http.ws_connect(build_path("a", stdin=True, tty=True), protocols=[V4]) as socket:
+        await socket.send_bytes(b'\x04{"Width":80,"Height":24}')
+        await socket.send_str("\x00hi\r\x04")
+        assert await read_output(socket) == Output(b"hi\r\nHI\r\n", b"", SUCCESS)
+
+
+async def test_client_that_does_not_read_is_disconnected(cluster, http, monkeypatch) -> None:
+    monkeypatch.setattr(channels, "MAX_OUTPUT_BACKLOG_BYTES", 1 << 20)
+    cluster.executor.functions.append(lambda request: bytes(32 << 20))
+    async with http.ws_connect(build_path("a"), protocols=[V4]):
+        await eventually(lambda: cluster.watchers() == 0, "the client is disconnected")
+
+
+async def test_unknown_program_fails_and_names_the_remedy(http) -> None:
+    output = await run(http, "psql", "-c", "select 1")
+    assert output.exit_code == 127
+    assert b'"psql": executable file not found in $PATH' in output.stderr
+    assert b"ContainerBehavior" in output.stderr
+
+
+async def test_later_function_is_asked_first_and_can_decline(cluster, http) -> None:
+    async def answer(request):
+        return "second" if request.command == ["b"] else None
+
+    cluster.executor.functions += [lambda request: f"{request.pod['metadata']['name']}/{request.container}", answer]
+    assert (await run(http, "a")).stdout == b"p/c"
+    assert (await run(http, "b")).stdout == b"second"
+
+
+@pytest.mark.parametrize(
+    ("function", "problem"),
+    [
+        (lambda request: 1 / 0, "division by zero"),
+        (lambda request: 0, "not int"),
+        (lambda request: pytest.fail("no"), "no"),
+    ],
+)
+async def test_error_in_function_fails_the_command_and_is_remembered(cluster, http, function, problem) -> None:
+    cluster.executor.functions.append(function)
+    output = await run(http, "a")
+    assert output.exit_code == 1
+    assert problem.encode() in output.stderr
+    with pytest.raises(Exception, match=problem):
+        cluster.executor.raise_function_error()
+
+
+async def test_blocked_function_holds_up_neither_the_clock_nor_shutdown(cluster, http) -> None:
+    release = threading.Event()
+    cluster.executor.functions.append(lambda request: release.wait() and None)
+    try:
+        async with http.ws_connect(build_path("a"), protocols=[V4]) as socket:
+            await socket.receive()
+            await cluster.advance("1m")
+            await cluster.stop()
+            assert (await read_output(socket)).status is None
+    finally:
+        release.set()
+
+
+async def test_command_is_killed_with_its_container(cluster, http) -> None:
+    cluster.executor.functions.append(lambda request: request.read_stdin())
+    async with http.ws_connect(build_path("a", stdin=True), protocols=[V4]) as socket:
+        await cluster.client.delete(PODS, "default", "p")
+        await cluster.advance("1m")
+        assert (await read_output(socket)).exit_code == 137
+    cluster.executor.raise_function_error()
+
+
+async def test_disconnecting_ends_the_session(cluster, http) -> None:
+    cluster.executor.functions.append(lambda request: request.read_stdin())
+    async with http.ws_connect(build_path("a", stdin=True), protocols=[V4]) as socket:
+        await socket.receive()
+        assert cluster.watchers() == 1
+    await eventually(lambda: cluster.watchers() == 0, "the session ends")
+    await cluster.settle()
+
+
+@pytest.mark.parametrize(
+    ("path", "headers", "code", "message"),
+    [
+        (build_path("a", name="none"), {}, 404, 'pods "none" not found'),
+        (build_path("a", container="x"), {}, 400, "container x is not valid for pod p"),
+        (build_path(container="x"), {}, 400, "container x is not valid for pod p"),
+        (build_path("a", stdout=False, stderr=False), {}, 400, "you must specify at least 1 of stdin, stdout, stderr"),
+        (build_path(""), {}, 400, "you must specify at least one command"),
+        (build_path("a"), {"Upgrade": "SPDY/3.1"}, 400, "only over WebSockets, not SPDY"),
+        (build_path("a"), {"Sec-WebSocket-Protocol": "v9.channel.k8s.io"}, 403, "use one of v5.channel.k8s.io"),
+        (build_path("a"), {"Origin": "http://evil.example"}, 403, "cross-origin requests are not allowed"),
+    ],
+)
+async def test_invalid_request_is_rejected_before_the_upgrade(cluster, path, headers, code, message) -> None:
+    status, text = await get_error(cluster, path, **headers)
+    assert status == code
+    assert message in text
+
+
+async def test_plain_request_must_upgrade(http) -> None:
+    async with http.post(build_path("a")) as response:
+        assert (response.status, (await response.json())["message"]) == (400, "Upgrade request required")
+
+
+@pytest.mark.parametrize("upgrade", ["websocket", "SPDY/3.1"])
+async def test_container_must_be_running(cluster, upgrade) -> None:
+    await start_pod(cluster, "waiting", envFrom=[{"secretRef": {"name": "missing"}}])
+    path = build_path("a", name="waiting")
+    assert await get_error(cluster, path, Upgrade=upgrade) == (500, 'container not found ("c")')
+
+
+async def test_pod_must_have_a_node(cluster) -> None:
+    await cluster.client.create(PODS, "default", pod("pending", spec={"nodeSelector": {"a": "b"}}))
+    assert await get_error(cluster, build_path("a", name="pending")) == (
+        400,
+        "pod pending does not have a host assigned",
+    )
+
+
+async def test_admission_policy_sees_the_command(cluster, http) -> None:
+    manifests = dedent("""
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicy
+        metadata: {name: no-rm}
+        spec:
+          matchConstraints:
+            resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CONNECT], resources: [pods/exec]}]
+          validations: [{expression: "object.command[0] != 'rm'", message: do not remove files}]
+        ---
+        apiVersion: admissionregistration.k8s.io/v1
+        kind: ValidatingAdmissionPolicyBinding
+        metadata: {name: no-rm}
+        spec: {policyName: no-rm, validationActions: [Deny]}
+    """)
+    await ClusterOperations(cluster).apply(manifests)
+    cluster.executor.functions.append(lambda request: "ok")
+    assert (await run(http, "ls")).stdout == b"ok"
+    assert "do not remove files" in (await get_error(cluster, build_path("rm")))[1]
+
+
+@pytest.mark.parametrize(
+    ("verbs", "agent", "problem"),
+    [
+        (["get"], "python", 'cannot create resource "pods/exec"'),
+        (["get"], "kubectl/v1.34.3", 'cannot create resource "pods/exec"'),
+        (["create"], "python", 'cannot get resource "pods/exec"'),
+        (["create"], "kubectl/v1.34.3", "not found"),
+        (["get", "create"], "python", "not found"),
+    ],
+)
+async def test_websocket_needs_the_create_permission(verbs, agent, problem) -> None:
+    api = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": "exec"}}
+    role = {**api, "kind": "Role", "rules": [{"apiGroups": [""], "resources": ["pods/exec"], "verbs": verbs}]}
+    binding = {**api, "kind": "RoleBinding", "roleRef": {"kind": "Role", "name": "exec"}}
+    binding["subjects"] = [{"kind": "User", "name": "jo"}]
+    async with Cluster(nodes=0, controllers="none", profile="kubernetes", authorization_mode="RBAC") as cluster:
+        await ClusterOperations(cluster).apply([role, binding])
+        headers = {"Impersonate-User": "jo", "User-Agent": agent}
+        assert problem in (await get_error(cluster, build_path("a"), **headers))[1]

@@ -1,0 +1,61 @@
+"""Tests for the store of container logs."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from kube32_sim.storage import logs
+from kube32_sim.storage.logs import AttemptLog, LogChunk, LogLimits, LogStore, select_last_lines
+
+POD = {"metadata": {"namespace": "default", "name": "p", "uid": "1"}, "spec": {"nodeName": "n"}}
+
+
+def read(store: LogStore, attempt: int, container: str = "c") -> bytes | None:
+    log = store.get(POD, container).get_attempt(attempt)
+    return None if log is None else b"".join(chunk.text for chunk in log.chunks)
+
+
+def test_only_the_last_two_attempts_are_kept() -> None:
+    store = LogStore()
+    for attempt in range(3):
+        store.write(POD, "c", attempt, b"%d\n" % attempt, 0.0)
+    store.write(POD, "c", 0, b"late\n", 0.0)
+    assert [read(store, attempt) for attempt in range(3)] == [None, b"1\n", b"2\n"]
+
+
+@given(st.lists(st.text("a\n", min_size=1)), st.integers(0, 6))
+def test_last_lines_do_not_depend_on_how_output_was_split(pieces: list[str], count: int) -> None:
+    lines = "".join(pieces).encode().splitlines(keepends=True)
+    selected = select_last_lines([LogChunk(piece.encode(), 0.0) for piece in pieces], count)
+    assert b"".join(chunk.text for chunk in selected) == b"".join(lines[max(0, len(lines) - count) :])
+
+
+@pytest.mark.parametrize(("text", "kept"), [(b"one\ntwo\nsix\n", b"two\nsix\n"), (b"0123456789", b"23456789")])
+def test_oversized_write_keeps_its_end(text: bytes, kept: bytes) -> None:
+    log = AttemptLog(0)
+    log.append(LogChunk(text, 0.0))
+    log.trim(LogLimits(max_bytes=8, max_chunks=10))
+    assert [chunk.text for chunk in log.chunks] == [kept]
+    assert log.truncated
+
+
+def test_cluster_limit_shortens_the_largest_log(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(logs, "MAX_TOTAL_BYTES", 10_000)
+    store = LogStore()
+    store.write(POD, "quiet", 0, b"hello\n", 0.0)
+    for second in range(100):
+        store.write(POD, "noisy", 0, b"x" * 999 + b"\n", second)
+    assert read(store, 0, "quiet") == b"hello\n"
+    assert 1000 <= len(read(store, 0, "noisy")) < 10_000
+
+
+def test_restored_logs_are_independent() -> None:
+    original = LogStore()
+    original.write(POD, "c", 0, b"a\n", 0.0)
+    duplicate = LogStore()
+    duplicate.restore(original.export())
+    duplicate.write(POD, "c", 0, b"b\n", 0.0)
+    assert read(original, 0) == b"a\n"
+    assert read(duplicate, 0) == b"a\nb\n"
