@@ -1,7 +1,8 @@
 """The pytest plugin and YAML scenarios.
 
-`Kube32` is the type of the fixtures, and `matching` compares selected fields of an object. Both load on first use,
-because pytest imports this package on every run, even in projects that do not use it.
+`Kube32` is the type of the fixtures, and `matching` compares selected fields of an object. `ExecRequest` and
+`ExecResult` are for functions that answer exec. All load on first use, because pytest imports this package on every
+run, even in projects that do not use it.
 
 May import every package except `cli`.
 """
@@ -12,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster as Kube32
-    from kube32_sim.cluster.sync import matching
+    from kube32_sim.cluster.sync import ExecRequest, ExecResult, matching
 
-__all__ = ["Kube32", "matching"]
+__all__ = ["ExecRequest", "ExecResult", "Kube32", "matching"]
 
 SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 
@@ -23,5 +24,5 @@ def __getattr__(name: str) -> Any:
     if name in __all__:
         from kube32_sim.cluster import sync
 
-        return sync.BlockingCluster if name == "Kube32" else sync.matching
+        return sync.BlockingCluster if name == "Kube32" else getattr(sync, name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

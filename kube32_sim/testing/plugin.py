@@ -70,6 +70,7 @@ def _close_cluster(cluster: BlockingCluster) -> None:
     """Stop a cluster, and raise `BackgroundTaskError` if a crash makes the test's result unreliable."""
     cluster.close()
     cluster.cluster.clock.crashes.raise_if_crashed()
+    cluster.cluster.executor.raise_function_error()
 
 
 @pytest.fixture(scope="session")

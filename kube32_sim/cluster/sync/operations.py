@@ -9,13 +9,16 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from datetime import timedelta
-from typing import Any
+from typing import Any, Unpack
 
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
@@ -23,8 +26,9 @@ from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX, parse_fault
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.loopback import LocalClient
+from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import EVENTS, NODES
+from kube32_sim.client import CONTAINER_BEHAVIORS, EVENTS, NODES
 from kube32_sim.client.manifests import Manifests, load_objects
 from kube32_sim.client.references import (
     DEFAULT_NAMESPACE,
@@ -33,6 +37,7 @@ from kube32_sim.client.references import (
     parse_object_reference,
     parse_reference,
 )
+from kube32_sim.cluster.sync.behaviors import BehaviorFields, build_behavior, choose_name
 from kube32_sim.cluster.sync.matching import find_differences, format_differences
 from kube32_sim.cluster.sync.wait import (
     ConditionWaiter,
@@ -43,9 +48,11 @@ from kube32_sim.cluster.sync.wait import (
     poll_real_time,
 )
 from kube32_sim.features.strict import surface
+from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
 
 Objects = list[JsonObject]
 FIELD_MANAGER = "kube32-test"
+DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 
 log = logging.getLogger("kube32_sim")
 
@@ -241,6 +248,75 @@ class ClusterOperations:
         await self._wait_until_idle()
         client = self.cluster.client.with_identity(FIELD_MANAGER)  # Not strict, so that a full store accepts faults.
         await client.patch(NODES, "", node.removeprefix("node/"), {"metadata": {"annotations": {FAULT: fault}}})
+
+    async def set_behavior(self, name: str = "", **fields: Unpack[BehaviorFields]) -> JsonObject:
+        """Decide what matching containers do, as in `set_behavior(image="etl:*", reason="OOMKilled")`.
+
+        This applies a ContainerBehavior and returns it. It affects containers that start later; `probes` and `exec`
+        also affect running ones. Durations are Go durations, seconds or timedeltas, or `"forever"`.
+
+        Args:
+            name: The object's name. By default, a name is chosen that takes precedence over earlier calls.
+            image, command, container: Glob patterns that select containers. By default, all containers match.
+            namespace, labels: The pod's namespace, and a label selector such as `app=etl`.
+            duration, exit_code, reason, log, message: How every attempt ends, its log and its termination message.
+            runs: Instead, one dict with those five keys for each attempt. The last one repeats.
+            pull_duration, pull_error: How long the image pull takes, and the message with which it fails.
+            ready_after, stop_after: The time until the container is ready, and from SIGTERM until it exits.
+            probes: The results of the container's probes, such as `{"readiness": False}`.
+            exec: Answers to exec, such as `[{"command": "pg_isready*", "stdout": "ok", "exit_code": 0}]`.
+
+        Raises:
+            ApiError: A value is invalid. The message names the field of the ContainerBehavior.
+        """
+        name = name or choose_name(obj["metadata"]["name"] for obj in await self.list(CONTAINER_BEHAVIORS.plural))
+        return await self._apply(build_behavior(name, fields), "")
+
+    async def on_exec(self, function: ExecFunction) -> ExecFunction:
+        """Answer `exec` requests with a function, and return that function, so that this works as a decorator.
+
+        The function receives an `ExecRequest`. It returns the output as text or bytes, an `ExecResult`, or None to
+        leave the request to earlier functions, ContainerBehaviors and the shell. It runs in its own thread, and may
+        block or call this cluster. If it raises an exception, the command exits with 1 and the test fails at teardown.
+        """
+        if not callable(function):
+            raise TypeError(f"on_exec takes a function, not {type(function).__name__}")
+        self.cluster.executor.functions.append(function)
+        return function
+
+    async def logs(
+        self, reference: str, namespace: str = DEFAULT_NAMESPACE, *, container: str = "", previous: bool = False
+    ) -> str:
+        """Return a container's log, like `kubectl logs`.
+
+        Args:
+            reference: A pod such as `pod/web` or `web`, or a workload such as `job/etl` for its newest pod.
+            container: Defaults to the pod's default container, as in kubectl.
+            previous: Return the log of the attempt before the last restart.
+
+        Raises:
+            ApiError: The pod or container does not exist, or the container has not started.
+        """
+        pod = await self._find_pod(reference if "/" in reference else f"pod/{reference}", namespace)
+        default = get_annotations(pod).get(DEFAULT_CONTAINER) or pod["spec"]["containers"][0]["name"]
+        options = LogOptions(container or default, previous)
+        registry = self.cluster.registry
+        request = WriteRequest(find_type(registry.table, "pods"), namespace, pod["metadata"]["name"])
+        contents = logs.read(registry, request, options)
+        return b"".join(chunk.text for chunk in contents.chunks).decode(errors="replace") if contents else ""
+
+    async def _find_pod(self, reference: str, namespace: str) -> JsonObject:
+        obj = await self.get(reference, namespace)
+        if obj["kind"] == "Pod":
+            return obj
+        selector = (obj.get("spec") or {}).get("selector")
+        if not selector or "template" not in obj["spec"]:
+            raise ValueError(f"{reference} has no logs; name a pod or a workload such as a Job or a Deployment")
+        labels = compile_label_selector(selector).text
+        pods = await self.list("pods", namespace, labels=labels)
+        if not pods:
+            raise ValueError(f"{reference} has no pods")
+        return max(pods, key=lambda pod: pod["metadata"]["creationTimestamp"])
 
     async def wait_for(
         self,

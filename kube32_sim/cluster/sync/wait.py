@@ -19,6 +19,7 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
+from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.options import ServeOptions
 
 
@@ -235,6 +236,7 @@ class RunningCluster(Protocol):
     clock: Clock
     registry: Registry
     client: LocalClient
+    executor: ContainerExecutor
     access: Access
     url: str
     port: int

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import difflib
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.annotations import FAULT_SYNTAX, parse_fault
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.references import DEFAULT_NAMESPACE
+from kube32_sim.cluster.sync.behaviors import BehaviorFields, build_behavior, to_camel_case
 from kube32_sim.cluster.sync.wait import parse_condition
 from kube32_sim.kubelet.node_types import load_node_types
 from kube32_sim.options import SERVE_OPTIONS, CommandError, OptionError, ServeOptions
@@ -95,7 +95,7 @@ def parse_scenario(value: Any, path: Path) -> Scenario:
 
 def _parse_options(cluster: Mapping[str, Any], directory: Path) -> dict[str, Any]:
     option_names = {
-        _to_camel_case(name): name
+        to_camel_case(name): name
         for name, option in SERVE_OPTIONS.items()
         if name not in RESERVED_OPTIONS and not isinstance(option.type, Group)
     }
@@ -117,10 +117,6 @@ def _parse_options(cluster: Mapping[str, Any], directory: Path) -> dict[str, Any
     except OptionError as error:
         raise ScenarioValidationError(f"spec.cluster: {error}") from None
     return options
-
-
-def _to_camel_case(name: str) -> str:
-    return re.sub(r"_([a-z])", lambda match: match[1].upper(), name)
 
 
 def _quote_fields(names: Iterable[str]) -> str:
@@ -204,6 +200,7 @@ class _StepParser:
             "patch": self._parse_patch,
             "fail": self._parse_fail_step,
             "heal": self._parse_heal,
+            "behavior": self._parse_behavior,
             "advance": self._parse_advance,
             "wait": self._parse_wait,
             "assert": self._parse_assert,
@@ -270,6 +267,18 @@ class _StepParser:
     def _parse_heal(self, fields: _FieldReader, namespace: str) -> Action:
         return steps.SetFault(tuple(_require_strings(fields, "heal")), "")
 
+    def _parse_behavior(self, fields: _FieldReader, namespace: str) -> Action:
+        arguments = {to_camel_case(name): name for name in BehaviorFields.__annotations__}
+        inner = _FieldReader(fields.value["behavior"], fields.format_path("behavior"), ("name", *arguments))
+        given = cast(BehaviorFields, {arguments[key]: value for key, value in inner.value.items() if key != "name"})
+        if "namespace" in fields.value:
+            given.setdefault("namespace", namespace)
+        try:
+            build_behavior("", given)
+        except ValueError as error:
+            raise ScenarioValidationError(f"{inner.location}: {error}") from None
+        return steps.SetBehavior(inner.get_string("name"), given)
+
     def _parse_advance(self, fields: _FieldReader, namespace: str) -> Action:
         return steps.Advance(_parse_duration_field(fields.value["advance"], fields.format_path("advance")))
 
@@ -311,12 +320,13 @@ _CHECK_FIELDS = {
     "pods": ("count", "on", "notOn", "phase", "has"),
     "objects": ("labels", "count", "has"),
     "event": ("about", "count"),
+    "logs": ("container", "previous", "contains", "equals"),
 }
 """The fields that each kind of check accepts."""
 
 
 def _parse_check(value: Any, location: str) -> Check:
-    names = ("object", "has", "absent", "pods", "objects", "labels", "count", "on", "notOn", "phase", "event", "about")
+    names = list(dict.fromkeys(name for kind, others in _CHECK_FIELDS.items() for name in (kind, *others)))
     fields = _FieldReader(value, location, names)
     kinds = [name for name in _CHECK_FIELDS if name in fields.value]
     if len(kinds) != 1:
@@ -342,6 +352,8 @@ def _parse_check(value: Any, location: str) -> Check:
         return steps.EventCheck(
             fields.get_string("event", required=True), fields.get_string("about"), fields.get_count("count")
         )
+    if kind == "logs":
+        return _parse_log_check(fields)
     target = fields.get_string(kind)
     labels = target if kind == "pods" else fields.get_string("labels")
     if len(fields.value) == 1:
@@ -356,4 +368,22 @@ def _parse_check(value: Any, location: str) -> Check:
         tuple(fields.get_strings("notOn")),
         fields.get_string("phase"),
         fields.value.get("has"),
+    )
+
+
+def _parse_log_check(fields: _FieldReader) -> Check:
+    equals = fields.value.get("equals")
+    previous = fields.value.get("previous", False)
+    if equals is None and "contains" not in fields.value:
+        raise ScenarioValidationError(f'{fields.location}: nothing to check; add the field "contains" or "equals"')
+    if equals is not None and not isinstance(equals, str):
+        raise ScenarioValidationError(f"{fields.format_path('equals')}: must be a string")
+    if not isinstance(previous, bool):
+        raise ScenarioValidationError(f"{fields.format_path('previous')}: must be true or false")
+    return steps.LogCheck(
+        reference=fields.get_string("logs", required=True),
+        container=fields.get_string("container"),
+        previous=previous,
+        contains=tuple(fields.get_strings("contains")),
+        equals=equals,
     )

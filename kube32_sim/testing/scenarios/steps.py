@@ -15,8 +15,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.client.manifests import load_objects
 from kube32_sim.client.references import DEFAULT_NAMESPACE, find_type
+from kube32_sim.cluster.sync.behaviors import BehaviorFields
 from kube32_sim.cluster.sync.matching import find_differences, format_differences
 from kube32_sim.testing.scenarios.operations import ScenarioOperations
+
+MAX_SHOWN_LOG_LENGTH = 1000
 
 
 class StepFailedError(Exception):
@@ -112,6 +115,21 @@ class SetFault:
                 await operations.fault(node, self.fault)
             else:
                 await operations.heal(node)
+
+
+@dataclass(frozen=True, slots=True)
+class SetBehavior:
+    """Action that applies a ContainerBehavior. An empty name is replaced by a generated one."""
+
+    name: str
+    fields: BehaviorFields
+
+    @property
+    def text(self) -> str:
+        return f"set behavior {self.name or self.fields.get('image', '')}".strip()
+
+    async def execute(self, operations: ScenarioOperations) -> None:
+        await operations.set_behavior(self.name, **self.fields)
 
 
 @dataclass(frozen=True, slots=True)
@@ -306,6 +324,33 @@ class EventCheck:
             raise StepFailedError(f"event {self.reason}{about}: found {total}, expected {self.count}")
         if self.about and not events:
             operations.check_existed(self.about, namespace)
+
+
+@dataclass(frozen=True, slots=True)
+class LogCheck:
+    """Check that a container's log contains some texts, and that it is `equals` unless that is None."""
+
+    reference: str
+    container: str = ""
+    previous: bool = False
+    contains: Sequence[str] = ()
+    equals: str | None = None
+
+    @property
+    def text(self) -> str:
+        return f"logs of {self.reference}"
+
+    async def verify(self, operations: ScenarioOperations, namespace: str) -> None:
+        try:
+            log = await operations.logs(self.reference, namespace, container=self.container, previous=self.previous)
+        except ApiError as error:
+            raise StepFailedError(f"{self.text}: {error.message}") from None
+        problems = [f"does not contain {text!r}" for text in self.contains if text not in log]
+        if self.equals is not None and log != self.equals:
+            problems.append(f"is not {self.equals!r}")
+        if problems:
+            shown = log if len(log) <= MAX_SHOWN_LOG_LENGTH else f"...{log[-MAX_SHOWN_LOG_LENGTH:]}"
+            raise StepFailedError(f"{self.text}: the log {' and '.join(problems)}; found {shown!r}")
 
 
 @dataclass(frozen=True, slots=True)
