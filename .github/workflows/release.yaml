@@ -1,0 +1,43 @@
+# Publish the distributions that CI has tested as a GitHub release. CONTRIBUTING.md lists the steps before this one.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    uses: ./.github/workflows/ci.yaml
+
+  publish:
+    needs: ci
+    runs-on: ubuntu-latest
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: dist-3.11
+          path: dist/
+      - name: Check the version and extract its changelog section
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          if [ ! -f "dist/kube32_sim-$version.tar.gz" ]; then
+            echo "::error::The tag $GITHUB_REF_NAME does not match VERSION in kube32_sim/version.py."
+            exit 1
+          fi
+          awk -v version="$version" '/^## / {found = $2 == version && !/unreleased/; next} found' CHANGELOG.md >notes.md
+          if [ ! -s notes.md ]; then
+            echo "::error::CHANGELOG.md has no dated section for $version."
+            exit 1
+          fi
+      - run: gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file notes.md
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
