@@ -20,7 +20,9 @@ def write_openapi_definitions() -> None:
     source = distribution("kubernetes-validate").locate_file(SOURCE)
     definitions = json.loads(source.read_text(encoding="utf-8"))["$defs"]
     compact = json.dumps(definitions, separators=(",", ":")).encode()
-    TARGET.write_bytes(gzip.compress(compact, mtime=0))
+    compressed = gzip.compress(compact, mtime=0)
+    if not TARGET.exists() or TARGET.read_bytes() != compressed:  # A running simulator may be about to read it.
+        TARGET.write_bytes(compressed)
 
 
 write_openapi_definitions()

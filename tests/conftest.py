@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster  # Slow to import.
 
 
+collect_ignore = ["installed"]  # .ci/wheel runs these tests in other environments.
+
 # Property tests must not depend on the machine's speed, on randomness or on earlier runs.
 settings.register_profile(
     "reproducible", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True, database=None
