@@ -181,14 +181,17 @@ class BlockingCluster:
 
     @property
     def options(self) -> ServeOptions:
+        """The options with which the cluster was started."""
         return self.cluster.options
 
     @property
     def url(self) -> str:
+        """The URL of the API server."""
         return self.cluster.url
 
     @property
     def port(self) -> int:
+        """The port on which the API server listens."""
         return self.cluster.port
 
     @property

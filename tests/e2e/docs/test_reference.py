@@ -13,6 +13,7 @@ from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import KIB, SD, load_board_types, load_machine_types
 from tests.conformance.compatibility import render_compatibility
 from tests.e2e.docs.generators import render_api_types, render_commands
+from tests.e2e.docs.python_api import render_python_api
 from tests.support.documents import Page
 
 NODES_PAGE = Page("docs/reference/nodes.md")
@@ -36,6 +37,10 @@ def test_commands_page_is_up_to_date(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_api_types_page_is_up_to_date() -> None:
     Page("docs/reference/api-types.md").check_text(render_api_types())
+
+
+def test_python_api_page_is_up_to_date() -> None:
+    Page("docs/reference/python-api.md").check_text(render_python_api())
 
 
 def test_compatibility_page_is_up_to_date() -> None:

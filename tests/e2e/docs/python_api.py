@@ -1,0 +1,127 @@
+"""Generate the Python reference as Markdown from signatures and Google-style docstrings."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import re
+import textwrap
+from collections.abc import Iterator
+from functools import cached_property
+from typing import Any
+
+import kube32_sim
+from kube32_sim import client, kestrel, testing
+from kube32_sim.options import SERVE_OPTIONS
+from kube32_sim.testing import plugin
+from tests.support.documents import markdown_table
+
+INTRO = """# Python API
+
+This page is generated from the docstrings of the public names, which are [stable](stability.md). For examples, see
+[Test with pytest](../how-to/testing.md).
+"""
+FIXTURES = ("kube32", "kube32_session", "kube32_factory")
+_SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):\n(.*)", re.S)
+
+
+def render_python_api() -> str:
+    parts = [INTRO, "## Fixtures\n", "The clusters of these pytest fixtures have the type `Kube32`, below.\n"]
+    for name in FIXTURES:
+        parts += [f"### `{name}`\n", *_render_docstring(inspect.unwrap(getattr(plugin, name)))]
+    parts.append("## `kube32_sim.testing`\n")
+    for name in testing.__all__:
+        parts += _render_object(name, getattr(testing, name))
+    parts.append("## `kube32_sim`\n")
+    parts += _render_object("Cluster", kube32_sim.Cluster)
+    parts += _render_options()
+    parts += _render_client()
+    parts.append("## `kube32_sim.kestrel`\n")
+    parts += _render_object("run", kestrel.run)
+    return "\n".join(parts)
+
+
+def _render_options() -> Iterator[str]:
+    yield "### `ServeOptions`\n"
+    yield from _render_docstring(kube32_sim.ServeOptions)
+    yield "[Commands](commands.md#kube32-sim-serve) describes each flag.\n"
+    types = inspect.get_annotations(kube32_sim.ServeOptions)
+    rows = []
+    for name, option in SERVE_OPTIONS.items():
+        flag = f"`{option.flag}`" if option.flag.startswith("-") else option.help
+        rows.append([f"`{name}`", " or ".join(f"`{kind}`" for kind in types[name].split(" | ")), flag])
+    yield markdown_table(("Field", "Type", "Flag"), rows)
+
+
+def _render_client() -> Iterator[str]:
+    yield "## `kube32_sim.client`\n"
+    members = {name: getattr(client, name) for name in client.__all__}
+    resources = [f"`{name}`" for name, value in members.items() if isinstance(value, client.Resource)]
+    yield textwrap.fill(f"These `Resource` constants are predefined: {', '.join(resources)}.", width=120) + "\n"
+    for name, value in members.items():
+        if callable(value):
+            yield from _render_object(name, value)
+
+
+def _render_object(name: str, value: Any) -> Iterator[str]:
+    """Render a function, or a class with its public fields, properties and methods."""
+    yield f"### `{name}`\n"
+    if not inspect.isclass(value):
+        yield _format_code(_format_signature(value))
+        yield from _render_docstring(value)
+        return
+    if fields := [f"{field}: {ast.unparse(kind)}" for field, kind in _find_fields(value)]:
+        yield _format_code("\n".join(fields))
+    yield from _render_docstring(value)
+    for member_name, member in vars(value).items():
+        if member_name.startswith("_"):
+            continue
+        if isinstance(member, property | cached_property):
+            getter = member.fget if isinstance(member, property) else member.func
+            yield f"#### `{name}.{member_name}`\n"
+            yield _format_code(f"{member_name}: {inspect.get_annotations(getter)['return']}")
+            yield from _render_docstring(member)
+        elif inspect.isfunction(member):
+            yield f"#### `{name}.{member_name}`\n"
+            yield _format_code(_format_signature(member))
+            yield from _render_docstring(member)
+
+
+def _find_fields(cls: type) -> Iterator[tuple[str, ast.expr]]:
+    [definition] = ast.parse(inspect.getsource(cls)).body
+    for statement in definition.body:
+        if isinstance(statement, ast.AnnAssign) and not statement.target.id.startswith("_"):
+            yield statement.target.id, statement.annotation
+
+
+def _format_signature(function: Any) -> str:
+    """Return a signature as the source spells it, which keeps aliases and is the same in every Python version."""
+    source = textwrap.dedent(inspect.getsource(function))  # For a blocking method, this is the coroutine that it wraps.
+    match = re.search(r"^(?:async )?(def .*?\) -> [^\n]*?):(?:  #[^\n]*)?$", source, re.M | re.S)
+    assert match, f"{function.__qualname__} needs a return annotation"
+    signature = re.sub(r"\bself(,\s*|(?=\)))", "", match[1], count=1)
+    return f"async {signature}" if inspect.iscoroutinefunction(function) else signature
+
+
+def _render_docstring(value: Any) -> Iterator[str]:
+    for paragraph in re.split(r"\n\n(?=\S)", inspect.cleandoc(value.__doc__ or "")):
+        if section := _SECTION.match(paragraph):
+            yield f"{section[1]}:\n"
+            yield _format_section(section[1], textwrap.dedent(section[2]))
+        elif paragraph:
+            text, _, example = paragraph.partition("\n\n")  # Only an indented example follows a blank line here.
+            yield text.replace("::", ":") + "\n" if example else text + "\n"
+            if example:
+                yield _format_code(textwrap.dedent(example))
+
+
+def _format_section(title: str, text: str) -> str:
+    """Format the entries of a section such as `Args:` as a list."""
+    if title in ("Returns", "Yields"):
+        return text + "\n"
+    entries = (" ".join(entry.split()).partition(": ") for entry in re.split(r"\n(?=\S)", text))
+    return "".join(f"- `{name}`: {description}\n" for name, _, description in entries)
+
+
+def _format_code(code: str) -> str:
+    return f"```python\n{code}\n```\n"
