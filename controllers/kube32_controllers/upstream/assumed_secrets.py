@@ -34,15 +34,19 @@ def _allows_creating_secrets(role: JsonObject | None) -> bool:
 def _iter_secret_creators(lister: Lister, namespace: str, bindings: Iterable[JsonObject]) -> Iterator[str]:
     """Yield the names of the namespace's ServiceAccounts that `bindings` allow to create Secrets."""
     for binding in bindings:
-        role = binding["roleRef"]
-        scope = (ROLES, namespace) if role["kind"] == "Role" else (CLUSTER_ROLES, "")
         accounts = [
             subject["name"]
             for subject in binding.get("subjects") or ()
             if subject["kind"] == "ServiceAccount" and (subject.get("namespace") or namespace) == namespace
         ]
-        if accounts and _allows_creating_secrets(lister.get(*scope, role["name"])):
+        if accounts and _allows_creating_secrets(_get_role(lister, namespace, binding["roleRef"])):
             yield from accounts
+
+
+def _get_role(lister: Lister, namespace: str, role_ref: JsonObject) -> JsonObject | None:
+    if role_ref["kind"] == "Role":
+        return lister.get(ROLES, namespace, role_ref["name"])
+    return lister.get(CLUSTER_ROLES, "", role_ref["name"])
 
 
 def _get_account_name(pod: JsonObject) -> str:
@@ -66,25 +70,26 @@ class AssumedSecretsController(Controller):
     watches = (PODS, ROLES, ROLE_BINDINGS)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        # A pod is seen before it starts, so its later status updates need no reconciliation.
         if resource == PODS and (_get_account_name(obj) == "default" or "startTime" in (obj.get("status") or ())):
             return ()
         return (obj["metadata"]["namespace"],)
 
     def prepare(self, key: str, lister: Lister) -> Iterable[object]:
-        return (
-            prefetch_summaries(lister.select(PODS, key), _get_account_name) if _find_role_accounts(key, lister) else ()
-        )
+        if not _find_role_accounts(key, lister):
+            return ()
+        return prefetch_summaries(lister.select(PODS, key), _get_account_name)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace = lister.get(NAMESPACES, "", key)
         if namespace is None:
             return ReconcileResult()
         recorded = set(get_annotations(namespace).get(ASSUME_SECRETS_FOR, "").split(",")) - {""}
-        found = {
-            get_installation_name(pod, lister.get(SERVICE_ACCOUNTS, key, name))
-            for pod in self._list_secret_creator_pods(key, lister)
-            if (name := _get_account_name(pod)) != "default"
-        }
+        found = set()
+        for pod in self._list_secret_creator_pods(key, lister):
+            account_name = _get_account_name(pod)
+            if account_name != "default":
+                found.add(get_installation_name(pod, lister.get(SERVICE_ACCOUNTS, key, account_name)))
         if found <= recorded:
             return ReconcileResult()
         annotations = {ASSUME_SECRETS_FOR: ",".join(sorted(recorded | found))}
@@ -98,8 +103,8 @@ class AssumedSecretsController(Controller):
                 for pod in lister.select(PODS, namespace)
                 if pod.summarize(_get_account_name) in accounts
             )
-        bindings = lister.list(ROLE_BINDINGS, namespace)
-        if accounts := set(_iter_secret_creators(lister, namespace, (*bindings, *lister.list(CLUSTER_ROLE_BINDINGS)))):
+        bindings = (*lister.list(ROLE_BINDINGS, namespace), *lister.list(CLUSTER_ROLE_BINDINGS))
+        if accounts := set(_iter_secret_creators(lister, namespace, bindings)):
             for job in lister.list(JOBS, namespace):
                 if _get_account_name(job["spec"]["template"]) in accounts:
                     pods += lister.list_owned(PODS, job["metadata"]["uid"])

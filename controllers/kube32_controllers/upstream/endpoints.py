@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
@@ -47,7 +46,8 @@ ENDPOINTS = Resource("", "v1", "endpoints")
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 MIRRORING_MANAGER = "endpointslicemirroring-controller.k8s.io"
 MAX_ADDRESSES = 1000  # in an Endpoints object, and in a mirrored slice
-_HINTS_ENABLED, _HINTS_DISABLED = "Topology Aware Hints has been enabled", "Topology Aware Hints has been disabled"
+_HINTS_ENABLED = "Topology Aware Hints has been enabled"
+_HINTS_DISABLED = "Topology Aware Hints has been disabled"
 _OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
 _UNMIRRORED_ANNOTATIONS = (
     "kubectl.kubernetes.io/last-applied-configuration",
@@ -83,13 +83,15 @@ class _ServiceEndpointCache:
             yield
 
     def list_entries(self, lister: Lister) -> list[PodEndpoint]:
-        deque(self.refresh(lister), maxlen=0)
+        for _ in self.refresh(lister):  # Catch up with the pods that changed after `prepare`.
+            pass
         return [entry for entries in self.entries.values() for entry in entries]
 
     def add_hints(
         self, service: JsonObject, entries: list[PodEndpoint], lister: Lister
     ) -> tuple[list[PodEndpoint], list[Action]]:
         """Return the endpoints with their topology hints, and Events for changes to Topology Aware Routing."""
+        # Hints count as disabled unless they are allocated again below.
         states = {family: _HINTS_DISABLED for family, state in self.hint_states.items() if state == _HINTS_ENABLED}
         if is_topology_aware(service):
             by_family = {
@@ -98,20 +100,25 @@ class _ServiceEndpointCache:
             nodes = lister.select(NODES, "")
             for family, members in by_family.items():
                 try:
-                    by_family[family], states[family] = allocate_to_zones(members, nodes), _HINTS_ENABLED
+                    by_family[family] = allocate_to_zones(members, nodes)
+                    states[family] = _HINTS_ENABLED
                 except HintsUnavailableError as error:
                     states[family] = str(error)
             entries = [entry for members in by_family.values() for entry in members]
         elif distribution := service["spec"].get("trafficDistribution"):
             entries = [with_local_hints(entry, distribution) if entry.serving else entry for entry in entries]
-        changes, self.hint_states = sorted(states.items() - self.hint_states.items()), states
-        return entries, [_build_hints_event(service, *change) for change in changes]
+        changes = sorted(states.items() - self.hint_states.items())
+        self.hint_states = states
+        return entries, [_build_hints_event(service, family, state) for family, state in changes]
 
 
 def _build_hints_event(service: JsonObject, family: str, state: str) -> Emit:
-    event_type, suffix = ("Normal", "Enabled") if state == _HINTS_ENABLED else ("Warning", "Disabled")
-    reference, message = build_object_reference("v1", "Service", service), f"{state}, addressType: {family}"
-    return Emit(reference, event_type, f"TopologyAwareHints{suffix}", message, "endpoint-slice-controller")
+    enabled = state == _HINTS_ENABLED
+    event_type = "Normal" if enabled else "Warning"
+    reason = "TopologyAwareHintsEnabled" if enabled else "TopologyAwareHintsDisabled"
+    reference = build_object_reference("v1", "Service", service)
+    message = f"{state}, addressType: {family}"
+    return Emit(reference, event_type, reason, message, "endpoint-slice-controller")
 
 
 class EndpointsController(Controller):
@@ -127,7 +134,8 @@ class EndpointsController(Controller):
         self._selections: dict[str, dict[str, _ServiceEndpointCache]] = {}  # by namespace and name
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        namespace = obj["metadata"]["namespace"]
+        name = obj["metadata"]["name"]
         if resource == PODS:
             for service, selection in self._selections.get(namespace, {}).items():
                 if selection.matches(obj):
@@ -147,17 +155,10 @@ class EndpointsController(Controller):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
-        service, endpoints = lister.get(SERVICES, namespace, name), lister.get(ENDPOINTS, namespace, name)
-        if service is None:  # The garbage collector deletes the slices.
-            selections = self._selections.get(namespace, {})
-            existed = selections.pop(name, None) is not None
-            if not selections:
-                self._selections.pop(namespace, None)
-            if endpoints and (
-                existed or get_labels(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"
-            ):
-                return ReconcileResult(tuple(_plan_writes(ENDPOINTS, [endpoints], ())))
-            return ReconcileResult()
+        service = lister.get(SERVICES, namespace, name)
+        endpoints = lister.get(ENDPOINTS, namespace, name)
+        if service is None:
+            return self._clean_up(namespace, name, endpoints)
         selection = self._get_endpoint_cache(service, lister)
         actions: list[Action] = []
         if selects_pods(service):
@@ -168,23 +169,39 @@ class EndpointsController(Controller):
             entries, actions = selection.add_hints(service, selection.list_entries(lister), lister)
             slices = _list_owned_slices(service, MANAGER, lister)
             actions += _plan_writes(SLICES, slices, build_slices(service, entries, slices, is_taken))
-            actions += _plan_writes(
-                ENDPOINTS, [endpoints] if endpoints else (), [_build_endpoints(service, entries, endpoints)]
-            )
+            existing = [endpoints] if endpoints else []
+            actions += _plan_writes(ENDPOINTS, existing, [_build_endpoints(service, entries, endpoints)])
         if endpoints is not None:
+            # A Service that gains a selector loses its mirrored slices.
             mirrored = () if service["spec"].get("selector") else _build_mirrored_slices(endpoints)
             actions += _plan_writes(SLICES, _list_owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)
-        if any(
-            owner and is_terminating(owner) for owner in (service, endpoints, lister.get(NAMESPACES, "", namespace))
-        ):
+        # Do not recreate what the garbage collector or the namespace controller is deleting.
+        owners = (service, endpoints, lister.get(NAMESPACES, "", namespace))
+        if any(owner and is_terminating(owner) for owner in owners):
             actions = [action for action in actions if not isinstance(action, Create)]
         return ReconcileResult(tuple(actions))
 
+    def _clean_up(self, namespace: str, name: str, endpoints: JsonObject | None) -> ReconcileResult:
+        """Forget a Service that does not exist, and delete its Endpoints. The garbage collector deletes the slices."""
+        selections = self._selections.get(namespace, {})
+        existed = selections.pop(name, None) is not None
+        if not selections:
+            self._selections.pop(namespace, None)
+        if not endpoints:
+            return ReconcileResult()
+        # A user may create Endpoints before their Service. Those must be kept.
+        is_managed = get_labels(endpoints).get("endpoints.kubernetes.io/managed-by") == "endpoint-controller"
+        if existed or is_managed:
+            return ReconcileResult(tuple(_plan_writes(ENDPOINTS, existing=[endpoints], desired=())))
+        return ReconcileResult()
+
     def _get_endpoint_cache(self, service: JsonObject, lister: Lister) -> _ServiceEndpointCache:
-        namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
+        namespace = service["metadata"]["namespace"]
+        name = service["metadata"]["name"]
         selections = self._selections.setdefault(namespace, {})
         if name not in selections or selections[name].service["spec"] != service["spec"]:
-            selection = selections[name] = _ServiceEndpointCache(service)
+            selection = _ServiceEndpointCache(service)
+            selections[name] = selection
             if selects_pods(service):
                 pods = lister.select(PODS, namespace, compile_map_selector(service["spec"]["selector"]))
                 selection.changed = {pod.name for pod in pods}
@@ -198,7 +215,8 @@ def _list_owned_slices(owner: JsonObject, manager: str, lister: Lister) -> list[
 
 
 def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -> Iterator[PodEndpoint]:
-    serving, terminating = is_ready(pod), is_terminating(pod)
+    serving = is_ready(pod)
+    terminating = is_terminating(pod)
     ready = bool(service["spec"].get("publishNotReadyAddresses")) or (serving and not terminating)
     fields: JsonObject = {"conditions": {"ready": ready, "serving": serving, "terminating": terminating}}
     node = lister.get(NODES, "", pod["spec"].get("nodeName", ""))
@@ -209,9 +227,11 @@ def _build_pod_endpoints(service: JsonObject, pod: JsonObject, lister: Lister) -
 
 
 def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: JsonObject | None) -> JsonObject:
+    # Unlike an EndpointSlice, an Endpoints object cannot mark an address as terminating.
     listed = [entry for entry in entries if entry.serving or not entry.endpoint["conditions"]["terminating"]]
-    annotations = {key: value for key, value in (get_annotations(old) if old else {}).items() if key != _OVER_CAPACITY}
-    if len(listed) > MAX_ADDRESSES:
+    annotations = dict(get_annotations(old)) if old else {}
+    annotations.pop(_OVER_CAPACITY, None)
+    if len(listed) > MAX_ADDRESSES:  # Ready addresses are kept first.
         listed = sorted(listed, key=lambda entry: (not entry.serving, entry.sort_key))[:MAX_ADDRESSES]
         annotations[_OVER_CAPACITY] = "truncated"
     obj = build_endpoints(service, listed)
@@ -232,6 +252,8 @@ def _repack_subsets(subsets: list[JsonObject]) -> list[JsonObject]:
 
     @cache
     def merge(*lists: tuple[str, int]) -> JsonObject:
+        """Return the one subset that has the addresses of these lists."""
+        # notReadyAddresses come last, so an address that is listed both ways is not ready.
         members = {
             (address["ip"], address.get("targetRef", {}).get("uid", "")): (section, address)
             for section, index in lists
@@ -240,7 +262,8 @@ def _repack_subsets(subsets: list[JsonObject]) -> list[JsonObject]:
         merged: JsonObject = {}
         for section, address in members.values():
             merged.setdefault(section, []).append(address)
-        return packed.setdefault(frozenset((identity, section) for identity, (section, _) in members.items()), merged)
+        contents = frozenset((identity, section) for identity, (section, _) in members.items())
+        return packed.setdefault(contents, merged)
 
     for fields, lists in sources.items():
         subset = merge(*lists)
@@ -254,7 +277,9 @@ def _build_mirrored_slices(endpoints: JsonObject) -> Iterator[JsonObject]:
 
     Yield nothing if the object has the skip-mirror label or is used for leader election.
     """
-    meta, labels, annotations = endpoints["metadata"], get_labels(endpoints), get_annotations(endpoints)
+    meta = endpoints["metadata"]
+    labels = get_labels(endpoints)
+    annotations = get_annotations(endpoints)
     if (
         labels.get("endpointslice.kubernetes.io/skip-mirror") == "true"
         or "control-plane.alpha.kubernetes.io/leader" in annotations
@@ -302,4 +327,5 @@ def _plan_writes(resource: Resource, existing: Sequence[JsonObject], desired: It
 
 
 def _has_changed_field(old: JsonObject, fields: JsonObject) -> bool:
+    # Treat empty and missing values alike, because the API server drops empty fields.
     return any((old.get(key) or None) != (value or None) for key, value in fields.items())

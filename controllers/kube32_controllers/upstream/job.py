@@ -11,9 +11,7 @@ from collections.abc import Iterable
 from kube32_controllers.common.job.controller import JobController, find_finished_condition, is_managed, reconcile_job
 from kube32_controllers.common.job.pods import COMPONENT, TRACKING_FINALIZER, has_tracking_finalizer
 from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
-from kube32_controllers.common.util.pod_control import (
-    is_namespace_terminating,
-)
+from kube32_controllers.common.util.pod_control import is_namespace_terminating
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import Lister, Patch, ReconcileResult
@@ -22,8 +20,11 @@ from kube32_sim.client.runtime.controller import Lister, Patch, ReconcileResult
 class UpstreamJobController(JobController, AdoptingController):
     """Reconciles running Jobs, and delegates the cleanup of finished and deleted Jobs to `JobController`."""
 
-    resource, dependents = JOBS, PODS
-    api_version, kind, component = "batch/v1", "Job", COMPONENT
+    resource = JOBS
+    dependents = PODS
+    api_version = "batch/v1"
+    kind = "Job"
+    component = COMPONENT
 
     def __init__(self) -> None:
         AdoptingController.__init__(self)
@@ -36,7 +37,7 @@ class UpstreamJobController(JobController, AdoptingController):
         )
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, name, *deleted_uid = key.split("/")
+        namespace, name, *deleted_uid = key.split("/")  # The key of a deleted Job ends with its UID.
         job = None if deleted_uid else lister.get(JOBS, namespace, name)
         if (
             job is None
@@ -44,18 +45,23 @@ class UpstreamJobController(JobController, AdoptingController):
             or not is_managed(job)
             or is_namespace_terminating(lister, namespace)
         ):
-            self._failed_pods.pop(job["metadata"]["uid"] if job else "".join(deleted_uid), None)
+            uid = job["metadata"]["uid"] if job else "".join(deleted_uid)
+            self._failed_pods.pop(uid, None)
             return super().reconcile(key, lister, now)
         pods = self.list_controlled(job, lister)
         orphans, mismatched = self.find_ownership_changes(job, pods, lister)
         if claims := self.build_pod_ownership_patches(job, orphans, mismatched, now):
             return ReconcileResult(claims)
-        result = reconcile_job(job, pods, now, self._failed_pods.setdefault(job["metadata"]["uid"], {}))
+        failed_pods = self._failed_pods.setdefault(job["metadata"]["uid"], {})
+        result = reconcile_job(job, pods, now, failed_pods)
         result = self.reject_mismatched_creations(job, result)
-        return ReconcileResult(result.actions, now + MIN_AGE) if mismatched else result
+        if mismatched:  # These pods are too new to be released yet.
+            return ReconcileResult(result.actions, requeue_at=now + MIN_AGE)
+        return result
 
     def build_ownership_patch(self, owner: JsonObject, obj: JsonObject) -> Patch:
         action = super().build_ownership_patch(owner, obj)
+        # An adopted pod needs the finalizer, or its result would not be counted in the Job's status.
         if get_controller_of(obj) is None and not has_tracking_finalizer(obj):
             action.patch["metadata"]["finalizers"] = [*obj["metadata"].get("finalizers", ()), TRACKING_FINALIZER]
         return action

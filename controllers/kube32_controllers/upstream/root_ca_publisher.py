@@ -29,8 +29,11 @@ class RootCAPublisher(Controller):
         return (metadata["namespace"],) if metadata["name"] == NAME else ()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, old = lister.get(NAMESPACES, "", key), lister.get(CONFIG_MAPS, key, NAME)
-        if namespace is None or "deletionTimestamp" in namespace["metadata"] or (old and old.get("data") == self._data):
+        namespace = lister.get(NAMESPACES, "", key)
+        if namespace is None or "deletionTimestamp" in namespace["metadata"]:
+            return ReconcileResult()
+        old = lister.get(CONFIG_MAPS, key, NAME)
+        if old is not None and old.get("data") == self._data:
             return ReconcileResult()
         if old is not None:
             return ReconcileResult((Update(CONFIG_MAPS, key, {**old, "data": self._data}),))

@@ -27,6 +27,7 @@ def is_topology_aware(service: JsonObject) -> bool:
     """Return whether an annotation enables Topology Aware Routing, which overrides `trafficDistribution`."""
     annotations = get_annotations(service)
     mode = annotations.get("service.kubernetes.io/topology-mode")
+    # The deprecated annotation takes precedence, as it does upstream.
     return annotations.get("service.kubernetes.io/topology-aware-hints", mode) in ("Auto", "auto")
 
 
@@ -49,9 +50,12 @@ def allocate_to_zones(entries: Sequence[PodEndpoint], nodes: Iterable[LazyObject
         raise HintsUnavailableError("One or more Endpoints do not have a zone specified")
     surplus = {zone: zones.count(zone) - desired[zone] for zone in sorted(desired)}
     while True:
-        giver, receiver = max(surplus, key=surplus.__getitem__), min(surplus, key=surplus.__getitem__)
-        amounts = surplus[giver], -surplus[receiver]
-        if max(amounts) < 1 or min(amounts) < 0.5:
+        giver = max(surplus, key=surplus.__getitem__)
+        receiver = min(surplus, key=surplus.__getitem__)
+        excess = surplus[giver]
+        deficit = -surplus[receiver]
+        # Move an endpoint only if one zone is off by a whole endpoint and the other by at least half of one.
+        if max(excess, deficit) < 1 or min(excess, deficit) < 0.5:
             break
         zones[zones.index(giver)] = receiver
         surplus[giver] -= 1
@@ -66,7 +70,8 @@ def summarize_node(node: JsonObject) -> tuple[str, int] | None:
     is_worker = labels.keys().isdisjoint((CONTROL_PLANE_LABEL, "node-role.kubernetes.io/master"))
     if not is_worker or get_ready_condition(node).get("status") != "True":
         return None
-    return labels.get(ZONE_LABEL, ""), quantity.parse(node["status"].get("allocatable", {}).get("cpu", "0")).nanos
+    cpu = node["status"].get("allocatable", {}).get("cpu", "0")
+    return labels.get(ZONE_LABEL, ""), quantity.parse(cpu).nanos
 
 
 def _sum_cpu_by_zone(nodes: Iterable[LazyObject]) -> Counter[str]:

@@ -6,8 +6,8 @@ from math import ceil
 
 from kube32_sim.apimachinery.types import JsonObject
 
-DOWNSCALE_STABILIZATION = 300
-MAX_POLICY_PERIOD = 1800
+DOWNSCALE_STABILIZATION = 300  # seconds; the default of --horizontal-pod-autoscaler-downscale-stabilization
+MAX_POLICY_PERIOD = 1800  # the largest valid periodSeconds
 
 
 class ScalingHistory:
@@ -35,16 +35,21 @@ class ScalingHistory:
         self.recommendations = [*recent, (now, desired)]
         lowest = min([desired, *(count for at, count in recent if at > now - up)])
         highest = max([desired, *(count for at, count in recent if at > now - down)])
-        return min(max(current, lowest), highest) if behavior else highest
+        if not behavior:
+            return highest
+        return min(max(current, lowest), highest)
 
     def limit(self, spec: JsonObject, current: int, desired: int, now: float) -> tuple[int, str]:
         """Return the allowed replica count and the reason for the ScalingLimited condition."""
         self.changes = [(at, change) for at, change in self.changes if at > now - MAX_POLICY_PERIOD]
-        lowest, highest = 0, max(2 * current, 4)
+        # Without spec.behavior, upstream at most doubles the replicas in one step, but always allows 4.
+        lowest = 0
+        highest = max(2 * current, 4)
         if behavior := spec.get("behavior"):
             lowest = current - self._compute_max_step(behavior["scaleDown"], current, -1, now)
             highest = current + self._compute_max_step(behavior["scaleUp"], current, 1, now)
-        minimum, maximum = spec["minReplicas"], spec["maxReplicas"]
+        minimum = spec["minReplicas"]
+        maximum = spec["maxReplicas"]
         if desired > min(highest, maximum):
             return (highest, "ScaleUpLimit") if highest < maximum else (maximum, "TooManyReplicas")
         if desired < max(lowest, minimum):
@@ -57,6 +62,7 @@ class ScalingHistory:
             return 0
         steps: list[int] = []
         for policy in rules["policies"]:
+            # A policy limits the change since the start of its period, not the change in this step.
             start = current - sum(change for at, change in self.changes if at > now - policy["periodSeconds"])
             if policy["type"] == "Pods":
                 allowed = start + sign * policy["value"]

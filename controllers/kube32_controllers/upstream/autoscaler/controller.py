@@ -37,7 +37,8 @@ from kube32_sim.client.runtime.controller import (
 )
 from kube32_sim.client.runtime.lister import LazyObject, prefetch_summaries
 
-COMPONENT, KIND = "horizontal-pod-autoscaler", "HorizontalPodAutoscaler"
+COMPONENT = "horizontal-pod-autoscaler"
+KIND = "HorizontalPodAutoscaler"
 SYNC_PERIOD = 15.0
 _MESSAGES = {
     "FailedGetScale": "the HPA controller was unable to get the target's current scale: {}",
@@ -65,10 +66,13 @@ _METRIC_ERROR_MSG = "the HPA was unable to compute the replica count: {}"
 
 
 class ScalingError(Exception):
-    """Raised when an autoscaler cannot be evaluated.
+    """An autoscaler cannot be evaluated. The attributes describe the status condition to set to False."""
 
-    The arguments are the type, reason and message detail of the status condition to set to False.
-    """
+    def __init__(self, condition_type: str, reason: str, detail: str) -> None:
+        super().__init__(detail)
+        self.condition_type = condition_type
+        self.reason = reason
+        self.detail = detail
 
 
 @dataclass(slots=True)
@@ -106,7 +110,9 @@ class AutoscalerController(Controller):
         is_reporting: Callable[[JsonObject], bool],
     ) -> None:
         """Create the controller. A pod's `read_usage` counts only if `is_reporting` is true for its node."""
-        self._table, self._read_usage, self._is_reporting = table, read_usage, is_reporting
+        self._table = table
+        self._read_usage = read_usage
+        self._is_reporting = is_reporting
         self._latest: dict[str, AutoscalerEvaluation] = {}
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -117,48 +123,58 @@ class AutoscalerController(Controller):
         if (autoscaler := lister.get(AUTOSCALERS, namespace, name)) is None:
             return ()
         try:
-            selector = _parse_selector(self._get_scale(autoscaler["spec"]["scaleTargetRef"], namespace, lister)[1])
-        except ScalingError:
+            _, scale = self._get_scale(autoscaler["spec"]["scaleTargetRef"], namespace, lister)
+            selector = _parse_selector(scale)
+        except ScalingError:  # `reconcile` reports it.
             return ()
         return prefetch_summaries(lister.select(PODS, namespace, selector), summarize_pod, self._read_usage)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        autoscaler = lister.get(AUTOSCALERS, *key.split("/"))
+        namespace, name = key.split("/")
+        autoscaler = lister.get(AUTOSCALERS, namespace, name)
         if autoscaler is None:
             self._latest.pop(key, None)
             return ReconcileResult()
-        last, history, status = self._latest.get(key), ScalingHistory(), autoscaler.get("status", {})
+        last = self._latest.get(key)
+        history = ScalingHistory()
+        status = autoscaler.get("status", {})
         if last is not None and last.autoscaler["metadata"]["uid"] == autoscaler["metadata"]["uid"]:
+            # The controller's own status write must not cause another evaluation.
             if last.autoscaler["spec"] == autoscaler["spec"] and last.now <= now < last.now + SYNC_PERIOD:
                 return ReconcileResult((), last.now + SYNC_PERIOD)
             history = last.history
             if last.status.get("lastScaleTime") != status.get("lastScaleTime"):
                 del history.changes[-1:]  # The API rejected the change.
-        run = self._latest[key] = AutoscalerEvaluation(autoscaler, now, history, dict(status))
+        run = AutoscalerEvaluation(autoscaler, now, history, dict(status))
+        self._latest[key] = run
         try:
             self._evaluate(run, lister)
         except ScalingError as error:
-            kind, reason, detail = error.args
-            run.set_condition(kind, False, reason, detail)
-            run.emit("Warning", reason, detail)
-        return ReconcileResult(
-            (*run.actions, build_status_patch(AUTOSCALERS, autoscaler, **run.status)), now + SYNC_PERIOD
-        )
+            run.set_condition(error.condition_type, False, error.reason, error.detail)
+            run.emit("Warning", error.reason, error.detail)
+        status_patch = build_status_patch(AUTOSCALERS, autoscaler, **run.status)
+        return ReconcileResult((*run.actions, status_patch), requeue_at=now + SYNC_PERIOD)
 
     def _evaluate(self, run: AutoscalerEvaluation, lister: Lister) -> None:
-        spec, metadata = run.autoscaler["spec"], run.autoscaler["metadata"]
+        spec = run.autoscaler["spec"]
+        metadata = run.autoscaler["metadata"]
         resource, scale = self._get_scale(spec["scaleTargetRef"], metadata["namespace"], lister)
         current = scale["spec"].get("replicas", 0)
         run.set_condition("AbleToScale", True, "SucceededGetScale")
         run.status |= {"currentReplicas": current or None, "currentMetrics": None}
-        run.history.recommendations = run.history.recommendations or [(run.now, current)]
+        if not run.history.recommendations:
+            # As upstream does, start from the current size, so that a new autoscaler waits before it scales down.
+            run.history.recommendations = [(run.now, current)]
         if current == 0:
-            desired, reason = 0, ""
+            desired = 0
+            reason = ""
             run.set_condition("ScalingActive", False, "ScalingDisabled")
         elif current > spec["maxReplicas"]:
-            desired, reason = spec["maxReplicas"], "Current number of replicas above Spec.MaxReplicas"
+            desired = spec["maxReplicas"]
+            reason = "Current number of replicas above Spec.MaxReplicas"
         elif current < spec["minReplicas"]:
-            desired, reason = spec["minReplicas"], "Current number of replicas below Spec.MinReplicas"
+            desired = spec["minReplicas"]
+            reason = "Current number of replicas below Spec.MinReplicas"
         else:
             proposal = self._propose_replicas(run, self._select_pods(run, scale, lister), current, lister)
             desired = _normalize_desired_replicas(run, current, proposal.replicas)
@@ -166,7 +182,8 @@ class AutoscalerController(Controller):
         run.status["desiredReplicas"] = desired
         if desired != current:
             message = f"{KIND} {metadata['name']} wants {desired} instead of {current} replicas ({reason})"
-            message += _USAGE_HINT if desired > current >= spec["minReplicas"] else ""
+            if desired > current >= spec["minReplicas"]:  # caused by a metric
+                message += _USAGE_HINT
             cause = Cause(COMPONENT, "Rescaled", message, build_object_ref(KIND, run.autoscaler))
             patch = {"spec": {"replicas": desired}}
             run.actions.append(Patch(resource, metadata["namespace"], get_name(scale), patch, "scale", cause=cause))
@@ -177,9 +194,9 @@ class AutoscalerController(Controller):
 
     def _get_scale(self, target: JsonObject, namespace: str, lister: Lister) -> tuple[Resource, JsonObject]:
         group, _, version = target.get("apiVersion", "v1").rpartition("/")
-        resource_type = self._table.get_by_kind(group, version, target["kind"]) or self._table.get_by_kind(
-            group, "v1", target["kind"]
-        )
+        resource_type = self._table.get_by_kind(group, version, target["kind"])
+        if resource_type is None:  # Upstream resolves only the group and kind, so an old version still works.
+            resource_type = self._table.get_by_kind(group, "v1", target["kind"])
         if resource_type is None:
             detail = f'no matches for kind "{target["kind"]}" in group "{group}"'
         elif resource_type.get_subresource("scale") is None:
@@ -194,7 +211,8 @@ class AutoscalerController(Controller):
         raise ScalingError("AbleToScale", "FailedGetScale", detail)
 
     def _select_pods(self, run: AutoscalerEvaluation, scale: JsonObject, lister: Lister) -> Sequence[LazyObject]:
-        text, namespace = scale["status"].get("selector"), run.autoscaler["metadata"]["namespace"]
+        text = scale["status"].get("selector")
+        namespace = run.autoscaler["metadata"]["namespace"]
         run.selector = _parse_selector(scale)
         pods = lister.select(PODS, namespace, run.selector)
         owners = sorted(
@@ -227,24 +245,28 @@ class AutoscalerController(Controller):
             if summary.node in reporting
         }
         calculator = ReplicaCalculator(summaries, usage, current, spec.get("behavior", {}), run.now)
-        proposals, failures, statuses = [], [], []
+        proposals = []
+        failures = []
+        statuses = []
         for metric in spec["metrics"]:
             try:
                 proposals.append(calculator.propose(metric))
                 statuses.append(proposals[-1].status)
             except MetricError as error:
                 failures.append((f"FailedGet{metric['type']}Metric", str(error)))
-                statuses.append({"type": ""})
+                statuses.append({"type": ""})  # Upstream leaves an empty entry, to keep the positions of the others.
         run.status["currentMetrics"] = statuses
         best = max(proposals, key=lambda proposal: proposal.replicas, default=None)
+        # A failed metric might have called for more replicas, so it prevents scaling down but not scaling up.
         if best is None or (failures and best.replicas < current):
             metric = _describe_metric(spec["metrics"][statuses.index({"type": ""})])
             summary = f"invalid metrics ({len(failures)} invalid out of {len(statuses)}), first error is"
-            message = f"{summary}: failed to get {metric} metric value: {failures[0][1]}"
+            reason, detail = failures[0]
+            message = f"{summary}: failed to get {metric} metric value: {detail}"
             run.emit("Warning", "FailedComputeMetricsReplicas", message)
-            raise ScalingError("ScalingActive", *failures[0])
-        for failure in failures:
-            run.emit("Warning", *failure)
+            raise ScalingError("ScalingActive", reason, detail)
+        for reason, detail in failures:
+            run.emit("Warning", reason, detail)
         run.set_condition("ScalingActive", True, "ValidMetricFound", best.description)
         return best
 
@@ -272,8 +294,13 @@ def _normalize_desired_replicas(run: AutoscalerEvaluation, current: int, propose
     Also set the AbleToScale and ScalingLimited conditions.
     """
     stable = run.history.stabilize(run.autoscaler["spec"], current, proposed, run.now)
-    reason = "ScaleDownStabilized" if stable > proposed else "ScaleUpStabilized"
-    run.set_condition("AbleToScale", True, "ReadyForNewScale" if stable == proposed else reason)
+    if stable == proposed:
+        reason = "ReadyForNewScale"
+    elif stable > proposed:
+        reason = "ScaleDownStabilized"
+    else:
+        reason = "ScaleUpStabilized"
+    run.set_condition("AbleToScale", True, reason)
     desired, reason = run.history.limit(run.autoscaler["spec"], current, stable, run.now)
     run.set_condition("ScalingLimited", desired != stable, reason)
     return desired

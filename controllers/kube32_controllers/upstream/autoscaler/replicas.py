@@ -17,7 +17,10 @@ from kube32_sim.apis.core.pod.state import is_terminating
 PodUsage = Mapping[str, Mapping[str, int]]
 """A pod's usage by container name and resource, with CPU in nanocores and memory in bytes."""
 
-CPU_INITIALIZATION_PERIOD, INITIAL_READINESS_DELAY, METRIC_WINDOW = 300, 30, 15
+# In seconds. The first two are kube-controller-manager's defaults, and the third is metrics-server's resolution.
+CPU_INITIALIZATION_PERIOD = 300
+INITIAL_READINESS_DELAY = 30
+METRIC_WINDOW = 15
 _NANOS_PER_MILLI = 10**6
 _SOURCE_FIELDS = {"Resource": "resource", "ContainerResource": "containerResource"}
 
@@ -46,21 +49,23 @@ class PodSummary(NamedTuple):
 
 
 def summarize_pod(pod: JsonObject) -> PodSummary:
-    spec, status = pod["spec"], pod.get("status") or {}
+    spec = pod["spec"]
+    status = pod.get("status") or {}
     ready = next((condition for condition in get_conditions(pod) if condition["type"] == "Ready"), {})
-    started, changed = status.get("startTime"), ready.get("lastTransitionTime")
+    started = status.get("startTime")
+    changed = ready.get("lastTransitionTime")
     sidecars = [item for item in spec.get("initContainers", ()) if item.get("restartPolicy") == "Always"]
     requests = {
         item["name"]: item.get("resources", {}).get("requests", {}) for item in (*spec["containers"], *sidecars)
     }
     return PodSummary(
-        get_name(pod),
-        spec.get("nodeName", ""),
-        not is_terminating(pod) and status.get("phase") != "Failed",
-        status.get("phase") == "Pending",
-        ready.get("status") == "False",
-        (parse_time(started), parse_time(changed)) if started and changed else None,
-        requests | {"": spec.get("resources", {}).get("requests", {})},
+        name=get_name(pod),
+        node=spec.get("nodeName", ""),
+        active=not is_terminating(pod) and status.get("phase") != "Failed",
+        pending=status.get("phase") == "Pending",
+        unready=ready.get("status") == "False",
+        times=(parse_time(started), parse_time(changed)) if started and changed else None,
+        requests=requests | {"": spec.get("resources", {}).get("requests", {})},
     )
 
 
@@ -101,11 +106,14 @@ class ReplicaCalculator:
         try:
             replicas, current = self._calculate_resource_replicas(source, relative=relative)
         except MetricError as error:
-            raise MetricError(
-                f"failed to get {source['name']} {'utilization' if relative else 'usage'}: {error}"
-            ) from None
-        description = f"{source['name']} {'container ' if relative and 'container' in source else ''}resource"
-        description += " utilization (percentage of request)" if relative else ""
+            measure = "utilization" if relative else "usage"
+            raise MetricError(f"failed to get {source['name']} {measure}: {error}") from None
+        if not relative:
+            description = f"{source['name']} resource"
+        elif "container" in source:
+            description = f"{source['name']} container resource utilization (percentage of request)"
+        else:
+            description = f"{source['name']} resource utilization (percentage of request)"
         status = {key: value for key, value in source.items() if key != "target"} | {"current": current}
         return ReplicaProposal(replicas, description, {"type": metric["type"], field: status})
 
@@ -115,29 +123,40 @@ class ReplicaCalculator:
         requests = {pod.name: _sum_requests(pod, source) for pod in pods} if relative else {}
         if relative and not any(requests[name] for name in usage):
             raise MetricError("no metrics returned matched known pods")
-        target = (
-            source["target"]["averageUtilization"] if relative else _parse_milli_value(source["target"]["averageValue"])
-        )
+        if relative:
+            target = source["target"]["averageUtilization"]
+        else:
+            target = _parse_milli_value(source["target"]["averageValue"])
 
         def compute_average() -> int:
+            """Return the average of the current `usage`, in the unit of `target`."""
             total = sum(usage.values())
-            return total * 100 // sum(requests[name] for name in usage) if relative else total // len(usage)
+            if relative:
+                return total * 100 // sum(requests[name] for name in usage)
+            return total // len(usage)
 
         value = quantity.from_nanos(sum(usage.values()) // len(usage) * _NANOS_PER_MILLI).text
         status: JsonObject = {"averageValue": value}
         if relative:
             status["averageUtilization"] = min(compute_average(), MAX_INT32)
-        ratio, measured = compute_average() / target, len(usage)
+        ratio = compute_average() / target
+        measured = len(usage)
         # For pods without a usable sample, assume a usage that dampens the scaling.
         if ratio > 1:
             usage |= dict.fromkeys(missing + unready, 0)
         elif ratio < 1:
-            usage |= {name: requests[name] * max(100, target) // 100 if relative else target for name in missing}
+            for name in missing:
+                usage[name] = requests[name] * max(100, target) // 100 if relative else target
         adjusted = compute_average() / target
         replicas = ceil(adjusted * len(usage))
-        reverses = (ratio - 1) * (adjusted - 1) < 0 or (adjusted - 1) * (replicas - self.current) < 0
-        tolerated = 1 - self._get_tolerance("scaleDown") <= adjusted <= 1 + self._get_tolerance("scaleUp")
-        return self.current if tolerated or (reverses and len(usage) > measured) else replicas, status
+        if 1 - self._get_tolerance("scaleDown") <= adjusted <= 1 + self._get_tolerance("scaleUp"):
+            return self.current, status
+        # Assumed values may dampen a change, but must not reverse its direction.
+        ratio_reversed = (ratio - 1) * (adjusted - 1) < 0
+        replicas_reversed = (adjusted - 1) * (replicas - self.current) < 0
+        if len(usage) > measured and (ratio_reversed or replicas_reversed):
+            return self.current, status
+        return replicas, status
 
     def _get_tolerance(self, direction: str) -> float:
         return quantity.parse(self.behavior.get(direction, {}).get("tolerance", "0.1")).nanos / quantity.NANO
@@ -150,15 +169,19 @@ class ReplicaCalculator:
         Raises:
             MetricError: No pod has a usable sample.
         """
-        resource, sampled = source["name"], False
-        usage, unready, missing = {}, [], []
+        resource = source["name"]
+        sampled = False
+        usage = {}
+        unready = []
+        missing = []
         for pod in pods:
             samples = [
-                -(-amounts[resource] // _NANOS_PER_MILLI) if resource == "cpu" else amounts[resource] * 1000
+                _round_up_to_milli(amounts[resource]) if resource == "cpu" else amounts[resource] * 1000
                 for container, amounts in self.usage.get(pod.name, {}).items()
                 if resource in amounts and source.get("container", container) == container
             ]
             sampled |= bool(samples)
+            # Only CPU usage is distorted by a container's startup.
             if pod.pending or (samples and resource == "cpu" and self._is_starting(pod)):
                 unready.append(pod.name)
             elif samples:
@@ -179,14 +202,18 @@ class ReplicaCalculator:
             return True
         started, changed = pod.times
         if self.now < started + CPU_INITIALIZATION_PERIOD:
+            # The sample must have been taken entirely after the pod became ready.
             return pod.unready or self.now < changed + METRIC_WINDOW
+        # Later, only a pod that has never been ready is ignored.
         return pod.unready and changed < started + INITIAL_READINESS_DELAY
 
 
 def _sum_requests(pod: PodSummary, source: JsonObject) -> int:
-    resource, total = source["name"], 0
-    if "container" not in source and (shared := pod.requests[""].get(resource)):
-        return _parse_milli_value(shared)
+    resource = source["name"]
+    pod_level = pod.requests[""].get(resource)
+    if pod_level and "container" not in source:
+        return _parse_milli_value(pod_level)
+    total = 0
     for container, requests in pod.requests.items():
         if container and source.get("container", container) == container:
             if resource not in requests:
@@ -196,4 +223,8 @@ def _sum_requests(pod: PodSummary, source: JsonObject) -> int:
 
 
 def _parse_milli_value(text: str) -> int:
-    return -(-quantity.parse(text).nanos // _NANOS_PER_MILLI)
+    return _round_up_to_milli(quantity.parse(text).nanos)
+
+
+def _round_up_to_milli(nanos: int) -> int:
+    return -(-nanos // _NANOS_PER_MILLI)

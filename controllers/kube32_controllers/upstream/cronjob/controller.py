@@ -44,7 +44,8 @@ class CronJobController(Controller):
     event_driven = True
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        namespace, owner = obj["metadata"]["namespace"], get_controller_of(obj)
+        namespace = obj["metadata"]["namespace"]
+        owner = get_controller_of(obj)
         if resource == CRON_JOBS:
             return (f"{namespace}/{get_name(obj)}",)
         return (f"{namespace}/{owner['name']}",) if owner and owner["kind"] == "CronJob" else ()
@@ -54,16 +55,20 @@ class CronJobController(Controller):
         cron_job = lister.get(CRON_JOBS, namespace, name)
         if cron_job is None or is_namespace_terminating(lister, namespace):
             return ReconcileResult()
-        metadata, spec, status = cron_job["metadata"], cron_job["spec"], cron_job.get("status", {})
+        metadata = cron_job["metadata"]
+        spec = cron_job["spec"]
+        status = cron_job.get("status", {})
         jobs = filter_owned_pods(lister.list_owned(JOBS, metadata["uid"]), "CronJob", metadata)
         schedule = parse_schedule(spec["schedule"], spec.get("timeZone", ""))
         last = parse_time(status.get("lastScheduleTime") or metadata["creationTimestamp"])
-        due, missed = find_most_recent_time(schedule, max(last, now - spec.get("startingDeadlineSeconds", inf)), now)
+        earliest = max(last, now - spec.get("startingDeadlineSeconds", inf))
+        due, missed = find_most_recent_time(schedule, earliest, now)
         # Update the status first. That write triggers another reconciliation, which performs the remaining steps.
         if actions := _plan_status_update(cron_job, jobs, due):
             return ReconcileResult(tuple(actions))
         actions += _plan_history_cleanup(cron_job, jobs)
-        active, uids = [], {reference.get("uid") for reference in status.get("active", ())}
+        active = []
+        uids = {reference.get("uid") for reference in status.get("active", ())}
         for job in jobs:
             if job["metadata"]["uid"] in uids:
                 active.append(job)
@@ -72,11 +77,12 @@ class CronJobController(Controller):
                 actions.append(_build_event(cron_job, "UnexpectedJob", message, "Warning"))
         if spec.get("suspend") or "deletionTimestamp" in metadata:
             return ReconcileResult(tuple(actions))
-        if missed > MAX_MISSED_TIMES:
+        if missed > MAX_MISSED_TIMES:  # Upstream only warns, and still starts the latest Job.
             actions.append(_build_event(cron_job, "TooManyMissedTimes", _TOO_MANY_MSG, "Warning"))
         if due is not None and lister.get(JOBS, namespace, _format_job_name(cron_job, due)) is None:
             actions += _plan_job_start(cron_job, active, due)
-        if (next_time := schedule(due or last)) <= now:
+        next_time = schedule(due or last)
+        if next_time <= now:  # The starting deadline of that time has passed.
             next_time = schedule(now)
         return ReconcileResult(tuple(actions), None if next_time == inf else next_time)
 
@@ -86,14 +92,17 @@ def _plan_status_update(cron_job: JsonObject, jobs: Sequence[JsonObject], due: f
 
     Return [] if the status is already up to date.
     """
-    status, by_uid = cron_job.get("status", {}), {job["metadata"]["uid"]: job for job in jobs}
+    status = cron_job.get("status", {})
+    by_uid = {job["metadata"]["uid"]: job for job in jobs}
     references = {reference.get("uid"): reference for reference in status.get("active", ())}
     scheduled = status.get("lastScheduleTime")
+    # A start is recorded only once its Job exists, so that a failed creation is retried.
     for uid, job in by_uid.items():
         if due is not None and get_name(job) == _format_job_name(cron_job, due):
             references.setdefault(uid, build_object_reference("batch/v1", "Job", job))
             scheduled = format_rfc3339(due)
-    active, events = [], []
+    active = []
+    events = []
     for uid, reference in references.items():
         name = reference.get("name", "")
         if uid not in by_uid:
@@ -127,11 +136,13 @@ def _plan_job_start(cron_job: JsonObject, active: Sequence[JsonObject], due: flo
         yield _build_event(cron_job, "JobAlreadyActive", _FORBID_MSG)
         return
     if active and spec["concurrencyPolicy"] == "Replace":
-        yield from (_build_job_deletion(cron_job, job, "Replaced", "is replacing it with a new Job") for job in active)
+        for job in active:
+            yield _build_job_deletion(cron_job, job, "Replaced", "is replacing it with a new Job")
         yield build_status_patch(CRON_JOBS, cron_job, active=None)
     template = deepcopy(spec["jobTemplate"])
     inherited = template.get("metadata", {})
-    timestamp = datetime.fromtimestamp(due, load_time_zone(spec.get("timeZone", ""))).isoformat().replace("+00:00", "Z")
+    local_time = datetime.fromtimestamp(due, load_time_zone(spec.get("timeZone", "")))
+    timestamp = local_time.isoformat().replace("+00:00", "Z")
     metadata = {
         "name": _format_job_name(cron_job, due),
         "labels": inherited.get("labels", {}),
@@ -142,30 +153,29 @@ def _plan_job_start(cron_job: JsonObject, active: Sequence[JsonObject], due: flo
         JOBS,
         cron_job["metadata"]["namespace"],
         {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": template["spec"]},
-        _build_event(cron_job, "SuccessfulCreate", "Created job {name}"),
-        _build_event(cron_job, "FailedCreate", "Error creating job: {error}", "Warning"),
+        success_event=_build_event(cron_job, "SuccessfulCreate", "Created job {name}"),
+        failure_event=_build_event(cron_job, "FailedCreate", "Error creating job: {error}", "Warning"),
         cause=_build_cause(cron_job, "ScheduleDue", f"was scheduled to run at {timestamp}"),
     )
 
 
 def _build_job_deletion(cron_job: JsonObject, job: JsonObject, reason: str, message: str) -> Delete:
-    namespace, name, uid = (job["metadata"][key] for key in ("namespace", "name", "uid"))
-    succeeded = _build_event(cron_job, "SuccessfulDelete", f"Deleted job {name}")
-    failed = _build_event(cron_job, "FailedDelete", "Deleted job: {error}", "Warning")
-    cause, optional = _build_cause(cron_job, reason, message), bool(_get_job_outcome(job))
+    metadata = job["metadata"]
     return Delete(
         JOBS,
-        namespace,
-        name,
-        uid,
-        continue_on_error=optional,
-        success_event=succeeded,
-        failure_event=failed,
-        cause=cause,
+        namespace=metadata["namespace"],
+        name=metadata["name"],
+        uid=metadata["uid"],
+        # A finished Job that cannot be deleted must not block the next start. A running one must.
+        continue_on_error=bool(_get_job_outcome(job)),
+        success_event=_build_event(cron_job, "SuccessfulDelete", f"Deleted job {metadata['name']}"),
+        failure_event=_build_event(cron_job, "FailedDelete", "Deleted job: {error}", "Warning"),
+        cause=_build_cause(cron_job, reason, message),
     )
 
 
 def _format_job_name(cron_job: JsonObject, due: float) -> str:
+    # The name is derived from the scheduled minute, so that the same time cannot start two Jobs.
     return f"{get_name(cron_job)}-{int(due // 60)}"
 
 

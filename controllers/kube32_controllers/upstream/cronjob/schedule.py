@@ -17,7 +17,8 @@ Schedule = Callable[[float], float]
 
 _SEARCH_SECONDS = 6 * 365 * 86400
 # `datetime` supports the years 1 to 9999. The margin leaves room for any time zone offset.
-_EARLIEST, _LATEST = datetime(1, 1, 3, tzinfo=UTC).timestamp(), datetime(9999, 12, 30, tzinfo=UTC).timestamp()
+_EARLIEST = datetime(1, 1, 3, tzinfo=UTC).timestamp()
+_LATEST = datetime(9999, 12, 30, tzinfo=UTC).timestamp()
 
 
 @lru_cache(maxsize=256)
@@ -27,10 +28,12 @@ def parse_schedule(text: str, zone: str = "") -> Schedule:
     The default time zone is UTC, regardless of the host's time zone.
     """
     if text.startswith(("TZ=", "CRON_TZ=")):
-        zone, _, text = text.partition("=")[2].partition(" ")
+        _, _, rest = text.partition("=")
+        zone, _, text = rest.partition(" ")
         text = text.strip()
     if text.startswith("@every "):
         duration = text.removeprefix("@every ").removeprefix("+")
+        # robfig/cron truncates the period to whole seconds, with a minimum of one.
         period = 1 if duration.startswith("-") else max(1, floor(parse_duration(duration)))
         return lambda after: floor(after) + period
     return partial(_find_next_time, expand_fields(text), load_time_zone(zone))
@@ -39,7 +42,8 @@ def parse_schedule(text: str, zone: str = "") -> Schedule:
 @lru_cache(maxsize=64)
 def load_time_zone(zone: str) -> ZoneInfo:
     """Load a time zone from the tzdata package, so that results do not depend on the host."""
-    with files("tzdata").joinpath(f"zoneinfo/{'UTC' if zone in ('', 'Local') else zone}").open("rb") as file:
+    name = "UTC" if zone in ("", "Local") else zone
+    with files("tzdata").joinpath(f"zoneinfo/{name}").open("rb") as file:
         return ZoneInfo.from_file(file)
 
 
@@ -52,8 +56,10 @@ def _find_next_time(fields: Sequence[CronField], zone: ZoneInfo, after: float) -
     minutes, hours, days, months, weekdays = fields
     if not all(field.values for field in (minutes, hours, months)):
         return inf
+    # In cron, if both the day of the month and the day of the week are restricted, either may match.
     combine = all if days.wildcard or weekdays.wildcard else any
-    at, end = (max(after, _EARLIEST) // 60 + 1) * 60, min(after + _SEARCH_SECONDS, _LATEST)
+    at = (max(after, _EARLIEST) // 60 + 1) * 60
+    end = min(after + _SEARCH_SECONDS, _LATEST)
     while at < end:
         local = datetime.fromtimestamp(at, zone)
         day_matches = combine((local.day in days.values, local.isoweekday() % 7 in weekdays.values))
@@ -81,7 +87,9 @@ def find_most_recent_time(schedule: Schedule, earliest: float, now: float) -> tu
     if now < first + interval:
         return first, 1
     missed = int((now - first) // interval) + 1
-    latest, at = None, first + (missed - 2) * interval
+    latest = None
+    # Intervals can be irregular, so step through the last ones instead of computing the final time.
+    at = first + (missed - 2) * interval
     while (at := schedule(at)) <= now:
         latest = at
     return latest, missed

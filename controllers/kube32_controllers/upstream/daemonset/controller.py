@@ -50,7 +50,7 @@ from kube32_sim.client.runtime.controller import (
     build_object_reference,
 )
 
-MAX_BACKOFF = 900.0
+MAX_BACKOFF = 900.0  # seconds
 MAX_CREATIONS = 10
 """Maximum number of pods that a DaemonSet creates on one node per second.
 
@@ -72,9 +72,13 @@ class NodeBackoff:
     second: int = 0
 
     def expire(self, now: float) -> None:
-        self.failures = {node: entry for node, entry in self.failures.items() if now - entry[0] <= 2 * MAX_BACKOFF}
+        # As in client-go's Backoff, a node starts afresh after twice the maximum delay without a failure.
+        self.failures = {
+            node: (since, delay) for node, (since, delay) in self.failures.items() if now - since <= 2 * MAX_BACKOFF
+        }
         if self.second != int(now):
-            self.second, self.creations = int(now), Counter()
+            self.second = int(now)
+            self.creations = Counter()
 
 
 def reconcile_daemonset(
@@ -102,12 +106,17 @@ class _DaemonSetSync:
         revision_hash: str,
         backoff: NodeBackoff,
     ) -> None:
-        self._daemonset, self._now, self._hash, self._backoff = daemonset, now, revision_hash, backoff
+        self._daemonset = daemonset
+        self._now = now
+        self._hash = revision_hash
+        self._backoff = backoff
         self._reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
         self._labels = build_revision_labels(daemonset, revision_hash).items()
-        self._nodes, self._matching = set(map(get_name, nodes)), match_nodes(daemonset, nodes)
+        self._nodes = set(map(get_name, nodes))
+        self._matching = match_nodes(daemonset, nodes)
         self._desired = [node for node, should_run in self._matching.items() if should_run]
         self._pods: dict[str, list[JsonObject]] = {node: [] for node in self._desired}
+        # If a node has several pods, the first is kept: a scheduled pod before an unscheduled one, then the oldest.
         for pod in sorted(pods, key=lambda pod: ("nodeName" not in pod["spec"], get_creation_time(pod), get_name(pod))):
             if not (is_terminating(pod) and is_finished(pod)):
                 self._pods.setdefault(get_target_node(pod), []).append(pod)
@@ -124,10 +133,12 @@ class _DaemonSetSync:
         self._backoff.expire(self._now)
         for node, pods in self._pods.items():
             self._manage_node(node, pods)
+        # Pending deletions would make the budget of the rollout wrong. They trigger another reconciliation.
         if self._rolling and not self._to_delete:
             self._roll_out()
         actions = self._build_pod_actions()
-        if (status := self._build_status_patch()).patch:
+        status = self._build_status_patch()
+        if status.patch:
             actions.append(status)
         return ReconcileResult(tuple(actions), find_earliest_after(self._now, self._due))
 
@@ -146,19 +157,22 @@ class _DaemonSetSync:
             return
         for pod in filter(is_finished, remaining):
             self._delete_after_backoff(node, pod)
-        if self._matching[node] and not (remaining if self._max_surge else pods):
+        # Without surge, a node never has two pods, so a replacement also waits for a terminating pod.
+        blocking = remaining if self._max_surge else pods
+        if self._matching[node] and not blocking:
             self._to_create.append(node)
         running = [pod for pod in remaining if not is_finished(pod)]
         surplus = running[1:]
         if surplus and self._max_surge:
-            new, old = list(filter(self._is_updated, running)), [pod for pod in running if not self._is_updated(pod)]
-            surplus = new[1:] + old[1:]
+            new = list(filter(self._is_updated, running))
+            old = [pod for pod in running if not self._is_updated(pod)]
+            surplus = new[1:] + old[1:]  # One old and one new pod may overlap until the new one is available.
             if new and old and (not is_ready(old[0]) or self._is_available(new[0])):
                 self._to_delete.append((old[0], "OldTemplate"))
         self._to_delete += ((pod, "TooMany") for pod in surplus)
 
     def _delete_after_backoff(self, node: str, pod: JsonObject) -> None:
-        since, delay = self._backoff.failures.get(node, (0.0, 0.5))
+        since, delay = self._backoff.failures.get(node, (0.0, 0.5))  # doubled below, so the first delay is 1s
         if self._now < since + delay:
             self._due.append(since + delay)
         else:
@@ -171,39 +185,51 @@ class _DaemonSetSync:
         Outdated pods that are unavailable are replaced without a limit. Those that are available are replaced only as
         far as maxSurge or maxUnavailable allows.
         """
-        in_progress, broken, candidates = 0, list[JsonObject](), list[JsonObject]()
+        in_progress = 0
+        broken: list[JsonObject] = []
+        candidates: list[JsonObject] = []
         for node in self._desired:
             pods = [pod for pod in self._pods[node] if not is_terminating(pod)]
-            if len(pods) == 1 and not self._is_updated(pods[0]):
-                (candidates if self._is_available(pods[0]) else broken).append(pods[0])
+            is_outdated = len(pods) == 1 and not self._is_updated(pods[0])
+            if is_outdated and self._is_available(pods[0]):
+                candidates.append(pods[0])
+            elif is_outdated:
+                broken.append(pods[0])
             elif self._max_surge:
-                in_progress += len(pods) > 1
-            else:
-                in_progress += len(pods) != 1 or not self._is_available(pods[0])
+                if len(pods) > 1:  # The node is surging.
+                    in_progress += 1
+            elif len(pods) != 1 or not self._is_available(pods[0]):  # The node is unavailable.
+                in_progress += 1
         if self._max_surge:
-            self._to_create += map(get_target_node, broken + candidates[: max(0, self._max_surge - in_progress)])
+            budget = max(0, self._max_surge - in_progress)
+            self._to_create += map(get_target_node, broken + candidates[:budget])
         else:
-            budget = compute_max_unavailable(self._daemonset["spec"], len(self._desired)) - in_progress - len(broken)
-            self._to_delete += ((pod, "OldTemplate") for pod in broken + candidates[: max(0, budget)])
+            max_unavailable = compute_max_unavailable(self._daemonset["spec"], len(self._desired))
+            budget = max(0, max_unavailable - in_progress - len(broken))
+            self._to_delete += ((pod, "OldTemplate") for pod in broken + candidates[:budget])
         # A node with an untolerated NoSchedule taint loses its outdated pod without a replacement.
-        tainted = (pod for node, eligible in self._matching.items() if not eligible for pod in self._pods.get(node, ()))
-        self._to_delete += (
-            (pod, "NotWanted") for pod in tainted if not is_terminating(pod) and not self._is_updated(pod)
-        )
+        tainted_nodes = [node for node, eligible in self._matching.items() if not eligible]
+        for node in tainted_nodes:
+            for pod in self._pods.get(node, ()):
+                if not is_terminating(pod) and not self._is_updated(pod):
+                    self._to_delete.append((pod, "NotWanted"))
 
     def _build_pod_actions(self) -> list[Action]:
-        owner, actions = build_object_ref("DaemonSet", self._daemonset), list[Action]()
+        owner = build_object_ref("DaemonSet", self._daemonset)
+        actions: list[Action] = []
         for node in self._to_create[:BURST]:
             self._backoff.creations[node] += 1
             if self._backoff.creations[node] > MAX_CREATIONS:
                 self._due.append(self._now + 1)
                 continue
-            pod, cause = build_daemon_pod(self._daemonset, node, self._hash), build_creation_cause(owner, node)
+            pod = build_daemon_pod(self._daemonset, node, self._hash)
+            cause = build_creation_cause(owner, node)
             actions.append(build_pod_creation(pod, self._reference, COMPONENT, emit_success=True, cause=cause))
         for pod, reason in self._to_delete[:BURST]:
             if reason == "Finished":
                 phase = pod["status"]["phase"]
-                event_type, verb = ("Warning", "kill") if phase == "Failed" else ("Normal", "delete")
+                event_type = "Warning" if phase == "Failed" else "Normal"
+                verb = "kill" if phase == "Failed" else "delete"
                 location = f"{owner.namespace}/{get_name(pod)} on node {get_target_node(pod)}"
                 message = f"Found {phase.lower()} daemon pod {location}, will try to {verb} it"
                 actions.append(Emit(self._reference, event_type, f"{phase}DaemonPod", message, COMPONENT))
@@ -213,6 +239,7 @@ class _DaemonSetSync:
         return actions
 
     def _build_status_patch(self) -> Patch:
+        # The status counts nodes, each of which is represented by its first pod.
         oldest = [self._pods[node][0] for node in self._desired if self._pods[node]]
         available = sum(map(self._is_available, oldest))
         return build_status_patch(
@@ -232,9 +259,12 @@ class _DaemonSetSync:
 class DaemonSetController(AdoptingController):
     """Reconciles DaemonSets when they, their pods, their revisions or the nodes change."""
 
-    name, component = "daemonset", COMPONENT
-    resource, dependents = DAEMONSETS, PODS
-    api_version, kind = "apps/v1", "DaemonSet"
+    name = "daemonset"
+    component = COMPONENT
+    resource = DAEMONSETS
+    dependents = PODS
+    api_version = "apps/v1"
+    kind = "DaemonSet"
 
     def __init__(self) -> None:
         super().__init__()
@@ -255,6 +285,7 @@ class DaemonSetController(AdoptingController):
             self._backoffs.pop(key, None)
             return ReconcileResult()
         history = RevisionHistory(DAEMONSETS, self.kind, owner, lister, HASH_LABEL)
+        # Pods are labeled with the hash of the latest revision, so that revision must exist first.
         if actions := history.sync():
             return ReconcileResult(tuple(actions))
         pods = self.list_controlled(owner, lister)
@@ -263,13 +294,14 @@ class DaemonSetController(AdoptingController):
             return ReconcileResult(claims)
         backoff = self._backoffs.setdefault(key, NodeBackoff())
         if owner["metadata"].get("generation") != owner.get("status", {}).get("observedGeneration"):
-            backoff.failures.clear()
+            backoff.failures.clear()  # The new spec may fix the failures.
         nodes = self._nodes.list_nodes(lister)
         result = reconcile_daemonset(owner, pods, nodes, now, _get_revision_hash(history.latest), backoff)
         result = self.reject_mismatched_creations(owner, result)
         live = set(map(_get_revision_hash, pods))
         pruning = history.truncate(lambda revision: _get_revision_hash(revision) in live, count_live=True)
-        return ReconcileResult((*result.actions, *pruning), now + MIN_AGE if mismatched else result.requeue_at)
+        requeue_at = now + MIN_AGE if mismatched else result.requeue_at  # Mismatched pods are too new to be released.
+        return ReconcileResult((*result.actions, *pruning), requeue_at)
 
 
 class SelfBindingDaemonSetController(DaemonSetController):

@@ -29,12 +29,16 @@ def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str,
     taint, which only allows an existing pod to keep running.
     """
     spec = daemonset["spec"]["template"]["spec"]
-    selector, terms = spec.get("nodeSelector", {}).items(), parse_node_selector(_get_required_affinity(spec))
+    selector = spec.get("nodeSelector", {}).items()
+    terms = parse_node_selector(_get_required_affinity(spec))
     tolerations = _build_tolerations(spec)
     matching = {}
     for node in sorted(nodes, key=get_name):
-        name, labels = get_name(node), node["metadata"].get("labels") or {}
-        if (spec.get("nodeName") or name) != name or not selector <= labels.items():
+        name = get_name(node)
+        labels = node["metadata"].get("labels") or {}
+        if spec.get("nodeName") and spec["nodeName"] != name:
+            continue
+        if not selector <= labels.items():
             continue
         effects = {
             taint["effect"]
@@ -52,20 +56,23 @@ def build_revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str
     These are the revision hash and, if the DaemonSet is annotated with it, the template generation. A pod that matches
     either label is up to date.
     """
-    generation = get_annotations(daemonset).get("deprecated.daemonset.template.generation")
-    return {HASH_LABEL: revision_hash} | ({"pod-template-generation": generation} if generation else {})
+    labels = {HASH_LABEL: revision_hash}
+    if generation := get_annotations(daemonset).get("deprecated.daemonset.template.generation"):
+        labels["pod-template-generation"] = generation
+    return labels
 
 
 def build_daemon_pod(daemonset: JsonObject, node: str, revision_hash: str) -> JsonObject:
     """Build a DaemonSet pod that is pinned to `node` by replacing the template's required node affinity."""
-    reference, labels = (
-        build_object_reference("apps/v1", "DaemonSet", daemonset),
-        build_revision_labels(daemonset, revision_hash),
-    )
-    pod = build_pod_from_template(daemonset["spec"]["template"], reference, f"{get_name(daemonset)}-"[:253], labels)
-    spec, term = pod["spec"], {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+    reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
+    labels = build_revision_labels(daemonset, revision_hash)
+    prefix = f"{get_name(daemonset)}-"[:253]  # generateName has the same maximum length as a name
+    pod = build_pod_from_template(daemonset["spec"]["template"], reference, prefix, labels)
+    spec = pod["spec"]
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
     spec["tolerations"] = _build_tolerations(spec)
-    spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})[REQUIRED] = {"nodeSelectorTerms": [term]}
+    node_affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
+    node_affinity[REQUIRED] = {"nodeSelectorTerms": [term]}
     return pod
 
 
@@ -86,7 +93,14 @@ def _build_tolerations(spec: JsonObject) -> list[JsonObject]:
 
     A default replaces an existing toleration that has the same key, operator and effect.
     """
-    effects = _TOLERATED_TAINTS | ({"network-unavailable": "NoSchedule"} if spec.get("hostNetwork") else {})
-    added = [{"key": f"node.kubernetes.io/{key}", "operator": "Exists", "effect": effects[key]} for key in effects]
-    existing = [next((new for new in added if new.items() <= old.items()), old) for old in spec.get("tolerations", ())]
-    return existing + [new for new in added if new not in existing]
+    effects = dict(_TOLERATED_TAINTS)
+    if spec.get("hostNetwork"):  # Such a pod needs no pod network, and may be the one that provides it.
+        effects["network-unavailable"] = "NoSchedule"
+    defaults = [
+        {"key": f"node.kubernetes.io/{key}", "operator": "Exists", "effect": effect} for key, effect in effects.items()
+    ]
+    tolerations = []
+    for existing in spec.get("tolerations", ()):
+        replacements = (default for default in defaults if default.items() <= existing.items())
+        tolerations.append(next(replacements, existing))
+    return tolerations + [default for default in defaults if default not in tolerations]

@@ -52,9 +52,12 @@ COMPONENT = "deployment-controller"
 class DeploymentController(AdoptingController):
     """Reconciles Deployments when they or their ReplicaSets change."""
 
-    name, component = "deployment", COMPONENT
-    resource, dependents = DEPLOYMENTS, REPLICA_SETS
-    api_version, kind = "apps/v1", "Deployment"
+    name = "deployment"
+    component = COMPONENT
+    resource = DEPLOYMENTS
+    dependents = REPLICA_SETS
+    api_version = "apps/v1"
+    kind = "Deployment"
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         deployment = get_workload(DEPLOYMENTS, key, lister)
@@ -64,49 +67,61 @@ class DeploymentController(AdoptingController):
         orphans, mismatched = self.find_ownership_changes(deployment, replica_sets, lister)
         if claims := orphans + mismatched:
             return ReconcileResult(tuple(self.build_ownership_patch(deployment, item) for item in claims))
-        return self.reject_mismatched_creations(deployment, _DeploymentSync(deployment, replica_sets, now).run(lister))
+        result = _DeploymentSync(deployment, replica_sets, now).run(lister)
+        return self.reject_mismatched_creations(deployment, result)
 
 
 class _DeploymentSync:
     """A single reconciliation of a Deployment, which computes the next scaling or rollout step."""
 
     def __init__(self, deployment: JsonObject, replica_sets: Iterable[JsonObject], now: float) -> None:
-        self._deployment, self._now = deployment, now
+        self._deployment = deployment
+        self._now = now
         self._namespace: str = deployment["metadata"]["namespace"]
         self._all = sorted(replica_sets, key=lambda item: (get_creation_time(item), get_revision(item), get_name(item)))
         template = strip_hash_label(deployment["spec"]["template"])
+        # If several ReplicaSets have the current template, upstream uses the oldest.
         self._new = next((item for item in self._all if strip_hash_label(item["spec"]["template"]) == template), None)
         self._old = [item for item in self._all if item is not self._new]
         self._status = StatusBuilder(deployment, now)
 
     def run(self, lister: Lister) -> ReconcileResult:
-        deployment, new, old, status = self._deployment, self._new, self._old, self._status
+        deployment = self._deployment
+        new = self._new
+        old = self._old
+        status = self._status
         if is_terminating(deployment):
             status.count_replicas(new, self._all)
             return self._build_result([])
+        # Bring the new ReplicaSet's revision up to date first, because the Deployment's revision is copied from it.
         if new and (update := self._build_new_replica_set_patch(new)):
             return ReconcileResult((update,))
         status.sync_paused_condition()
         if new and status.progressing_reason is None:
             status.set_progressing("True", "FoundNewReplicaSet", f'Found new replica set "{get_name(new)}"')
         paused = deployment["spec"].get("paused")
-        if paused or scaling.was_scaled(deployment, self._all):
+        if paused or scaling.was_scaled(deployment, self._all):  # Scaling takes precedence over the rollout.
             status.count_replicas(new, self._all)
-            actions = list(self._plan_scaling(scaling.compute_scaled_sizes(deployment, new, self._all), rollout=False))
+            sizes = scaling.compute_scaled_sizes(deployment, new, self._all)
+            actions = list(self._plan_scaling(sizes, rollout=False))
             return self._build_result(actions or self._plan_history_cleanup())
         if new is None and not scaling.waits_for_old_pods(deployment, old):
             return self._plan_new_replica_set(lister)
         status.count_replicas(new, self._all)
         status.observe_rollout(new, old)
+        # `was_scaled` ignores empty ReplicaSets, so scaling up from zero arrives here although it is not a rollout.
         from_zero = new is not None and parse_int_annotation(new, DESIRED_REPLICAS) == 0
-        actions = list(self._plan_scaling(scaling.compute_rollout_sizes(deployment, new, old), rollout=not from_zero))
-        return self._build_result(
-            actions + self._plan_history_cleanup() if status.is_complete else actions, status.times_out_at
-        )
+        sizes = scaling.compute_rollout_sizes(deployment, new, old)
+        actions = list(self._plan_scaling(sizes, rollout=not from_zero))
+        if status.is_complete:
+            actions += self._plan_history_cleanup()
+        return self._build_result(actions, requeue_at=status.times_out_at)
 
     def _build_result(self, actions: list[Action], requeue_at: float | None = None) -> ReconcileResult:
         patch = self._build_status_patch(self._status, self._new)
-        return ReconcileResult((*actions, patch) if patch.patch else tuple(actions), requeue_at)
+        if patch.patch:
+            actions = [*actions, patch]
+        return ReconcileResult(tuple(actions), requeue_at)
 
     def _build_status_patch(self, status: StatusBuilder, new: JsonObject | None) -> Patch:
         """Return the patch that updates the Deployment's status and revision annotation.
@@ -126,7 +141,9 @@ class _DeploymentSync:
         annotations = build_revision_annotations(self._deployment, new, self._old)
         min_ready = self._deployment["spec"].get("minReadySeconds", 0)
         if min_ready == new["spec"].get("minReadySeconds", 0):
-            return None if annotations == get_annotations(new) else self._build_replica_set_patch(new, annotations, {})
+            if annotations == get_annotations(new):
+                return None
+            return self._build_replica_set_patch(new, annotations, spec={})
         cause = self._build_cause("Changed", f"set minReadySeconds of ReplicaSet {get_name(new)} to {min_ready}")
         return self._build_replica_set_patch(new, annotations, {"minReadySeconds": min_ready or None}, cause)
 
@@ -137,40 +154,55 @@ class _DeploymentSync:
         return Patch(REPLICA_SETS, self._namespace, get_name(replica_set), patch, cause=cause)
 
     def _plan_new_replica_set(self, lister: Lister) -> ReconcileResult:
-        deployment, status = self._deployment, self._status
+        deployment = self._deployment
+        status = self._status
         size = scaling.compute_new_replica_set_size(deployment, 0, self._old)
         new = build_replica_set(deployment, size, self._old)
         name = get_name(new)
         if existing := lister.get(REPLICA_SETS, self._namespace, name):
-            if self._now < (retry_at := get_creation_time(existing) + MIN_AGE):
+            # Another ReplicaSet has this name. Counting the collision changes the hash. The wait prevents a busy
+            # loop if admission modifies every new ReplicaSet so that none matches the template.
+            retry_at = get_creation_time(existing) + MIN_AGE
+            if self._now < retry_at:
                 return ReconcileResult(requeue_at=retry_at)
             collisions = sum_status_field("collisionCount", deployment) + 1
             return ReconcileResult((build_status_patch(DEPLOYMENTS, deployment, collisionCount=collisions),))
-        error = "ReplicaSetCreateError", f'Failed to create new replica set "{name}": {{error}}'
+        # Prepare the status for both outcomes. The runner chooses one after it has tried to create the ReplicaSet.
+        failure_reason = "ReplicaSetCreateError"
+        failure_message = f'Failed to create new replica set "{name}": {{error}}'
         failed = StatusBuilder(deployment, self._now)
-        failed.set_progressing("False", *error)
+        failed.set_progressing("False", failure_reason, failure_message)
         status.set_progressing("True", "NewReplicaSetCreated", f'Created new replica set "{name}"', refresh=True)
         status.count_replicas(new, [*self._old, new])
-        event = self._build_scaling_event(name, 0, size) if size else None
-        cause = self._build_cause("RolledOut", f"created ReplicaSet {name} for revision {get_revision(new)}")
-        create = Create(REPLICA_SETS, self._namespace, new, event, self._build_event("Warning", *error), cause=cause)
-        patch = replace(
-            self._build_status_patch(status, new), failure_patch=self._build_status_patch(failed, None).patch
+        create = Create(
+            REPLICA_SETS,
+            self._namespace,
+            new,
+            success_event=self._build_scaling_event(name, 0, size) if size else None,
+            failure_event=self._build_event("Warning", failure_reason, failure_message),
+            cause=self._build_cause("RolledOut", f"created ReplicaSet {name} for revision {get_revision(new)}"),
         )
+        failure_patch = self._build_status_patch(failed, None).patch
+        patch = replace(self._build_status_patch(status, new), failure_patch=failure_patch)
         return ReconcileResult((create, patch))
 
     def _plan_scaling(self, sizes: scaling.Sizes, *, rollout: bool) -> Iterator[Action]:
-        annotations, by_name = build_size_annotations(self._deployment), {get_name(item): item for item in self._all}
+        annotations = build_size_annotations(self._deployment)
+        by_name = {get_name(item): item for item in self._all}
         for name, size in sizes.items():
             replica_set = by_name[name]
-            if size != (before := sum_desired_replicas(replica_set)):
-                up, down = ("RolledOut", "OldTemplate") if rollout else ("ScaledUp", "ScaledDown")
-                message = f"scaled ReplicaSet {name} from {before} to {size}"
-                cause = self._build_cause(up if size > before else down, message)
+            before = sum_desired_replicas(replica_set)
+            if size != before:
+                if size > before:
+                    reason = "RolledOut" if rollout else "ScaledUp"
+                else:
+                    reason = "OldTemplate" if rollout else "ScaledDown"
+                cause = self._build_cause(reason, f"scaled ReplicaSet {name} from {before} to {size}")
                 yield self._build_replica_set_patch(replica_set, annotations, {"replicas": size}, cause)
                 yield self._build_scaling_event(name, before, size)
             elif not annotations.items() <= get_annotations(replica_set).items():
-                yield self._build_replica_set_patch(replica_set, annotations, {})
+                # Otherwise, `was_scaled` would remain true and the rollout would never continue.
+                yield self._build_replica_set_patch(replica_set, annotations, spec={})
 
     def _plan_history_cleanup(self) -> list[Action]:
         history = sorted((item for item in self._old if not is_terminating(item)), key=get_revision)

@@ -17,8 +17,12 @@ DESIRED_REPLICAS = "deployment.kubernetes.io/desired-replicas"
 MAX_REPLICAS = "deployment.kubernetes.io/max-replicas"
 MAX_HISTORY_LENGTH = 2000  # characters
 _UNCOPIED_ANNOTATIONS = (
-    *(REVISION, REVISION_HISTORY, DESIRED_REPLICAS, MAX_REPLICAS),
-    *("kubectl.kubernetes.io/last-applied-configuration", "deprecated.deployment.rollback.to"),
+    REVISION,
+    REVISION_HISTORY,
+    DESIRED_REPLICAS,
+    MAX_REPLICAS,
+    "kubectl.kubernetes.io/last-applied-configuration",
+    "deprecated.deployment.rollback.to",
 )
 
 
@@ -65,20 +69,17 @@ def compute_min_available(deployment: JsonObject) -> int:
     A percentage for maxUnavailable is rounded down. In a rolling update without surge, maxUnavailable is at least 1.
     """
     unavailable = _resolve_limit(deployment, "maxUnavailable", up=False)
-    if not uses_recreate_strategy(deployment) and compute_max_total_replicas(deployment) == sum_desired_replicas(
-        deployment
-    ):
+    surge = _resolve_limit(deployment, "maxSurge", up=True)
+    if not uses_recreate_strategy(deployment) and surge == 0:  # Otherwise, the rollout could not make progress.
         unavailable = max(1, unavailable)
     return max(0, sum_desired_replicas(deployment) - unavailable)
 
 
 def _resolve_limit(deployment: JsonObject, field: str, *, up: bool) -> int:
+    if uses_recreate_strategy(deployment):
+        return 0
     value = deployment["spec"].get("strategy", {}).get("rollingUpdate", {}).get(field, "25%")
-    return (
-        0
-        if uses_recreate_strategy(deployment)
-        else resolve_int_or_percent(value, sum_desired_replicas(deployment), up=up)
-    )
+    return resolve_int_or_percent(value, sum_desired_replicas(deployment), up=up)
 
 
 def strip_hash_label(template: JsonObject) -> JsonObject:
@@ -90,7 +91,8 @@ def strip_hash_label(template: JsonObject) -> JsonObject:
 
 def compute_current_hash(deployment: JsonObject) -> str:
     """Return the hash of the Deployment's template and collision count."""
-    template, collisions = deployment["spec"]["template"], sum_status_field("collisionCount", deployment)
+    template = deployment["spec"]["template"]
+    collisions = sum_status_field("collisionCount", deployment)
     return compute_template_hash({**template, "collisionCount": collisions} if collisions else template)
 
 
@@ -110,7 +112,8 @@ def build_revision_annotations(deployment: JsonObject, new: JsonObject, old: Ite
     """
     copied = {key: value for key, value in get_annotations(deployment).items() if key not in _UNCOPIED_ANNOTATIONS}
     annotations = {**get_annotations(new), **copied}
-    previous, revision = get_revision(new), max(map(get_revision, old), default=0) + 1
+    previous = get_revision(new)
+    revision = max(map(get_revision, old), default=0) + 1
     if previous < revision:
         annotations[REVISION] = str(revision)
         if previous:  # a rollback
@@ -127,13 +130,15 @@ def build_replica_set(deployment: JsonObject, replicas: int, old: Iterable[JsonO
     copied = ("selector", "template", "minReadySeconds")
     spec = {key: deepcopy(value) for key, value in deployment["spec"].items() if key in copied}
     labels = spec["template"].setdefault("metadata", {}).setdefault("labels", {})
-    labels[HASH_LABEL] = spec["selector"].setdefault("matchLabels", {})[HASH_LABEL] = pod_hash
+    labels[HASH_LABEL] = pod_hash
+    spec["selector"].setdefault("matchLabels", {})[HASH_LABEL] = pod_hash
+    prefix = get_name(deployment)[: 252 - len(pod_hash)]  # A name has at most 253 characters.
+    revision_annotations = build_revision_annotations(deployment, new={"metadata": {}}, old=old)
     metadata = {
-        "name": f"{get_name(deployment)[: 252 - len(pod_hash)]}-{pod_hash}",
+        "name": f"{prefix}-{pod_hash}",
         "namespace": deployment["metadata"]["namespace"],
         "labels": dict(labels),
-        "annotations": build_size_annotations(deployment)
-        | build_revision_annotations(deployment, {"metadata": {}}, old),
+        "annotations": build_size_annotations(deployment) | revision_annotations,
         "ownerReferences": [build_controller_reference("apps/v1", "Deployment", deployment)],
     }
     return {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": {"replicas": replicas, **spec}}

@@ -41,27 +41,29 @@ def compute_new_replica_set_size(deployment: JsonObject, size: int, old: Sequenc
 
     The count grows as far as maxSurge allows, but never exceeds the Deployment's `spec.replicas`.
     """
-    return min(
-        sum_desired_replicas(deployment), max(size, compute_max_total_replicas(deployment) - sum_desired_replicas(*old))
-    )
+    room = compute_max_total_replicas(deployment) - sum_desired_replicas(*old)
+    return min(sum_desired_replicas(deployment), max(size, room))
 
 
 def compute_rollout_sizes(deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonObject]) -> Sizes:
     """Return the new replica counts of the ReplicaSets that the next rollout step resizes, by name."""
     if new is None or waits_for_old_pods(deployment, old):
         return {get_name(item): 0 for item in old if sum_desired_replicas(item)}
-    if (size := compute_new_replica_set_size(deployment, sum_desired_replicas(new), old)) != sum_desired_replicas(new):
+    size = compute_new_replica_set_size(deployment, sum_desired_replicas(new), old)
+    if size != sum_desired_replicas(new):
         return {get_name(new): size}
     budget = max(0, sum_desired_replicas(*old) + _count_available_pods(new) - compute_min_available(deployment))
-    sizes = {get_name(item): sum_desired_replicas(item) for item in old}
+    before = {get_name(item): sum_desired_replicas(item) for item in old}
+    sizes = dict(before)
+    # Remove unavailable pods first: that costs no availability, and they could otherwise block the rollout.
     for unavailable_only in (True, False):
         for item in old:
-            removed = min(budget, sizes[get_name(item)] - (_count_available_pods(item) if unavailable_only else 0))
-            sizes[get_name(item)] -= removed
+            name = get_name(item)
+            kept = _count_available_pods(item) if unavailable_only else 0
+            removed = min(budget, sizes[name] - kept)
+            sizes[name] -= removed
             budget -= removed
-    return {
-        get_name(item): sizes[get_name(item)] for item in old if sizes[get_name(item)] != sum_desired_replicas(item)
-    }
+    return {name: size for name, size in sizes.items() if size != before[name]}
 
 
 def _count_available_pods(replica_set: JsonObject) -> int:
@@ -74,16 +76,27 @@ def compute_scaled_sizes(deployment: JsonObject, new: JsonObject | None, replica
 
     During a rolling update, the ReplicaSets that have replicas are scaled in proportion to their sizes.
     """
-    replicas, active = sum_desired_replicas(deployment), [item for item in replica_sets if sum_desired_replicas(item)]
-    if len(active) <= 1:
-        return {get_name(item): replicas for item in active or ([new] if new else replica_sets[-1:])}
-    if new and replicas == sum_desired_replicas(new) == _count_available_pods(new) == parse_int_annotation(
-        new, DESIRED_REPLICAS
-    ):
+    replicas = sum_desired_replicas(deployment)
+    active = [item for item in replica_sets if sum_desired_replicas(item)]
+    if not active:
+        latest = [new] if new else replica_sets[-1:]
+        return {get_name(item): replicas for item in latest}
+    if len(active) == 1:
+        return {get_name(active[0]): replicas}
+    if new and _is_saturated(new, replicas):
         return {get_name(item): 0 for item in active if item is not new}
     if uses_recreate_strategy(deployment):
         return {get_name(item): sum_desired_replicas(item) for item in active}
     return _scale_proportionally(deployment, active)
+
+
+def _is_saturated(replica_set: JsonObject, replicas: int) -> bool:
+    """Return whether a ReplicaSet alone provides all `replicas` of its Deployment."""
+    return (
+        sum_desired_replicas(replica_set) == replicas
+        and _count_available_pods(replica_set) == replicas
+        and parse_int_annotation(replica_set, DESIRED_REPLICAS) == replicas
+    )
 
 
 def _scale_proportionally(deployment: JsonObject, active: Sequence[JsonObject]) -> Sizes:
@@ -99,13 +112,12 @@ def _scale_proportionally(deployment: JsonObject, active: Sequence[JsonObject]) 
             or sum_status_field("replicas", deployment)
             or sum_desired_replicas(*active)
         )
-        share = (
-            int(sum_desired_replicas(item) * total / previous_total + 0.5) - sum_desired_replicas(item)
-            if remaining
-            else 0
-        )
+        size = sum_desired_replicas(item)
+        proportional = int(size * total / previous_total + 0.5)  # rounds halves up, unlike round()
+        share = proportional - size if remaining else 0
         change = min(share, remaining) if growing else max(share, remaining)
-        sizes[get_name(item)] = sum_desired_replicas(item) + change
+        sizes[get_name(item)] = size + change
         remaining -= change
+    # The largest ReplicaSet absorbs the rounding error.
     largest = get_name(ordered[0])
     return sizes | {largest: max(0, sizes[largest] + remaining)}

@@ -17,14 +17,17 @@ from kube32_sim.apimachinery.util.integers import MAX_INT32
 
 NO_DEADLINE = 2**31 - 1  # this progressDeadlineSeconds disables the deadline
 PROGRESSING = "Progressing"
-COMPLETE, TIMED_OUT, PAUSED = "NewReplicaSetAvailable", "ProgressDeadlineExceeded", "DeploymentPaused"
+COMPLETE = "NewReplicaSetAvailable"
+TIMED_OUT = "ProgressDeadlineExceeded"
+PAUSED = "DeploymentPaused"
 
 
 class StatusBuilder:
     """Builds the next status of a Deployment without modifying the Deployment."""
 
     def __init__(self, deployment: JsonObject, now: float) -> None:
-        self._deployment, self._now = deployment, now
+        self._deployment = deployment
+        self._now = now
         self._status: JsonObject = dict(deployment.get("status", {}))
         self._conditions: dict[str, JsonObject] = {item["type"]: item for item in self._status.pop("conditions", ())}
         self._deadline: int = deployment["spec"].get("progressDeadlineSeconds", NO_DEADLINE)
@@ -49,11 +52,9 @@ class StatusBuilder:
         None if there is no Progressing condition, or if the rollout has already completed or timed out.
         """
         since = self._conditions.get(PROGRESSING, {}).get("lastUpdateTime")
-        return (
-            parse_time(since) + self._deadline + 1
-            if since and self.progressing_reason not in (COMPLETE, TIMED_OUT)
-            else None
-        )
+        if not since or self.progressing_reason in (COMPLETE, TIMED_OUT):
+            return None
+        return parse_time(since) + self._deadline + 1
 
     def build(self) -> JsonObject:
         """Return the status, omitting empty fields and zero counts other than `terminatingReplicas`."""
@@ -71,7 +72,7 @@ class StatusBuilder:
     def sync_paused_condition(self) -> None:
         """Record in the Progressing condition that the Deployment has been paused or resumed."""
         paused = self._deployment["spec"].get("paused")
-        if paused and self.progressing_reason != TIMED_OUT:
+        if paused and self.progressing_reason != TIMED_OUT:  # Pausing must not hide a timeout.
             self.set_progressing("Unknown", PAUSED, "Deployment is paused")
         elif not paused and self.progressing_reason == PAUSED:
             self.set_progressing("Unknown", "DeploymentResumed", "Deployment is resumed")
@@ -95,6 +96,7 @@ class StatusBuilder:
     def observe_rollout(self, new: JsonObject | None, old: Sequence[JsonObject]) -> None:
         """Update the Progressing condition, and copy the ReplicaFailure condition from the ReplicaSets."""
         subject = f'ReplicaSet "{get_name(new)}"' if new else f'Deployment "{get_name(self._deployment)}"'
+        # A completed rollout stays complete if pods fail later, so that it cannot time out.
         if self.progressing_reason != COMPLETE or _count_old_replicas(self._status):
             if self.is_complete:
                 self.set_progressing("True", COMPLETE, f"{subject} has successfully progressed.")
@@ -111,14 +113,16 @@ class StatusBuilder:
             self._conditions.pop(REPLICA_FAILURE, None)
 
     def _has_progressed(self) -> bool:
-        before, counters = self._deployment.get("status", {}), ("updatedReplicas", "readyReplicas", "availableReplicas")
+        before = self._deployment.get("status", {})
+        counters = ("updatedReplicas", "readyReplicas", "availableReplicas")
         grew = any(self._status[counter] > before.get(counter, 0) for counter in counters)
         return grew or _count_old_replicas(self._status) < _count_old_replicas(before)
 
     def _set_condition(
         self, condition_type: str, value: str, reason: str, message: str, *, refresh: bool = False
     ) -> None:
-        current, timestamp = self._conditions.get(condition_type, {}), format_rfc3339(self._now)
+        current = self._conditions.get(condition_type, {})
+        timestamp = format_rfc3339(self._now)
         same_value = current.get("status") == value
         if same_value and current.get("reason", "") == reason and not refresh:
             return

@@ -59,13 +59,18 @@ class PersistentVolumeBinder(Controller):
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == STORAGE_CLASSES:
             return tuple(self._pending)
-        key, spec = _get_reference_key(obj["metadata"]), obj["spec"]
-        if resource == VOLUMES:
-            return (key, _get_reference_key(spec["claimRef"])) if spec.get("claimRef") else (key, *self._pending)
+        key = _get_reference_key(obj["metadata"])
+        spec = obj["spec"]
+        if resource == VOLUMES and spec.get("claimRef"):
+            return key, _get_reference_key(spec["claimRef"])
+        if resource == VOLUMES:  # Any pending claim may match an available volume.
+            return key, *self._pending
         if spec.get("volumeName"):
             return key, f"/{spec['volumeName']}"
-        if lister.get(CLAIMS, *key.split("/")):
+        namespace, name = key.split("/")
+        if lister.get(CLAIMS, namespace, name):
             return (key,)
+        # The claim was deleted before its binding completed, so only the volume records the binding.
         reserved = (item for item in lister.list(VOLUMES) if refers_to(item["spec"].get("claimRef", {}), obj))
         return key, *(_get_reference_key(volume["metadata"]) for volume in reserved)
 
@@ -123,17 +128,23 @@ def _is_accessible(volume: JsonObject, node: JsonObject) -> bool:
 
 
 def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | None) -> Iterator[Action]:
-    class_name, annotations = get_storage_class(claim), get_annotations(claim)
+    class_name = get_storage_class(claim)
+    annotations = get_annotations(claim)
     storage_class = lister.get(STORAGE_CLASSES, "", class_name) or {}
     delayed = storage_class.get("volumeBindingMode") == "WaitForFirstConsumer"
-    volumes = [
-        volume
-        for volume in find_matching_volumes(lister.list(VOLUMES), claim)
-        if get_access_modes(claim) <= get_access_modes(volume)
-        and (not delayed or volume["spec"].get("claimRef") or (node and _is_accessible(volume, node)))
-    ]
+
+    def can_bind(volume: JsonObject) -> bool:
+        if not get_access_modes(claim) <= get_access_modes(volume):
+            return False
+        if not delayed or volume["spec"].get("claimRef"):  # reserved for this claim by a user or by the scheduler
+            return True
+        return node is not None and _is_accessible(volume, node)
+
+    volumes = list(filter(can_bind, find_matching_volumes(lister.list(VOLUMES), claim)))
+    # An empty storageClassName asks for no class. Only an unset one gets the default.
     classless = "storageClassName" not in claim["spec"] and BETA_STORAGE_CLASS_ANNOTATION not in annotations
     if volumes:
+        # Leave the volumes with more access modes for the claims that need them.
         yield from _plan_binding(min(volumes, key=lambda volume: len(get_access_modes(volume))), claim)
     elif classless and (default := find_default_class(lister.list(STORAGE_CLASSES), DEFAULT_STORAGE_CLASS_KEYS)):
         yield _build_patch(CLAIMS, claim, {}, storageClassName=default)
@@ -189,9 +200,11 @@ def _sync_bound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
     elif _get_phase(claim) != "Lost":
         yield build_status_patch(CLAIMS, claim, phase="Lost", accessModes=None, capacity=None)
         if volume is None:
-            reason, message = "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!"
+            reason = "ClaimLost"
+            message = "Bound claim has lost its PersistentVolume. Data on the volume is lost!"
         else:
-            reason, message = "ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly"
+            reason = "ClaimMisbound"
+            message = "Two claims are bound to the same volume, this one is bound incorrectly"
         yield _build_event(claim, "Warning", reason, message)
 
 
@@ -200,13 +213,16 @@ def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
 
     The volume is updated first, so that an interrupted binding can be resumed.
     """
-    spec, chosen = volume["spec"], {BOUND_BY_CONTROLLER: "yes"}
+    spec = volume["spec"]
+    chosen = {BOUND_BY_CONTROLLER: "yes"}  # marks a side of the binding that a user did not set
     if not spec.get("claimRef", {}).get("uid"):
         reference = build_object_reference("v1", "PersistentVolumeClaim", claim)
         yield _build_patch(VOLUMES, volume, {} if spec.get("claimRef") else chosen, claimRef=reference)
     yield build_status_patch(VOLUMES, volume, phase="Bound", message=None)
     if BIND_COMPLETED not in get_annotations(claim):
-        annotations = {BIND_COMPLETED: "yes", **({} if claim["spec"].get("volumeName") else chosen)}
+        annotations = {BIND_COMPLETED: "yes"}
+        if not claim["spec"].get("volumeName"):
+            annotations |= chosen
         yield _build_patch(CLAIMS, claim, annotations, volumeName=volume["metadata"]["name"])
     if _get_phase(claim) != "Bound":
         yield build_status_patch(
@@ -217,54 +233,52 @@ def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
             capacity=dict(spec["capacity"]),
             currentVolumeAttributesClassName=spec.get("volumeAttributesClassName"),
         )
-    else:
+    else:  # Once a claim is bound, only a resize changes its capacity.
         yield build_status_patch(CLAIMS, claim, accessModes=list(spec["accessModes"]))
 
 
 def _sync_volume(volume: JsonObject, lister: Lister) -> Iterator[Action]:
-    reference, name = volume["spec"].get("claimRef", {}), volume["metadata"]["name"]
+    reference = volume["spec"].get("claimRef", {})
+    name = volume["metadata"]["name"]
     claim = lister.get(CLAIMS, reference.get("namespace", ""), reference.get("name", ""))
-    if not reference.get("uid"):
+    if not reference.get("uid"):  # unclaimed, or reserved by name but not yet bound
         yield build_status_patch(VOLUMES, volume, phase="Available", message=None)
     elif claim is None or not refers_to(reference, claim):
         yield from _reclaim_volume(volume)
-    elif claim["spec"].get("volumeName", name) != name:
+    elif claim["spec"].get("volumeName", name) != name:  # The claim was bound to another volume.
         policy = volume["spec"].get("persistentVolumeReclaimPolicy")
-        yield from (
-            _reclaim_volume(volume)
-            if PROVISIONED_BY in get_annotations(volume) and policy == "Delete"
-            else [_build_unbind_patch(volume)]
-        )
+        if PROVISIONED_BY in get_annotations(volume) and policy == "Delete":
+            yield from _reclaim_volume(volume)
+        else:
+            yield _build_unbind_patch(volume)
 
 
 def _reclaim_volume(volume: JsonObject) -> Iterator[Action]:
-    spec, metadata = volume["spec"], volume["metadata"]
-    policy, provisioner = spec.get("persistentVolumeReclaimPolicy"), get_annotations(volume).get(PROVISIONED_BY)
+    spec = volume["spec"]
+    metadata = volume["metadata"]
+    policy = spec.get("persistentVolumeReclaimPolicy")
+    provisioner = get_annotations(volume).get(PROVISIONED_BY)
     if _get_phase(volume) not in ("Released", "Failed"):
         yield build_status_patch(VOLUMES, volume, phase="Released")
     elif policy == "Recycle":
         yield _build_unbind_patch(volume)
     elif policy == "Delete" and not is_terminating(volume):
+        # A volume that is neither static nor local is left to its external provisioner.
         static = provisioner is None and "csi" not in spec
-        if provisioner == LOCAL_PROVISIONER or (
-            static and spec.get("hostPath", {}).get("path", "").startswith("/tmp/")
-        ):
+        in_tmp = spec.get("hostPath", {}).get("path", "").startswith("/tmp/")
+        if provisioner == LOCAL_PROVISIONER or (static and in_tmp):
             yield Delete(VOLUMES, "", metadata["name"], metadata["uid"])
         elif static and _get_phase(volume) != "Failed":
-            message = (
-                f"host_path deleter only supports /tmp/.+ but received provided {spec['hostPath']['path']}"
-                if "hostPath" in spec
-                else f'error getting deleter volume plugin for volume "{metadata["name"]}": '
-                "no deletable volume plugin matched"
-            )
+            message = _format_deletion_error(volume)
             yield build_status_patch(VOLUMES, volume, phase="Failed", message=message)
-            yield Emit(
-                build_object_reference("v1", "PersistentVolume", volume),
-                "Warning",
-                "VolumeFailedDelete",
-                message,
-                COMPONENT,
-            )
+            reference = build_object_reference("v1", "PersistentVolume", volume)
+            yield Emit(reference, "Warning", "VolumeFailedDelete", message, COMPONENT)
+
+
+def _format_deletion_error(volume: JsonObject) -> str:
+    if "hostPath" in volume["spec"]:
+        return f"host_path deleter only supports /tmp/.+ but received provided {volume['spec']['hostPath']['path']}"
+    return f'error getting deleter volume plugin for volume "{get_name(volume)}": no deletable volume plugin matched'
 
 
 def _build_unbind_patch(volume: JsonObject) -> Patch:
@@ -283,6 +297,7 @@ def _is_reserved_for_other_claim(volume: JsonObject, claim: JsonObject) -> bool:
 
 def _build_patch(resource: Resource, obj: JsonObject, annotations: JsonObject, **spec: object) -> Patch:
     metadata = obj["metadata"]
+    # The resourceVersion makes the patch fail if another writer has bound the object in the meantime.
     patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "annotations": annotations}, "spec": spec}
     return Patch(resource, metadata.get("namespace", ""), metadata["name"], patch)
 

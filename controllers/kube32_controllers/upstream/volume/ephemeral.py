@@ -45,7 +45,8 @@ class EphemeralVolumeController(Controller):
         actions: list[Action] = []
         retry_at = None
         for volume in _list_ephemeral_volumes(pod):
-            existing = lister.get(CLAIMS, namespace, claim_name := f"{name}-{volume['name']}")
+            claim_name = f"{name}-{volume['name']}"
+            existing = lister.get(CLAIMS, namespace, claim_name)
             if existing is None:
                 claim = deepcopy(volume["ephemeral"]["volumeClaimTemplate"])
                 owners = [build_controller_reference("v1", "Pod", pod)]

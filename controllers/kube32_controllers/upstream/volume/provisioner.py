@@ -23,8 +23,10 @@ def plan_provisioning(claim: JsonObject, storage_class: JsonObject, lister: List
     The volume is pinned to the node that the scheduler selected, if any. No volume is created if it already exists or
     the claim is terminating.
     """
-    reference, wanted = build_object_reference("v1", "PersistentVolumeClaim", claim), claim["spec"]
-    name, class_name = f"pvc-{reference['uid']}", storage_class["metadata"]["name"]
+    reference = build_object_reference("v1", "PersistentVolumeClaim", claim)
+    wanted = claim["spec"]
+    name = f"pvc-{reference['uid']}"
+    class_name = storage_class["metadata"]["name"]
 
     def build_failure_event(error: str) -> Emit:
         message = f'failed to provision volume with StorageClass "{class_name}": {error}'
@@ -32,7 +34,8 @@ def plan_provisioning(claim: JsonObject, storage_class: JsonObject, lister: List
 
     if error := _find_unsupported_reason(wanted):
         yield build_failure_event(error)
-    if error or is_terminating(claim) or lister.get(VOLUMES, "", name):
+        return
+    if is_terminating(claim) or lister.get(VOLUMES, "", name):
         return
     path = f"/var/local-path-provisioner/{name}_{reference['namespace']}_{reference['name']}"
     spec: JsonObject = {
@@ -50,7 +53,7 @@ def plan_provisioning(claim: JsonObject, storage_class: JsonObject, lister: List
     volume = {"metadata": {"name": name, "annotations": {PROVISIONED_BY: LOCAL_PROVISIONER}}, "spec": spec}
     message = f"Successfully provisioned volume {name}"
     succeeded = Emit(reference, "Normal", "ProvisioningSucceeded", message, LOCAL_PROVISIONER)
-    yield Create(VOLUMES, "", volume, succeeded, build_failure_event("{error}"))
+    yield Create(VOLUMES, "", volume, success_event=succeeded, failure_event=build_failure_event("{error}"))
 
 
 def _find_unsupported_reason(spec: JsonObject) -> str:
@@ -58,6 +61,7 @@ def _find_unsupported_reason(spec: JsonObject) -> str:
         return "spec.accessModes must be ReadWriteOnce or ReadWriteOncePod"
     if spec.get("volumeMode") == "Block":
         return "spec.volumeMode must be Filesystem"
-    return next(
-        (f"spec.{key} is not supported" for key in ("selector", "volumeAttributesClassName") if spec.get(key)), ""
-    )
+    for key in ("selector", "volumeAttributesClassName"):
+        if spec.get(key):
+            return f"spec.{key} is not supported"
+    return ""
