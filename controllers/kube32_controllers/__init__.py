@@ -4,5 +4,7 @@
 - `upstream`: the controllers of the `kubernetes` profile.
 - `common`: the scheduler, and the other controllers and helpers that both profiles use.
 
+`kube32_sim.cluster.controller_table` lists them all.
+
 May import `client`, `scheduler` and the layers below them, but not `apiserver` or `kubelet`.
 """

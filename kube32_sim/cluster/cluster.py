@@ -264,7 +264,7 @@ class Cluster:
             )
         )
         # A bare upstream API server has no metrics server.
-        if self.profile.api.lenient or self.profile.controllers or self.options.boards:
+        if self.profile.api.lenient or self.profile.has_controllers or self.options.boards:
             register_metrics_api(self.registry, uploads=self.profile.api.lenient)
         return virtual_resources
 
@@ -293,7 +293,7 @@ class Cluster:
         user = build_service_account_user("kube-system", AGGREGATION_MANAGER)
         client = self.client.with_identity(AGGREGATION_MANAGER, user)
         aggregator = ClusterRoleAggregator(self.store, create_rules_writer(client))
-        if self.profile.controllers:
+        if "clusterrole-aggregation" in self.profile.controllers:
             self.hooks.add_post_write_hook(CLUSTER_ROLES, aggregator.sync)
         return aggregator
 
@@ -313,7 +313,7 @@ class Cluster:
         )
         policies = StorePolicyDispatcher(self.store, table, registry.authorizer)
         registry.dynamic_admission.register(policies, webhooks=webhooks)
-        if self.profile.controllers:
+        if "validatingadmissionpolicy-status" in self.profile.controllers:
             self.hooks.add_post_write_hook(POLICIES, create_status_updater(registry))
         self._stop_stack.append(webhooks)
 
@@ -456,8 +456,9 @@ class Cluster:
 
         Unless the API is in strict mode, also publish the API server's endpoints.
         """
-        if self.profile.controllers:
+        if "clusterrole-aggregation" in self.profile.controllers:
             await self._aggregation.start()
+        if "validatingadmissionpolicy-status" in self.profile.controllers:
             await sync_policy_statuses(self.registry)  # custom resource types are registered by now
         now = self.clock.now_rfc3339()
         await self.hooks.repair(now)

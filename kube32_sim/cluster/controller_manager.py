@@ -2,20 +2,13 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from kube32_controllers.common.disruption import DisruptionController
-from kube32_controllers.common.event_ttl import EventTTLController
-from kube32_controllers.common.garbage_collector import GarbageCollector
-from kube32_controllers.common.namespace import NamespaceController
 from kube32_controllers.common.node_monitor import NodeTimeouts
-from kube32_controllers.common.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
-from kube32_controllers.common.resource_quota import ResourceQuotaController
 from kube32_controllers.common.scheduler import COMPONENT as SCHEDULER_COMPONENT
 from kube32_controllers.common.scheduler import Scheduler
-from kube32_controllers.common.serviceaccount import ServiceAccountController, ServiceAccountTokenController
-from kube32_controllers.common.volume_protection import VolumeProtectionController
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User, build_service_account_user
@@ -24,64 +17,25 @@ from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetri
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
-from kube32_sim.client.runtime.controller import Controller, Create
+from kube32_sim.client.runtime.controller import Create
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.client.runtime.runner import ControllerRunner, Informer
-from kube32_sim.cluster.on_demand_controllers import (
-    AUTOSCALER_TRIGGERS,
-    KUBE32_GROUP_TRIGGERS,
-    OnDemandControllers,
-    load_autoscaler,
-    load_kube32_group_controllers,
-)
+from kube32_sim.client.runtime.runner import ControllerRunner
+from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor
+from kube32_sim.cluster.on_demand_controllers import OnDemandController
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.storage.interface import Store
 
-EVENT_TTL_INTERVAL = 60.0  # seconds between checks for expired events
+log = logging.getLogger(__name__)
+
 LOAD_BATCH_SIZE = 128  # pods loaded into the scheduler cache between yields to the event loop
 CONTROLLER_MANAGER, SCHEDULER = "kube-controller-manager", "kube-scheduler"  # field manager names
-_SERVICE_ACCOUNTS = {
-    "deployment": "deployment-controller",
-    "replicaset": "replicaset-controller",
-    "replicationcontroller": "replication-controller",
-    "statefulset": "statefulset-controller",
-    "persistentvolume-binder": "persistent-volume-binder",
-    "ephemeral-volume": "ephemeral-volume-controller",
-    "daemonset": "daemon-set-controller",
-    "job": "job-controller",
-    "cronjob": "cronjob-controller",
-    "horizontalpodautoscaling": "horizontal-pod-autoscaler",
-    "node-lifecycle": "node-controller",
-    "serviceaccount": "service-account-controller",
-    "pod-garbage-collector": "pod-garbage-collector",
-    "namespace": "namespace-controller",
-    "garbage-collector": "generic-garbage-collector",
-    "endpoints": "endpoint-controller",
-    "service-lb": "service-controller",
-    "root-ca-cert-publisher": "root-ca-cert-publisher",
-    "disruption": "disruption-controller",
-    "resourcequota": "resourcequota-controller",
-    "volume-protection": "pvc-protection-controller",
-}
-"""Upstream's kube-system ServiceAccount for each controller. Webhooks and policies can match on the user."""
 
 
 def _build_system_user(component: str) -> User:
     return User(f"system:{component}", "", ("system:authenticated",))
-
-
-def build_controller_user(controller_name: str) -> User:
-    """Return the user that a controller writes as: its ServiceAccount, or else its component's system user."""
-    if controller_name == "scheduler":
-        return _build_system_user(SCHEDULER)
-    return (
-        build_service_account_user("kube-system", _SERVICE_ACCOUNTS[controller_name])
-        if controller_name in _SERVICE_ACCOUNTS
-        else _build_system_user(CONTROLLER_MANAGER)
-    )
 
 
 async def create_scheduler(
@@ -168,6 +122,7 @@ class ControllerManager:
 
     def __init__(
         self,
+        *,
         options: ServeOptions,
         scheduler: Scheduler | None,
         table: ResourceTable,
@@ -181,94 +136,61 @@ class ControllerManager:
         next_renewal_time: Callable[[str], float | None] | None = None,
     ) -> None:
         """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets."""
-        self._options, self._profile, self._scheduler = options, resolve_profile(options), scheduler
-        self._table, self._store, self._lister = table, store, StoreLister(store)
-        self._client, self._recorder, self._clock = client, recorder, clock
+        profile = resolve_profile(options)
+        self._context = ControllerContext(
+            store=store,
+            table=table,
+            clock=clock,
+            enabled=profile.controllers,
+            scheduler=scheduler,
+            reconcile_interval=options.reconcile_interval,
+            node_timeouts=build_node_timeouts(options, next_renewal_time),
+            computed_resources=ComputedEndpoints.group_resources if profile.api.computed_endpoints else (),
+            ca=ca,
+            signing_key=key,
+        )
+        self._lister = StoreLister(store)
+        self._client = client
+        self._recorder = recorder
         self._metrics = cluster_metrics or ClusterMetrics()
-        self._runners: list[ControllerRunner | OnDemandControllers] = []
-        self._add(EventTTLController(), EVENT_TTL_INTERVAL)
-        if scheduler is not None:
-            interval = None if scheduler.algorithm.event_driven else options.reconcile_interval
-            self._add(scheduler, interval).skip_first_pass()
-        if self._profile.controllers:
-            self._add_auxiliary_controllers()
-            self._add_on_demand_controllers()
-            self._add_core_controllers(ca, key, build_node_timeouts(options, next_renewal_time))
-            self._add_cleanup_controllers()
+        for name in profile.unavailable_controllers:
+            log.warning("--controllers enables %s, which the %s profile does not simulate", name, profile.name)
 
-    def _add_auxiliary_controllers(self) -> None:
-        """Add the controllers that `--controllers` cannot select individually."""
-        quota = ResourceQuotaController(self._store, self._table)
-        self._add(DisruptionController(self._table))
-        self._add(quota, source=quota.source)
-        self._add(VolumeProtectionController())
+        self._runners: list[ControllerRunner | OnDemandController] = []
+        for row in profile.controllers.values():
+            if row.create is None:
+                continue
+            create_runner = partial(self._create_runner, row)
+            if row.triggers:
+                self._runners.append(OnDemandController(row.name, row.triggers, store, clock, create_runner))
+            else:
+                self._runners.append(create_runner())
 
-    def _add_on_demand_controllers(self) -> None:
-        profile = self._profile
-        on_demand = partial(OnDemandControllers, self._store, self._clock, create_runner=self._create_runner)
-        lazy = profile.controller_rules.on_demand.items()
-        self._runners += [on_demand(item.triggers, item.load) for name, item in lazy if name in profile.controllers]
-        if "horizontalpodautoscaling" in profile.controllers:
-            self._runners.append(on_demand(AUTOSCALER_TRIGGERS, partial(load_autoscaler, self._table)))
-        if profile.api.kube32_group:
-            algorithm = self._scheduler.algorithm if self._scheduler else None
-            self._runners.append(on_demand(KUBE32_GROUP_TRIGGERS, partial(load_kube32_group_controllers, algorithm)))
-
-    def _add_core_controllers(self, ca: str, key: SigningKey, timeouts: NodeTimeouts) -> None:
-        """Add the enabled controllers for workloads, nodes, ServiceAccounts and the root CA ConfigMap."""
-        enabled, rules = self._profile.controllers, self._profile.controller_rules
-        if "serviceaccount" in enabled:
-            self._add(ServiceAccountTokenController(ca, key))
-        for controller in rules.load_workloads():
-            if controller.name in enabled:
-                self._add(controller, None if controller.event_driven else self._options.reconcile_interval)
-        if "node-lifecycle" in enabled:
-            for controller in rules.load_node_lifecycle(self._clock.now, timeouts):
-                self._add(controller, None if controller.event_driven else timeouts.interval)
-        if "root-ca-cert-publisher" in enabled:
-            from kube32_controllers.upstream.root_ca_publisher import RootCAPublisher
-
-            self._add(RootCAPublisher(ca))
-        if "serviceaccount" in enabled:
-            self._add(ServiceAccountController())
-
-    def _add_cleanup_controllers(self) -> None:
-        """Add the garbage collectors and the namespace controller, if they are enabled."""
-        enabled, rules = self._profile.controllers, self._profile.controller_rules
-        computed = ComputedEndpoints.group_resources if self._profile.api.computed_endpoints else ()
-        if "pod-garbage-collector" in enabled:
-            self._add(PodGarbageCollector(), CHECK_PERIOD)
-        if "namespace" in enabled:
-            delay, pods_first = rules.namespace_deletion_delay, rules.ordered_namespace_deletion
-            namespaces = NamespaceController(self._store, self._table, computed, delay, pods_first=pods_first)
-            self._add(namespaces, source=namespaces.source)
-        if "garbage-collector" in enabled:
-            collector = GarbageCollector(self._store, self._table, computed)
-            self._add(collector, source=collector.source)
-
-    def _add(
-        self, controller: Controller, interval: float | None = None, source: Informer | None = None
-    ) -> ControllerRunner:
-        runner = self._create_runner(controller, interval, source)
-        self._runners.append(runner)
+    def _create_runner(self, row: ControllerDescriptor) -> ControllerRunner:
+        """Create a row's controller, and a runner that writes as that controller's user."""
+        assert row.create is not None
+        controller = row.create(self._context)
+        is_scheduler = controller is self._context.scheduler
+        component = SCHEDULER if is_scheduler else CONTROLLER_MANAGER
+        if row.service_account:
+            user = build_service_account_user("kube-system", row.service_account)
+        else:
+            user = _build_system_user(component)
+        metrics = SchedulerControllerMetrics(self._metrics.scheduling) if is_scheduler else ControllerMetrics()
+        runner = ControllerRunner(
+            controller=controller,
+            informer=controller.source or self._lister,
+            client=self._client.with_identity(component, user, shared_results=True),
+            recorder=self._recorder,
+            clock=self._context.clock,
+            interval=row.interval(self._context),
+            # A replica that becomes the leader again continues its earlier counters.
+            metrics=self._metrics.controllers.setdefault(row.name, metrics),
+            name=row.name,
+        )
+        if is_scheduler:
+            runner.skip_first_pass()
         return runner
-
-    def _create_runner(
-        self, controller: Controller, interval: float | None = None, source: Informer | None = None
-    ) -> ControllerRunner:
-        """Create a runner that writes as the controller's user.
-
-        If `interval` is None, the runner reconciles as soon as an event arrives instead of periodically.
-        """
-        name, is_scheduler = controller.name, controller is self._scheduler
-        field_manager = SCHEDULER if is_scheduler else CONTROLLER_MANAGER
-        client = self._client.with_identity(field_manager, build_controller_user(name), shared_results=True)
-        metrics = self._metrics.controllers.setdefault(
-            name, SchedulerControllerMetrics(self._metrics.scheduling) if is_scheduler else ControllerMetrics()
-        )
-        return ControllerRunner(
-            controller, source or self._lister, client, self._recorder, self._clock, interval, metrics
-        )
 
     def start(self) -> None:
         for runner in self._runners:

@@ -10,17 +10,14 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from kube32_controllers.common.node_monitor import NodeTimeouts
-from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
-
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
-from kube32_sim.client.runtime.controller import Controller
-from kube32_sim.cluster.on_demand_controllers import BOARD_SCHEDULER_OVERRIDES, UPSTREAM_ON_DEMAND, LazyController
+from kube32_sim.cluster.controller_descriptor import ControllerDescriptor, Enabled, select_controllers
+from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
 from kube32_sim.options import (
-    CONTROLLER_NAMES,
     DEFAULT_KUBELET_RULES,
     KUBELET_RULES_BY_PROFILE,
     KubeletRules,
+    OptionError,
     ServeOptions,
 )
 
@@ -64,63 +61,30 @@ class ApiRules:
 
 
 @dataclass(frozen=True, slots=True)
-class ControllerRules:
-    """Controller behavior that differs between profiles.
-
-    Attributes:
-        load_workloads: Imports and creates the workload controllers.
-        replica_sets: Deployments own their pods through ReplicaSets.
-        namespace_deletion_delay: Seconds before the objects in a deleted namespace are deleted.
-        ordered_namespace_deletion: Delete a terminating namespace's pods before its other objects.
-        on_demand: Controllers that are imported and started on first use, by name.
-    """
-
-    load_workloads: Callable[[], tuple[Controller, ...]]
-    load_node_lifecycle: Callable[[Callable[[], float], NodeTimeouts], tuple[Controller, ...]]
-    replica_sets: bool = False
-    namespace_deletion_delay: float = 0
-    ordered_namespace_deletion: bool = False
-    on_demand: Mapping[str, LazyController] = field(default_factory=dict)
-
-
-def _load_kube32_workloads() -> tuple[Controller, ...]:
-    from kube32_controllers.kube32.daemonset import Kube32DaemonSetController
-    from kube32_controllers.kube32.deployment import Kube32DeploymentController
-    from kube32_controllers.kube32.job import Kube32JobController
-
-    return Kube32DeploymentController(), Kube32DaemonSetController(), Kube32JobController()
-
-
-def _load_upstream_workloads() -> tuple[Controller, ...]:
-    from kube32_controllers.upstream.deployment.controller import DeploymentController
-    from kube32_controllers.upstream.replicaset import ReplicaSetController, ReplicationManager
-
-    return DeploymentController(), ReplicaSetController(), ReplicationManager()
-
-
-@dataclass(frozen=True, slots=True)
 class Profile:
     """The API rules, controllers, scheduler and node types of a cluster.
 
     Attributes:
-        controllers: Names as in `--controllers`.
         scheduler: Name of the algorithm, as in `--scheduler-profile`.
         load_node_types: Returns the node types by name. Deferred, so that a cluster without nodes starts faster.
+        replica_sets: Deployments own their pods through ReplicaSets.
+        controllers: The enabled controllers by name, in start order.
+        unavailable_controllers: Names that `--controllers` enables, but that this profile has no controller for.
     """
 
     name: str
-    controller_rules: ControllerRules
     api: ApiRules
-    controllers: frozenset[str]
     scheduler: str
     load_node_types: Callable[[], Mapping[str, NodeType]]
     kubelet: KubeletRules = DEFAULT_KUBELET_RULES
+    replica_sets: bool = False
+    controllers: Mapping[str, ControllerDescriptor] = field(default_factory=dict)
+    unavailable_controllers: tuple[str, ...] = ()
 
-
-def _load_upstream_node_lifecycle(now: Callable[[], float], timeouts: NodeTimeouts) -> tuple[Controller, ...]:
-    from kube32_controllers.upstream.node_lifecycle import NodeMonitor, NodeTaintController, TaintEvictionController
-
-    return NodeMonitor(now, timeouts), NodeTaintController(timeouts), TaintEvictionController()
+    @property
+    def has_controllers(self) -> bool:
+        """Whether more than a bare API server runs."""
+        return any(row.enabled is not Enabled.ALWAYS for row in self.controllers.values())
 
 
 def _load_builtin_node_types() -> Mapping[str, NodeType]:
@@ -129,23 +93,8 @@ def _load_builtin_node_types() -> Mapping[str, NodeType]:
     return get_builtin_node_types()
 
 
-_UPSTREAM_ONLY_CONTROLLERS = {
-    "root-ca-cert-publisher",
-    "service-lb",
-    "replicaset",
-    "replicationcontroller",
-    "statefulset",
-    "persistentvolume-binder",
-    "ephemeral-volume",
-    "cronjob",
-    "horizontalpodautoscaling",
-}
-
 KUBE32 = Profile(
     name="kube32",
-    controller_rules=ControllerRules(
-        _load_kube32_workloads, lambda now, timeouts: (NodeLifecycleController(now, timeouts),)
-    ),
     api=ApiRules(
         cascade_by_default=True,
         warn_about_boards=True,
@@ -157,21 +106,12 @@ KUBE32 = Profile(
         board_annotations=True,
         kube32_group=True,
     ),
-    controllers=frozenset(CONTROLLER_NAMES) - _UPSTREAM_ONLY_CONTROLLERS,
     scheduler="kube32",
     load_node_types=_load_builtin_node_types,
 )
 
 KUBERNETES = Profile(
     name="kubernetes",
-    controller_rules=ControllerRules(
-        _load_upstream_workloads,
-        _load_upstream_node_lifecycle,
-        replica_sets=True,
-        namespace_deletion_delay=5,
-        ordered_namespace_deletion=True,
-        on_demand=UPSTREAM_ON_DEMAND,
-    ),
     api=ApiRules(
         skip_simulated_webhooks=True,
         system_config_maps=True,
@@ -181,7 +121,7 @@ KUBERNETES = Profile(
         lenient=False,
         board_annotations=False,
     ),
-    controllers=frozenset(CONTROLLER_NAMES),
+    replica_sets=True,
     scheduler="kubernetes",
     kubelet=KUBELET_RULES_BY_PROFILE["kubernetes"],
     load_node_types=_load_builtin_node_types,
@@ -189,23 +129,39 @@ KUBERNETES = Profile(
 
 
 def resolve_profile(options: ServeOptions) -> Profile:
-    """Return the profile that `--profile` selects, as modified by the other options."""
+    """Return the profile that `--profile` selects, as modified by the other options.
+
+    Raises:
+        OptionError: `--controllers` is invalid, or disables a scheduler that `--scheduler-profile` selects.
+    """
     base = KUBERNETES if options.profile == KUBERNETES.name else KUBE32
-    controllers = base.controllers & options.enabled_controllers
-    api = base.api
+    selection = select_controllers(options.controllers, base.name, CONTROLLERS, UNSIMULATED_CONTROLLERS)
+    controllers = {row.name: row for row in selection.enabled}
+    if options.scheduler_profile not in (None, KUBE32.scheduler) and "scheduler" not in controllers:
+        raise OptionError(
+            f"--scheduler-profile {options.scheduler_profile} requires the scheduler, which --controllers disables"
+        )
+    if options.strict:  # kube32 has no ServiceAccounts.
+        controllers.pop("serviceaccount", None)
+        controllers.pop("serviceaccount-token", None)
+    profile = replace(
+        base,
+        controllers=controllers,
+        unavailable_controllers=selection.unavailable,
+        scheduler=options.scheduler_profile or base.scheduler,
+    )
+
     if options.strict:
-        base = replace(base, kubelet=KubeletRules(wasm_only=True))
-        api, controllers = replace(api, strict=True, service_accounts=False), controllers - {"serviceaccount"}
-    if base is KUBERNETES and not controllers:
+        api = replace(profile.api, strict=True, service_accounts=False)
+        profile = replace(profile, api=api, kubelet=KubeletRules(wasm_only=True))
+    if base is KUBERNETES and not profile.has_controllers:
         # A standalone kube-apiserver, as in envtest: nothing creates ServiceAccounts, and no add-on needs the CA.
-        api = replace(api, service_accounts=False, system_config_maps=False)
-    if base is KUBERNETES and options.scheduler_profile in ("kube32", "kestrel"):
-        on_demand = {**base.controller_rules.on_demand, **BOARD_SCHEDULER_OVERRIDES}
-        base = replace(base, controller_rules=replace(base.controller_rules, on_demand=on_demand))
-        # These schedulers bind pods that the upstream kubelet would reject.
-        base = replace(base, kubelet=base.kubelet._replace(checks_placement=False))
+        profile = replace(profile, api=replace(profile.api, service_accounts=False, system_config_maps=False))
+    if base is KUBERNETES and profile.scheduler != base.scheduler:
+        # The other schedulers bind pods that the upstream kubelet would reject.
+        profile = replace(profile, kubelet=profile.kubelet._replace(checks_placement=False))
     if options.board_file is not None:
         from kube32_sim.kubelet.node_types import load_node_types
 
-        base = replace(base, load_node_types=cache(partial(load_node_types, options.board_file)))
-    return replace(base, api=api, controllers=controllers, scheduler=options.scheduler_profile or base.scheduler)
+        profile = replace(profile, load_node_types=cache(partial(load_node_types, options.board_file)))
+    return profile

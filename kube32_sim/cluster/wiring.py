@@ -75,7 +75,6 @@ class SimApiDependencies:
 
 def build_admission_config(options: ServeOptions) -> AdmissionConfig:
     profile = resolve_profile(options)
-    controllers = profile.controllers
     return AdmissionConfig(
         default_toleration_seconds=options.default_toleration_seconds,
         taint_new_nodes=profile.api.taint_new_nodes,
@@ -83,9 +82,9 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         require_namespace=not profile.api.strict,
         resolve_classes=not profile.api.strict,
         service_accounts=profile.api.service_accounts,
-        unreconciled_warnings=bool(controllers),
-        controllers=controllers,
-        annotation_warnings=bool(controllers),
+        unreconciled_warnings=profile.has_controllers,
+        controllers=frozenset(profile.controllers),
+        annotation_warnings=profile.has_controllers,
         quota_by_status=profile.api.quota_in_admission,
         quota_recount=options.store_config.kind == "etcd",
         max_object_bytes=options.limits.max_object_bytes,
@@ -255,7 +254,7 @@ class _LazySnapshotResource:
                 names,
                 max_bytes,
                 profile.name,
-                keep_replica_sets=profile.controller_rules.replica_sets,
+                keep_replica_sets=profile.replica_sets,
             )
         return await self._snapshots.post(request, obj)
 

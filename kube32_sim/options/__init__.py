@@ -3,7 +3,6 @@
 The command-line parser and the pytest plugin import this package, so it must need only the standard library.
 """
 
-from kube32_sim.options.controllers import CONTROLLER_NAMES, parse_controllers
 from kube32_sim.options.errors import CommandError, OptionError, format_choices, format_flag_name, format_invalid_value
 from kube32_sim.options.groups import (
     DEFAULT_ELECTION,
@@ -35,7 +34,6 @@ from kube32_sim.options.serve import KUBECONFIG, SCHEDULER_PROFILES, SERVE_OPTIO
 
 __all__ = [
     "BOARDS",
-    "CONTROLLER_NAMES",
     "DEFAULT_ELECTION",
     "DEFAULT_KUBELET_RULES",
     "DEFAULT_LIMITS",
@@ -67,7 +65,6 @@ __all__ = [
     "format_flag_name",
     "format_invalid_value",
     "get_default_node_type",
-    "parse_controllers",
     "parse_store_url",
     "parse_webhook_routes",
     "read_board_file",

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias, TypedDict, Unpack
 
 from kube32_sim.apimachinery.util.hosts import is_loopback
-from kube32_sim.options.controllers import CONTROLLER_NAMES, parse_controllers
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
 from kube32_sim.options.errors import OptionError, format_choices, format_invalid_value
 from kube32_sim.options.groups import (
@@ -209,11 +208,10 @@ class ServeOptions(OptionSet):
     controllers: str = Option(
         Text("LIST"),
         help="Comma-separated list of controllers to run. `*` enables all, `NAME` enables one, `-NAME` disables "
-        f"one, and `none` disables all. Controllers: {', '.join(CONTROLLER_NAMES)}.",
+        "one, and `none` disables all. kube-controller-manager's names work, and an unknown name lists the valid ones.",
         default="*",
         section=Section.CONTROLLERS,
         common=True,
-        check=parse_controllers,
         recorded=True,
     ).field()
     scheduler_profile: str | None = Option(
@@ -388,10 +386,6 @@ class ServeOptions(OptionSet):
         return not_ready, eviction
 
     @property
-    def enabled_controllers(self) -> frozenset[str]:
-        return parse_controllers(self.controllers)
-
-    @property
     def authorization_modes(self) -> tuple[str, ...]:
         return parse_authorization_modes(self.authorization_mode)
 
@@ -520,9 +514,6 @@ def _check_nodes(options: ServeOptions) -> None:
 def _check_profiles(options: ServeOptions) -> None:
     if options.strict and options.profile == "kubernetes":
         raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
-    profile = options.scheduler_profile
-    if profile not in (None, SCHEDULER_PROFILES[0]) and "scheduler" not in options.enabled_controllers:
-        raise OptionError(f"--scheduler-profile {profile} requires the scheduler, which --controllers disables")
 
 
 def _check_replica_options(options: ServeOptions) -> None:

@@ -12,7 +12,8 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS, get_creation_warnings
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
-from kube32_sim.cluster.profile import KUBERNETES
+from kube32_sim.cluster.profile import resolve_profile
+from kube32_sim.options import ServeOptions
 from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
 from tests.conformance.kubectl_player import RELEASE
 from tests.conformance.reconciled_kinds import DATA, RECONCILED, STORED_ONLY, VIRTUAL, Key
@@ -108,7 +109,7 @@ def render_compatibility() -> str:
     )
     implemented_in = {
         key: "Neither profile"
-        if get_creation_warnings(key, {"metadata": {}}, KUBERNETES.controllers)
+        if get_creation_warnings(key, {"metadata": {}}, resolve_profile(ServeOptions(profile="kubernetes")).controllers)
         else "The `kubernetes` profile only; see [Workloads](workloads.md) and [StatefulSets](statefulsets.md)"
         for key in UNRECONCILED_KINDS
     }

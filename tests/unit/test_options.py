@@ -9,31 +9,12 @@ from kube32_sim.kubelet.addresses import compute_node_cidr_index, format_node_ip
 from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import (
     BOARDS,
-    CONTROLLER_NAMES,
     LINUX,
     MAX_BOARDS,
     MAX_LINUX_NODES,
     OptionError,
     ServeOptions,
-    parse_controllers,
 )
-
-
-@pytest.mark.parametrize(
-    ("selection", "expected"),
-    [
-        ("*", set(CONTROLLER_NAMES)),
-        ("none", set()),
-        ("", set()),
-        ("scheduler", {"scheduler"}),
-        ("scheduler, job", {"scheduler", "job"}),
-        ("*,-job", set(CONTROLLER_NAMES) - {"job"}),
-        ("-job", set()),
-        ("*,-job,job", set(CONTROLLER_NAMES)),
-    ],
-)
-def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str, expected: set[str]) -> None:
-    assert parse_controllers(selection) == expected
 
 
 @pytest.mark.parametrize(
@@ -109,11 +90,6 @@ def test_parse_controllers_follows_kube_controller_manager_syntax(selection: str
             {"scheduler_profile": "kestral"},
             'invalid value "kestral" for --scheduler-profile: must be one of kube32, kestrel, kubernetes',
         ),
-        (
-            {"scheduler_profile": "kestrel", "controllers": "job"},
-            "--scheduler-profile kestrel requires the scheduler, which --controllers disables",
-        ),
-        ({"controllers": "scheduler,jobs"}, 'invalid value "jobs" for --controllers: must be one of scheduler, '),
         (
             {"authorization_mode": "Node,RBAC"},
             'invalid value "Node" for --authorization-mode: must be one of AlwaysAllow, RBAC, AlwaysDeny; to '

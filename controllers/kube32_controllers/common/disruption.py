@@ -237,7 +237,6 @@ def _update_conditions(
 class DisruptionController(Controller):
     """Keeps the status of each PodDisruptionBudget up to date with the pods that it selects."""
 
-    name = "disruption"
     watches = (BUDGETS, PODS, *_SCALABLE_RESOURCES)
 
     def __init__(self, table: ResourceTable) -> None:

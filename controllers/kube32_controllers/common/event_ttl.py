@@ -36,7 +36,6 @@ class EventTTLController(Controller):
     to any Event that shares its key.
     """
 
-    name = "event-ttl"
     watches: tuple[Resource, ...] = (EVENTS,)
 
     def __init__(self, ttl: float = TTL) -> None:

@@ -69,12 +69,8 @@ def is_deleting_dependents(stored: ObjectRevision) -> bool:
 
 
 class GarbageCollector(SweepingController):
-    """Performs cascading deletion by following owner references.
+    """Performs cascading deletion by following owner references."""
 
-    The controller's runner must use the `source` attribute as its lister and must have no interval.
-    """
-
-    name = "garbage-collector"
     watches: tuple[Resource, ...] = ()
 
     def __init__(self, store: ObjectGraph, table: ResourceTable, computed: Iterable[tuple[str, str]] = ()) -> None:
@@ -85,7 +81,7 @@ class GarbageCollector(SweepingController):
         self._absent_owners: dict[str, tuple[str, str]] = {}
         """The (group, name) of deleted owners by UID. Needed to collect dependents once the owner's CRD is deleted."""
         self._prune_threshold = PRUNE_THRESHOLD
-        self.source = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
+        self.source: AllResourcesSource = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         return self.source.drain()

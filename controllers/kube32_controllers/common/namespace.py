@@ -138,12 +138,8 @@ def _summarize_metadata(obj: JsonObject) -> JsonObject:
 
 
 class NamespaceController(SweepingController):
-    """Deletes the objects in each terminating namespace, and then finalizes the namespace.
+    """Deletes the objects in each terminating namespace, and then finalizes the namespace."""
 
-    The controller's runner must use the `source` attribute as its lister and must have no interval.
-    """
-
-    name = "namespace"
     watches: tuple[Resource, ...] = ()
 
     def __init__(
@@ -168,7 +164,7 @@ class NamespaceController(SweepingController):
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
-        self.source = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
+        self.source: AllResourcesSource = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
 
     def iter_initial_keys(self) -> Iterator[str]:
         for stored in self._store.list(NAMESPACE_RESOURCE):

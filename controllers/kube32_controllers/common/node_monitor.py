@@ -154,7 +154,6 @@ class _NodeHealth:
 class NodeMonitorBase(Controller):
     """Tracks when each node's Lease expires. Subclasses decide what happens to the node and its pods."""
 
-    name = "node-lifecycle"
     watches: tuple[Resource, ...] = (NODES, LEASES, PODS)
     heartbeats: tuple[Resource, ...] = (LEASES,)
 

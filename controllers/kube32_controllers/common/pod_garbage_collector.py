@@ -91,7 +91,6 @@ def _rank_for_deletion(pod: JsonObject) -> _Rank:
 class PodGarbageCollector(Controller):
     """Deletes pods that no kubelet or owner will clean up."""
 
-    name = "pod-garbage-collector"
     watches = (PODS, NODES)
 
     def __init__(self, terminated_threshold: int = TERMINATED_POD_THRESHOLD) -> None:

@@ -55,19 +55,15 @@ def reconcile_quota(quota: JsonObject, usages: Mapping[GroupResource, Sequence[O
 
 
 class ResourceQuotaController(SweepingController):
-    """Keeps `status.hard` and `status.used` of each ResourceQuota up to date.
+    """Keeps `status.hard` and `status.used` of each ResourceQuota up to date."""
 
-    The controller's runner must use the `source` attribute as its lister and must have no interval.
-    """
-
-    name = "resourcequota"
     watches: tuple[Resource, ...] = ()
 
     def __init__(self, store: Store, table: ResourceTable) -> None:
         self._table = table
         self._quotas: dict[str, dict[str, JsonObject]] = {}  # by namespace and name
         initial = [self._cache_quota(stored) for stored in store.list(QUOTA_RESOURCE)]
-        self.source = AllResourcesSource(store, self.map_event_to_keys, initial)
+        self.source: AllResourcesSource = AllResourcesSource(store, self.map_event_to_keys, initial)
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         return self.source.drain()

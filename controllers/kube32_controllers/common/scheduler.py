@@ -149,7 +149,6 @@ class Scheduler(SweepingController):
     `interval` is the time between passes in seconds, and must equal the interval of the controller's runner.
     """
 
-    name = "scheduler"
     watches: tuple[Resource, ...] = (PODS, NODES)
     heartbeats: tuple[Resource, ...] = (NODES,)
 

@@ -32,7 +32,6 @@ def reconcile_service_account(namespace: JsonObject | None, account: JsonObject 
 class ServiceAccountController(Controller):
     """Ensures that every namespace has a default ServiceAccount."""
 
-    name = "serviceaccount"
     watches = (NAMESPACES, SERVICE_ACCOUNTS)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -87,7 +86,6 @@ class ServiceAccountTokenController(Controller):
     Tokens are signed with `key`. If the PEM certificate `ca` is given, it is stored in each Secret as `ca.crt`.
     """
 
-    name = "serviceaccount-token"
     watches = (SECRETS, SERVICE_ACCOUNTS)
 
     def __init__(self, ca: str, key: SigningKey) -> None:

@@ -4,7 +4,7 @@
     PersistentVolume          in use while it is Bound
     VolumeAttributesClass     in use while a claim or volume refers to it
 
-The rules match Kubernetes. The keys are `claim/NAMESPACE/NAME`, `volume/NAME` and `class/NAME`.
+The rules match Kubernetes.
 """
 
 from __future__ import annotations
@@ -132,37 +132,54 @@ def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[
     return ReconcileResult() if used else _plan_finalizer_removal(CLASSES, volume_class)
 
 
-class VolumeProtectionController(Controller):
-    """Lets terminating claims, volumes and attribute classes be deleted once they are unused."""
+class ClaimProtectionController(Controller):
+    """Lets a terminating PersistentVolumeClaim be deleted once no pod uses it."""
 
-    name = "volume-protection"
-    watches = (CLAIMS, VOLUMES, CLASSES, PODS)
+    watches = (CLAIMS, PODS)
 
     def __init__(self) -> None:
         self._pods = PodsByClaim()
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        metadata = obj["metadata"]
-        if resource == PODS:
-            self._pods.observe(obj, lister)
-            names = list(iter_pod_claim_names(obj))
-            if names and (_is_shut_down(obj) or lister.get(PODS, metadata["namespace"], metadata["name"]) is None):
-                yield from (f"claim/{metadata['namespace']}/{name}" for name in names)
-        elif resource == CLASSES:
-            yield f"class/{metadata['name']}"
-        else:
-            prefix = f"claim/{metadata['namespace']}" if resource == CLAIMS else "volume"
-            yield f"{prefix}/{metadata['name']}"
-            yield from (f"class/{name}" for name in list_attributes_class_names(obj))
+        namespace = obj["metadata"]["namespace"]
+        name = obj["metadata"]["name"]
+        if resource == CLAIMS:
+            yield f"{namespace}/{name}"
+            return
+        self._pods.observe(obj, lister)
+        claims = list(iter_pod_claim_names(obj))
+        # Only a pod that has shut down or is gone can release a claim.
+        if claims and (_is_shut_down(obj) or lister.get(PODS, namespace, name) is None):
+            yield from (f"{namespace}/{claim}" for claim in claims)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        kind, _, rest = key.partition("/")
-        if kind == "claim":
-            namespace, _, name = rest.partition("/")
-            claim = lister.get(CLAIMS, namespace, name)
-            return reconcile_claim(claim, self._pods.iter_pods(namespace, name, lister))
-        if kind == "volume":
-            return reconcile_volume(lister.get(VOLUMES, "", rest))
-        volume_class = lister.get(CLASSES, "", rest)
-        users = (*lister.list(CLAIMS), *lister.list(VOLUMES)) if _is_deletion_candidate(CLASSES, volume_class) else ()
-        return reconcile_attributes_class(volume_class, users)
+        namespace, _, name = key.partition("/")
+        claim = lister.get(CLAIMS, namespace, name)
+        return reconcile_claim(claim, self._pods.iter_pods(namespace, name, lister))
+
+
+class VolumeProtectionController(Controller):
+    """Lets a terminating PersistentVolume be deleted once it is no longer bound."""
+
+    watches = (VOLUMES,)
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        return (obj["metadata"]["name"],)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        return reconcile_volume(lister.get(VOLUMES, "", key))
+
+
+class AttributesClassProtectionController(Controller):
+    """Lets a terminating VolumeAttributesClass be deleted once no claim or volume refers to it."""
+
+    watches = (CLAIMS, VOLUMES, CLASSES)
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        return (obj["metadata"]["name"],) if resource == CLASSES else list_attributes_class_names(obj)
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        volume_class = lister.get(CLASSES, "", key)
+        if not _is_deletion_candidate(CLASSES, volume_class):
+            return ReconcileResult()
+        return reconcile_attributes_class(volume_class, (*lister.list(CLAIMS), *lister.list(VOLUMES)))

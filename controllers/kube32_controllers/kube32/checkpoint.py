@@ -41,7 +41,6 @@ class CheckpointController(Controller):
     `algorithm` selects the target node of a move. It is None if the scheduler is disabled, and moves then fail.
     """
 
-    name = "checkpoint"
     watches = (CHECKPOINTS, PODS)
 
     def __init__(self, algorithm: SchedulingAlgorithm | None) -> None:

@@ -140,7 +140,6 @@ def _select_pods_to_replace(
 class Kube32DaemonSetController(Kube32WorkloadController):
     """Reconciles DaemonSets as kube32 does."""
 
-    name = "daemonset"
     resource, kind = DAEMONSETS, "DaemonSet"
     watches = (DAEMONSETS, PODS, NODES)
 

@@ -144,7 +144,6 @@ def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], upda
 class Kube32DeploymentController(Kube32WorkloadController):
     """Reconciles Deployments when they or their pods change."""
 
-    name = "deployment"
     resource, kind = DEPLOYMENTS, "Deployment"
     watches = (DEPLOYMENTS, PODS)
 

@@ -40,7 +40,6 @@ class FirmwareRolloutController(Controller):
     Only one rollout can be active at a time, so all rollouts share one reconcile key.
     """
 
-    name = "firmware-rollout"
     watches = (FIRMWARE_ROLLOUTS, NODES)
 
     def __init__(self) -> None:

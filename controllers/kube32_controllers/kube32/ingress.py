@@ -16,7 +16,6 @@ INGRESSES = Resource("networking.k8s.io", "v1", "ingresses")
 class IngressController(Controller):
     """Sets the address of each Ingress whose `ingressClassName` is `kube32` or unset."""
 
-    name = "ingress"
     watches = (INGRESSES, NODES)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:

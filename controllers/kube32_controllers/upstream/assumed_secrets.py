@@ -66,7 +66,6 @@ class AssumedSecretsController(Controller):
     Jobs, because most operators need cluster-wide access to Secrets for other purposes.
     """
 
-    name = "serviceaccount"
     watches = (PODS, ROLES, ROLE_BINDINGS)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:

@@ -127,10 +127,12 @@ class EndpointsController(Controller):
     For a Service without a selector, the existing Endpoints object is mirrored to EndpointSlices instead.
     """
 
-    name = "endpoints"
     watches = (SERVICES, PODS, ENDPOINTS, SLICES)
 
-    def __init__(self) -> None:
+    def __init__(self, *, writes_slices: bool = True, mirrors: bool = True) -> None:
+        """Create the controller. The flags stand for upstream's EndpointSlice and mirroring controllers."""
+        self._writes_slices = writes_slices
+        self._mirrors = mirrors
         self._selections: dict[str, dict[str, _ServiceEndpointCache]] = {}  # by namespace and name
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -167,11 +169,12 @@ class EndpointsController(Controller):
                 return lister.get(SLICES, namespace, slice_name) is not None
 
             entries, actions = selection.add_hints(service, selection.list_entries(lister), lister)
-            slices = _list_owned_slices(service, MANAGER, lister)
-            actions += _plan_writes(SLICES, slices, build_slices(service, entries, slices, is_taken))
+            if self._writes_slices:
+                slices = _list_owned_slices(service, MANAGER, lister)
+                actions += _plan_writes(SLICES, slices, build_slices(service, entries, slices, is_taken))
             existing = [endpoints] if endpoints else []
             actions += _plan_writes(ENDPOINTS, existing, [_build_endpoints(service, entries, endpoints)])
-        if endpoints is not None:
+        if endpoints is not None and self._mirrors:
             # A Service that gains a selector loses its mirrored slices.
             mirrored = () if service["spec"].get("selector") else _build_mirrored_slices(endpoints)
             actions += _plan_writes(SLICES, _list_owned_slices(endpoints, MIRRORING_MANAGER, lister), mirrored)

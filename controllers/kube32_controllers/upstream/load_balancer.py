@@ -36,7 +36,6 @@ class LoadBalancerController(Controller):
     The address is `spec.loadBalancerIP` if that is valid, and otherwise the lowest free address in `NETWORK`.
     """
 
-    name = "service-lb"
     watches = (SERVICES,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:

@@ -21,7 +21,6 @@ class MetricsApiServiceController(Controller):
     kube32-sim serves the Metrics API itself, so requests do not need to be forwarded to the registered Service.
     """
 
-    name = "horizontalpodautoscaling"
     watches = (API_SERVICES,)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:

@@ -155,8 +155,6 @@ class NodeTaintController(Controller):
     plane has probably lost connectivity, so no node is tainted NoExecute.
     """
 
-    name = "node-lifecycle"
-    event_driven = True
     watches = (NODES,)
 
     def __init__(self, timeouts: NodeTimeouts) -> None:
@@ -209,8 +207,6 @@ class NodeTaintController(Controller):
 class TaintEvictionController(Controller):
     """Deletes pods that do not tolerate, or no longer tolerate, a NoExecute taint of their node."""
 
-    name = "node-lifecycle"
-    event_driven = True
     watches = (NODES, PODS)
 
     def __init__(self) -> None:

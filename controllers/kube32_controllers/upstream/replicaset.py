@@ -37,7 +37,7 @@ _PHASE_ORDER = {"Unknown": 1, "Running": 2}
 class ReplicaSetController(AdoptingController):
     """Reconciles ReplicaSets when they or their pods change."""
 
-    name, component = "replicaset", "replicaset-controller"
+    component = "replicaset-controller"
     resource, dependents = REPLICA_SETS, PODS
     api_version, kind = "apps/v1", "ReplicaSet"
 
@@ -152,7 +152,7 @@ class ReplicaSetController(AdoptingController):
 class ReplicationManager(ReplicaSetController):
     """Reconciles ReplicationControllers with the same logic as ReplicaSets."""
 
-    name, component = "replicationcontroller", "replication-controller"
+    component = "replication-controller"
     resource = REPLICATION_CONTROLLERS
     api_version, kind = "v1", "ReplicationController"
 

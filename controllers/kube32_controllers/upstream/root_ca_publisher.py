@@ -16,7 +16,6 @@ _ANNOTATIONS = {"kubernetes.io/description": "The CA bundle for verifying the AP
 class RootCAPublisher(Controller):
     """Ensures that every namespace has a `kube-root-ca.crt` ConfigMap with the CA certificate ("" without TLS)."""
 
-    name = "root-ca-cert-publisher"
     watches = (NAMESPACES, CONFIG_MAPS)
 
     def __init__(self, ca: str) -> None:

@@ -7,9 +7,9 @@ with the expected ones. An action's `cause` is ignored in comparisons.
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Any, Protocol
 
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
@@ -158,22 +158,32 @@ class Lister(Protocol):
         """Look up objects in a field index, such as pods by `spec.nodeName`."""
 
 
+class Informer(Lister, Protocol):
+    """A `Lister` that also delivers change events. Implemented by `lister.StoreLister`."""
+
+    def count(self, resource: Resource) -> int: ...
+    def list_stored(self, resource: Resource) -> Iterable[Any]: ...
+    def subscribe(
+        self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
+    ) -> Callable[[], None]: ...
+    async def wait_until_complete(self) -> None: ...
+    async def prefetch_owned(self, resource: Resource, *uids: str) -> Lister: ...
+
+
 class Controller(Protocol):
     """A control loop. Subclass it to inherit the defaults of the optional hooks.
 
     Keys are the `namespace/name` of the reconciled object, or `name` if it is cluster-scoped.
 
     Attributes:
-        name: Name of the controller in `--controllers`.
         watches: Resources whose changes trigger reconciliation.
         heartbeats: Watched resources whose heartbeats are passed to `handle_heartbeat`.
-        event_driven: Whether this workload controller reacts to changes at once, ignoring `--reconcile-interval`.
+        source: Delivers the objects and events instead of the store, for a controller that watches every type.
     """
 
-    name: str
     watches: tuple[Resource, ...]
     heartbeats: tuple[Resource, ...] = ()
-    event_driven: bool = False
+    source: Informer | None = None
 
     @abstractmethod
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:

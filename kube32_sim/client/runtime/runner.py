@@ -14,7 +14,7 @@ from contextlib import nullcontext
 from dataclasses import replace
 from heapq import heapify, heappop, heappush
 from math import ceil, floor
-from typing import Any, Protocol
+from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
@@ -26,7 +26,7 @@ from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
     Create,
-    Lister,
+    Informer,
     ReconcileResult,
     SweepingController,
 )
@@ -44,18 +44,6 @@ INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure
 QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
 CLOCK_JUMP_THRESHOLD = 0.5  # seconds; a larger backward jump invalidates all due times
 INTERVAL_EPSILON = 1e-5  # rounding tolerance, as a fraction of the interval
-
-
-class Informer(Lister, Protocol):
-    """A `Lister` that also delivers change events. Implemented by `lister.StoreLister`."""
-
-    def count(self, resource: Resource) -> int: ...
-    def list_stored(self, resource: Resource) -> Iterable[Any]: ...
-    def subscribe(
-        self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
-    ) -> Callable[[], None]: ...
-    async def wait_until_complete(self) -> None: ...
-    async def prefetch_owned(self, resource: Resource, *uids: str) -> Lister: ...
 
 
 class DelayingQueue:
@@ -120,7 +108,9 @@ class ControllerRunner:
         clock: Clock,
         interval: float | None,
         metrics: ControllerMetrics | None = None,
+        name: str = "",
     ) -> None:
+        self._name = name or type(controller).__name__
         self._metrics = metrics or ControllerMetrics()
         self._controller = controller
         self._informer = informer
@@ -159,7 +149,7 @@ class ControllerRunner:
             for resource in self._controller.watches:
                 self._initial_objects += ((resource, stored) for stored in self._informer.list_stored(resource))
         self._start = self._dirty_since = self._clock.now()
-        self._task = self._clock.spawn(self._run(), f"controller {self._controller.name}")
+        self._task = self._clock.spawn(self._run(), f"controller {self._name}")
 
     async def stop(self) -> None:
         self._unsubscribe()
@@ -194,8 +184,7 @@ class ControllerRunner:
         try:
             return tuple(self._controller.map_to_keys(resource, stored.get_object(), self._informer))
         except Exception:
-            name = self._controller.name
-            log.exception("%s: failed to compute the keys for %s %s", name, resource.plural, stored.key)
+            log.exception("%s: failed to compute the keys for %s %s", self._name, resource.plural, stored.key)
             return ()
 
     async def _pop_dirty_keys(self) -> Iterable[str]:
@@ -291,7 +280,7 @@ class ControllerRunner:
                     await self._reconcile(key)
                 await self._informer.wait_until_complete()
         except Exception:
-            log.exception("%s: failed to list the keys to reconcile", self._controller.name)
+            log.exception("%s: failed to list the keys to reconcile", self._name)
 
     async def _reconcile(self, key: str) -> None:
         self._reconcile_count += 1
@@ -318,13 +307,11 @@ class ControllerRunner:
             done = True
         except ApiError as error:
             silent = _is_expected_error(error) or not self._record_error(key, error.message)
-            log.log(
-                logging.DEBUG if silent else logging.WARNING, "%s: %s: %s", self._controller.name, key, error.message
-            )
+            log.log(logging.DEBUG if silent else logging.WARNING, "%s: %s: %s", self._name, key, error.message)
             self._requeue_with_backoff(key, now, result.requeue_at)
         except Exception as error:
             level = logging.ERROR if self._record_error(key, repr(error)) else logging.DEBUG
-            log.log(level, "%s: failed to reconcile %s", self._controller.name, key, exc_info=True)
+            log.log(level, "%s: failed to reconcile %s", self._name, key, exc_info=True)
             self._requeue_with_backoff(key, now)
         else:
             self._failures.pop(key, None)

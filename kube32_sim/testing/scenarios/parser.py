@@ -12,6 +12,7 @@ from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.annotations import FAULT_SYNTAX, parse_fault
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.references import DEFAULT_NAMESPACE
+from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.sync.behaviors import BehaviorFields, build_behavior, to_camel_case
 from kube32_sim.cluster.sync.wait import parse_condition
 from kube32_sim.kubelet.node_types import load_node_types
@@ -113,7 +114,7 @@ def _parse_options(cluster: Mapping[str, Any], directory: Path) -> dict[str, Any
         options[name] = directory / converted.expanduser() if isinstance(converted, Path) else converted
     try:
         load_node_types(options.get("board_file"))
-        ServeOptions(port=0, clock="virtual", **options)
+        resolve_profile(ServeOptions(port=0, clock="virtual", **options))
     except OptionError as error:
         raise ScenarioValidationError(f"spec.cluster: {error}") from None
     return options

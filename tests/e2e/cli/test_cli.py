@@ -11,7 +11,7 @@ import pytest
 
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
-from kube32_sim.options import CONTROLLER_NAMES
+from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.version import VERSION
 from tests.support.servers import command_environment
 from tests.support.waiting import WAIT_TIMEOUT
@@ -166,7 +166,10 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
             "kubelet --name a --node-lease-duration-seconds 0",
             'invalid value "0" for --node-lease-duration-seconds: must be at least 1',
         ),
-        ("serve --controllers everything", 'invalid value "everything" for --controllers: must be one of scheduler, '),
+        (
+            "serve --controllers everything",
+            'invalid value "everything" for --controllers: must be one of assumed-secrets, ',
+        ),
         (
             "serve --store file:x",
             'invalid value "file:x" for --store: must be memory, sqlite:PATH or '
@@ -250,7 +253,7 @@ def test_port_in_use_error_suggests_alternatives(tmp_path: Path) -> None:
 
 def test_invalid_controllers_error_lists_all_controllers(capsys: pytest.CaptureFixture[str]) -> None:
     text = run_invalid(["serve", "--controllers", "x"], capsys)
-    assert all(name in text for name in CONTROLLER_NAMES)
+    assert all(row.name in text for row in CONTROLLERS)
 
 
 def test_long_error_output_is_truncated(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from kube32_sim.apis.sim.annotations import FAULT_KINDS, KNOWN_ANNOTATIONS
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
+from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import KIB, SD, load_board_types, load_machine_types
 from tests.conformance.compatibility import render_compatibility
@@ -84,6 +85,16 @@ def test_label_table_is_up_to_date() -> None:
         ]
         rows.append([f"`{name}`", ", ".join(labels)])
     NODES_PAGE.check_table(["Node type", "Labels"], rows)
+
+
+def test_controller_table_is_up_to_date() -> None:
+    rows = []
+    for name, row in sorted({row.name: row for row in CONTROLLERS}.items()):
+        profiles = sorted(profile for other in CONTROLLERS if other.name == name for profile in other.profiles)
+        aliases = ", ".join(f"`{alias}`" for alias in row.aliases)
+        enabled = f"with `{row.enabled}`" if isinstance(row.enabled, str) else row.enabled.value
+        rows.append([f"`{name}`", ", ".join(profiles), aliases, enabled])
+    Page("docs/reference/profiles.md").check_table(["Controller", "Profiles", "Aliases", "Enabled"], rows)
 
 
 def test_all_annotations_and_faults_are_documented() -> None:

@@ -60,7 +60,7 @@ class TestOptions:
     @pytest.mark.kube32(clock="real", controllers="none")
     def test_markers_are_merged(self, kube32):
         options = kube32.options
-        assert (options.clock, options.enabled_controllers, options.nodes) == ("real", frozenset(), 1)
+        assert (options.clock, options.controllers, options.nodes) == ("real", "none", 1)
 
 
 def test_two_clusters(kube32, kube32_factory):

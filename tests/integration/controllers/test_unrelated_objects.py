@@ -2,7 +2,7 @@
 
 import pytest
 from kube32_controllers.common.pod_garbage_collector import PodGarbageCollector
-from kube32_controllers.common.volume_protection import CLAIMS, VolumeProtectionController
+from kube32_controllers.common.volume_protection import CLAIMS, ClaimProtectionController
 from kube32_controllers.kube32.daemonset import Kube32DaemonSetController
 from kube32_controllers.upstream.daemonset.controller import DaemonSetController
 from kube32_controllers.upstream.volume.binder import ScheduledPodVolumeBinder
@@ -17,7 +17,7 @@ from tests.support import objects
 @pytest.mark.parametrize(
     ("create_controller", "key", "expected"),
     [
-        (VolumeProtectionController, "claim/default/files", {"p"}),
+        (ClaimProtectionController, "default/files", {"p"}),
         (ScheduledPodVolumeBinder, "default/files", {"p", "linux-0"}),
         (DaemonSetController, "default/agent", set()),
         (Kube32DaemonSetController, "default/agent", set()),

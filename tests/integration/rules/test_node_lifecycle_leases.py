@@ -263,8 +263,17 @@ async def restarted_controllers(env: ClusterEnv, downtime: float) -> AsyncIterat
     await cluster.controller_manager.stop()
     await env.wait(downtime)
     options = replace(cluster.options, controllers="*,-scheduler")
-    table, store, client = cluster.registry.table, cluster.store, cluster.client
-    manager = ControllerManager(options, None, table, store, client, cluster.recorder, cluster.clock)
+    manager = ControllerManager(
+        options=options,
+        scheduler=None,
+        table=cluster.registry.table,
+        store=cluster.store,
+        client=cluster.client,
+        recorder=cluster.recorder,
+        clock=cluster.clock,
+        ca="",
+        key=cluster.registry.signing_key,
+    )
     manager.start()
     await cluster.settle()
     yield

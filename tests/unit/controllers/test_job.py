@@ -4,6 +4,7 @@ import pytest
 from kube32_controllers.common.job.controller import JobController, reconcile_job
 from kube32_controllers.common.job.indexes import format_indexes, parse_indexes, to_index_set
 from kube32_controllers.common.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
+from kube32_controllers.upstream.ttl_after_finished import reconcile_ttl
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import JOBS, PODS
@@ -201,9 +202,9 @@ def test_job_without_completions_is_a_work_queue():
 def test_ttl_deletes_finished_job():
     job = make_job(ttlSecondsAfterFinished=30)
     step(job, [job_pod(job, "Succeeded")])
-    result = reconcile_job(job, [], NOW + 10)
+    result = reconcile_ttl(job, NOW + 10)
     assert (result.actions, result.requeue_at) == ((), NOW + 30)
-    (deletion,) = reconcile_job(job, [], NOW + 30).actions
+    (deletion,) = reconcile_ttl(job, NOW + 30).actions
     assert (deletion.resource, deletion.name, deletion.propagation) == (JOBS, "sum", "Foreground")
 
 
@@ -212,7 +213,7 @@ def test_ttl_is_ignored_without_finish_time():
     step(job, [job_pod(job, "Succeeded")])
     for condition in job["status"]["conditions"]:
         condition["lastTransitionTime"] = None
-    assert reconcile_job(job, [], NOW + 3600).actions == ()
+    assert reconcile_ttl(job, NOW + 3600).actions == ()
 
 
 def test_job_managed_by_another_controller_is_not_reconciled():

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 from kube32_controllers.common.resource_quota import QUOTAS, ResourceQuotaController, reconcile_quota
 
+from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.quota_usage import get_usage_summarizer
 from kube32_sim.client import DEPLOYMENTS, PODS, SERVICES, Resource
@@ -89,7 +90,7 @@ def test_unchanged_status_is_not_written():
 
 
 def test_only_usage_changes_enqueue_quota():
-    controller = ResourceQuotaController(MemoryStore(build_builtin_table(), None), build_builtin_table())
+    controller = ResourceQuotaController(MemoryStore(build_builtin_table(), VirtualClock()), build_builtin_table())
 
     def stored(obj, namespace="ns", group_resource=("", "pods")):
         name = obj["metadata"]["name"]

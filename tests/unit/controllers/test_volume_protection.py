@@ -1,7 +1,14 @@
 """Test the protection finalizers of claims, volumes and VolumeAttributesClasses."""
 
 import pytest
-from kube32_controllers.common.volume_protection import CLAIMS, CLASSES, VOLUMES, VolumeProtectionController
+from kube32_controllers.common.volume_protection import (
+    CLAIMS,
+    CLASSES,
+    VOLUMES,
+    AttributesClassProtectionController,
+    ClaimProtectionController,
+    VolumeProtectionController,
+)
 
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Patch
@@ -38,11 +45,9 @@ def release_actions(resource, obj, namespace=""):
 
 def test_unused_claim_is_released():
     lister = FakeLister({CLAIMS: [claim()]})
-    controller = VolumeProtectionController()
-    assert list(controller.map_to_keys(CLAIMS, claim(), lister)) == ["claim/default/disk"]
-    assert controller.reconcile("claim/default/disk", lister, NOW).actions == release_actions(
-        CLAIMS, claim(), "default"
-    )
+    controller = ClaimProtectionController()
+    assert list(controller.map_to_keys(CLAIMS, claim(), lister)) == ["default/disk"]
+    assert controller.reconcile("default/disk", lister, NOW).actions == release_actions(CLAIMS, claim(), "default")
 
 
 @pytest.mark.parametrize(
@@ -56,49 +61,47 @@ def test_unused_claim_is_released():
 )
 def test_claim_is_protected_only_by_scheduled_pod_that_mounts_it(volumes, node, is_released):
     lister = FakeLister({CLAIMS: [claim()], PODS: [pod(volumes, node)]})
-    controller = VolumeProtectionController()
+    controller = ClaimProtectionController()
     list(controller.map_to_keys(PODS, pod(volumes, node), lister))
-    assert bool(controller.reconcile("claim/default/disk", lister, NOW).actions) is is_released
+    assert bool(controller.reconcile("default/disk", lister, NOW).actions) is is_released
 
 
 def test_late_event_for_replaced_pod_does_not_release_its_claim():
-    lister, controller = FakeLister({CLAIMS: [claim()], PODS: [pod(MOUNTED)]}), VolumeProtectionController()
+    lister, controller = FakeLister({CLAIMS: [claim()], PODS: [pod(MOUNTED)]}), ClaimProtectionController()
     for observed in (pod(MOUNTED), pod([]), pod(MOUNTED, node="")):
         list(controller.map_to_keys(PODS, observed, lister))
-        assert controller.reconcile("claim/default/disk", lister, NOW).actions == ()
+        assert controller.reconcile("default/disk", lister, NOW).actions == ()
 
 
 def test_pod_deletion_enqueues_its_claims():
-    controller = VolumeProtectionController()
+    controller = ClaimProtectionController()
     assert list(controller.map_to_keys(PODS, pod(MOUNTED), FakeLister({PODS: [pod(MOUNTED)]}))) == []
     ephemeral = [{"name": "cache", "ephemeral": {}}]
     assert list(controller.map_to_keys(PODS, pod(MOUNTED + ephemeral), FakeLister({}))) == [
-        "claim/default/disk",
-        "claim/default/web-cache",
+        "default/disk",
+        "default/web-cache",
     ]
 
 
 def test_non_terminating_claim_keeps_finalizer():
     lister = FakeLister({CLAIMS: [claim(deleting=False)]})
-    assert VolumeProtectionController().reconcile("claim/default/disk", lister, NOW).actions == ()
-    assert VolumeProtectionController().reconcile("claim/default/none", lister, NOW).actions == ()
+    assert ClaimProtectionController().reconcile("default/disk", lister, NOW).actions == ()
+    assert ClaimProtectionController().reconcile("default/none", lister, NOW).actions == ()
 
 
 @pytest.mark.parametrize(("phase", "is_released"), [("Bound", False), ("Released", True), ("", True)])
 def test_bound_volume_keeps_finalizer(phase, is_released):
     volume = protected("v", "kubernetes.io/pv-protection") | {"status": {"phase": phase}}
-    actions = VolumeProtectionController().reconcile("volume/v", FakeLister({VOLUMES: [volume]}), NOW).actions
+    actions = VolumeProtectionController().reconcile("v", FakeLister({VOLUMES: [volume]}), NOW).actions
     assert actions == (release_actions(VOLUMES, volume) if is_released else ())
 
 
 def test_attributes_class_keeps_finalizer_while_referenced():
     attributes_class = protected("fast", "kubernetes.io/vac-protection")
     user = claim(deleting=False, volumeAttributesClassName="fast")
-    controller = VolumeProtectionController()
-    assert list(controller.map_to_keys(CLAIMS, user, FakeLister({}))) == ["claim/default/disk", "class/fast"]
-    assert (
-        controller.reconcile("class/fast", FakeLister({CLASSES: [attributes_class], CLAIMS: [user]}), NOW).actions == ()
+    controller = AttributesClassProtectionController()
+    assert list(controller.map_to_keys(CLAIMS, user, FakeLister({}))) == ["fast"]
+    assert controller.reconcile("fast", FakeLister({CLASSES: [attributes_class], CLAIMS: [user]}), NOW).actions == ()
+    assert controller.reconcile("fast", FakeLister({CLASSES: [attributes_class]}), NOW).actions == release_actions(
+        CLASSES, attributes_class
     )
-    assert controller.reconcile(
-        "class/fast", FakeLister({CLASSES: [attributes_class]}), NOW
-    ).actions == release_actions(CLASSES, attributes_class)

@@ -59,13 +59,12 @@ from kube32_controllers.common.util.pod_control import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
-    Delete,
     Emit,
     Lister,
     Patch,
@@ -89,10 +88,10 @@ def reconcile_job(
     Newly failed pods are added to `failed_pods` by UID, so that they still cause a backoff after their deletion.
     """
     if not is_managed(job):
-        return _reconcile_finished(job, (), now)  # The TTL applies to every Job.
+        return ReconcileResult()
     owned = filter_owned_pods(pods, "Job", job["metadata"])
     if find_finished_condition(job) is not None:
-        return _reconcile_finished(job, owned, now)
+        return ReconcileResult(tuple(build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)))
     observed = classify_pods(job, owned, failing=bool(find_true_condition(job.get("status", {}), "FailureTarget")))
     if failed_pods is not None:
         failed_pods.update((pod["metadata"]["uid"], pod) for pod in observed.failed)
@@ -145,30 +144,6 @@ def find_finished_condition(job: JsonObject) -> JsonObject | None:
     """Return the Job's Complete or Failed condition with status True, or None if the Job is unfinished."""
     status = job.get("status", {})
     return find_true_condition(status, "Complete") or find_true_condition(status, "Failed")
-
-
-def _reconcile_finished(job: JsonObject, pods: Sequence[JsonObject], now: float) -> ReconcileResult:
-    """Return the actions that remove the pods' tracking finalizers and delete a finished Job whose TTL has expired.
-
-    If the TTL is still running, the result requests a requeue at its expiry.
-    """
-    actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in pods if has_tracking_finalizer(pod)]
-    seconds = job["spec"].get("ttlSecondsAfterFinished")
-    condition = find_finished_condition(job)
-    metadata = job["metadata"]
-    if seconds is None or condition is None or "deletionTimestamp" in metadata:
-        return ReconcileResult(tuple(actions))
-    if not condition.get("lastTransitionTime"):
-        return ReconcileResult(tuple(actions))  # another client set the condition without a time
-    due = parse_time(condition["lastTransitionTime"]) + seconds
-    if now < due:
-        return ReconcileResult(tuple(actions), due)
-    cause = _build_job_cause(
-        job, "TTLAfterFinished", f"the Job has finished, and ttlSecondsAfterFinished ({seconds}) expired"
-    )
-    name, uid = metadata["name"], metadata["uid"]
-    deletion = Delete(JOBS, metadata["namespace"], name, uid, propagation="Foreground", cause=cause)
-    return ReconcileResult((*actions, deletion))
 
 
 def _plan_active_pod_deletions(
@@ -342,7 +317,6 @@ class JobController(Controller):
     that has the tracking finalizer but no Job.
     """
 
-    name = "job"
     watches: tuple[Resource, ...] = (JOBS, PODS)
     sync: staticmethod[[JsonObject, Iterable[JsonObject], float], ReconcileResult] = staticmethod(reconcile_job)
 

@@ -47,7 +47,6 @@ class AdoptingController(Controller):
     `map_to_keys` maintains an index of orphaned dependents, so that adoption does not decode a whole namespace.
     """
 
-    event_driven = True
     watches: tuple[Resource, ...]
     resource: Resource
     dependents: Resource

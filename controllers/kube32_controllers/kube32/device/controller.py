@@ -64,7 +64,6 @@ class _DriverResult:
 class DeviceController(Controller):
     """Maintains the driver pod, Service and status of each Device."""
 
-    name = "device"
     watches = (DEVICES, PODS, SERVICES, NODES)
 
     def __init__(self) -> None:

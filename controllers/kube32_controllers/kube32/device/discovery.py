@@ -80,7 +80,6 @@ class DeviceDiscoveryController(Controller):
     The reconcile keys are node names.
     """
 
-    name = "device-discovery"
     watches = (NODES, DEVICES)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:

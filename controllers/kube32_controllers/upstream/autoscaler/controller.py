@@ -99,9 +99,7 @@ class AutoscalerEvaluation:
 class AutoscalerController(Controller):
     """Evaluates each HorizontalPodAutoscaler when its spec changes, and every `SYNC_PERIOD` seconds."""
 
-    name = "horizontalpodautoscaling"
     watches = (AUTOSCALERS,)
-    event_driven = True
 
     def __init__(
         self,

@@ -39,9 +39,7 @@ _FORBID_MSG = "Not starting job because prior execution is running and concurren
 class CronJobController(Controller):
     """Reconciles CronJobs when they or their Jobs change, and at each scheduled time."""
 
-    name = "cronjob"
     watches = (CRON_JOBS, JOBS)
-    event_driven = True
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         namespace = obj["metadata"]["namespace"]

@@ -259,7 +259,6 @@ class _DaemonSetSync:
 class DaemonSetController(AdoptingController):
     """Reconciles DaemonSets when they, their pods, their revisions or the nodes change."""
 
-    name = "daemonset"
     component = COMPONENT
     resource = DAEMONSETS
     dependents = PODS

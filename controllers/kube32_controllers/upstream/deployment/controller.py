@@ -52,7 +52,6 @@ COMPONENT = "deployment-controller"
 class DeploymentController(AdoptingController):
     """Reconciles Deployments when they or their ReplicaSets change."""
 
-    name = "deployment"
     component = COMPONENT
     resource = DEPLOYMENTS
     dependents = REPLICA_SETS

@@ -54,7 +54,7 @@ COMPONENT = "statefulset-controller"
 class StatefulSetController(AdoptingController):
     """Reconciles StatefulSets when they or their pods, claims or revisions change."""
 
-    name, component = "statefulset", COMPONENT
+    component = COMPONENT
     resource, dependents = STATEFUL_SETS, PODS
     api_version, kind = "apps/v1", "StatefulSet"
 

@@ -49,9 +49,7 @@ _PROVISIONER_KEYS = ("volume.kubernetes.io/storage-provisioner", "volume.beta.ku
 class PersistentVolumeBinder(Controller):
     """Reconciles claims and volumes when they or the StorageClasses change."""
 
-    name = "persistentvolume-binder"
     watches: tuple[Resource, ...] = (VOLUMES, CLAIMS, STORAGE_CLASSES)
-    event_driven = True
 
     def __init__(self) -> None:
         self._pending: dict[str, None] = {}  # keys of the unbound claims, oldest first

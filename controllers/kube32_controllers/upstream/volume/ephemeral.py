@@ -26,9 +26,7 @@ CONFLICT_RETRY_PERIOD = 10.0  # seconds between checks of an unrelated claim tha
 class EphemeralVolumeController(Controller):
     """Creates a PersistentVolumeClaim for each generic ephemeral volume of a pod."""
 
-    name = "ephemeral-volume"
     watches = (PODS, CLAIMS)
-    event_driven = True
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]

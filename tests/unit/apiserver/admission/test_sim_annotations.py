@@ -10,8 +10,9 @@ from kube32_sim.apis.sim import annotations as sim_annotations
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
+from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.cluster.wiring import build_admission_config
-from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
+from kube32_sim.options import ServeOptions
 from tests.support.objects import job
 from tests.support.strategies import NOW, TABLE
 from tests.unit.apiserver.admission.helpers import FakeLookup
@@ -154,5 +155,5 @@ def test_warnings_are_disabled_without_controllers() -> None:
     assert not build_admission_config(ServeOptions(controllers="none")).annotation_warnings
     assert all(
         build_admission_config(ServeOptions(profile="kubernetes", controllers=controller)).annotation_warnings
-        for controller in CONTROLLER_NAMES
+        for controller in (row.name for row in CONTROLLERS if row.create)
     )

@@ -47,7 +47,6 @@ class FakeClient:
 class FakeController(Controller):
     """Controller that records (elapsed seconds, key) and delegates to `handler`."""
 
-    name = "fake"
     watches = (MAPS,)
 
     def __init__(self, handler=None):
@@ -69,7 +68,9 @@ class RunnerEnvironment:
         self.runners = []
 
     def run(self, controller, interval):
-        runner = ControllerRunner(controller, StoreLister(self.store), self.client, self.client, self.clock, interval)
+        runner = ControllerRunner(
+            controller, StoreLister(self.store), self.client, self.client, self.clock, interval, name="fake"
+        )
         runner.start()
         self.runners.append(runner)
 

@@ -1,0 +1,155 @@
+"""Describe a controller to the controller manager, and select controllers with `--controllers`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from difflib import get_close_matches
+from enum import Enum
+from typing import NamedTuple
+
+from kube32_controllers.common.node_monitor import NodeTimeouts
+from kube32_controllers.common.scheduler import Scheduler
+
+from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apis.core.service_account_tokens import SigningKey
+from kube32_sim.client.runtime.controller import Controller
+from kube32_sim.options import PROFILES, OptionError
+from kube32_sim.storage.interface import Store
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ControllerContext:
+    """The collaborators and settings from which controllers are created.
+
+    Attributes:
+        enabled: Names of the enabled controllers.
+        scheduler: The scheduling loop, or None if it is disabled. It is created first, because the registry uses it.
+        reconcile_interval: Seconds between the passes of kube32's loops.
+        computed_resources: Resources that are computed when read, and therefore cannot be deleted.
+        ca: The API server's CA certificate in PEM format, or "" without TLS.
+    """
+
+    store: Store
+    table: ResourceTable
+    clock: Clock
+    enabled: Collection[str]
+    scheduler: Scheduler | None
+    reconcile_interval: float
+    node_timeouts: NodeTimeouts
+    computed_resources: Collection[GroupResource]
+    ca: str
+    signing_key: SigningKey
+
+    @property
+    def has_board_scheduler(self) -> bool:
+        """Whether the `kube32` or `kestrel` algorithm schedules the pods."""
+        return self.scheduler is not None and not self.scheduler.algorithm.event_driven
+
+
+Triggers = Mapping[GroupResource, tuple[bytes, ...]]
+"""The resources whose objects cause a controller to start, each mapped to marker byte strings.
+
+If a resource has markers, only an object whose JSON contains one of them starts the controller.
+"""
+
+
+class Enabled(Enum):
+    """When a controller runs if `--controllers` does not name it."""
+
+    BY_WILDCARD = "with `*`"
+    WITH_ANY_OTHER = "with any other"
+    ALWAYS = "always"
+
+
+@dataclass(frozen=True, slots=True)
+class ControllerDescriptor:
+    """One row of the controller table.
+
+    Attributes:
+        name: Name in `--controllers`, logs and metrics. Two rows may share a name if their profiles differ.
+        create: Factory of the controller. None if another component does its work, and looks up whether it is enabled.
+        profiles: The profiles that have this controller.
+        aliases: Further names, such as those of kube-controller-manager.
+        service_account: The kube-system ServiceAccount that the controller writes as, which webhooks and policies can
+            match. Without one, it writes as `system:kube-controller-manager`.
+        triggers: The controller is imported and started when a matching object exists. If empty, it starts at once.
+        interval: Returns the seconds between passes. If that is None, the controller reacts to each change at once.
+        enabled: The default, or the name of an earlier row with which this controller is enabled and disabled.
+    """
+
+    name: str
+    create: Callable[[ControllerContext], Controller] | None
+    profiles: tuple[str, ...] = PROFILES
+    aliases: tuple[str, ...] = ()
+    service_account: str = ""
+    triggers: Triggers = field(default_factory=dict)
+    interval: Callable[[ControllerContext], float | None] = lambda context: None
+    enabled: Enabled | str = Enabled.BY_WILDCARD
+
+
+class ControllerSelection(NamedTuple):
+    """The result of `select_controllers`.
+
+    Attributes:
+        enabled: The rows of the controllers to run, in start order.
+        unavailable: Names that were enabled explicitly, but that the profile has no controller for.
+    """
+
+    enabled: tuple[ControllerDescriptor, ...]
+    unavailable: tuple[str, ...]
+
+
+def select_controllers(
+    selection: str, profile: str, table: Sequence[ControllerDescriptor], unsimulated: Collection[str]
+) -> ControllerSelection:
+    """Return the controllers of a profile that a `--controllers` list enables.
+
+    As in kube-controller-manager, `*` enables all, `a` enables one and `-a` disables one. `none` disables all.
+    `unsimulated` holds valid names that have no row in `table`.
+
+    Raises:
+        OptionError: A name is unknown, or a controller is enabled without the one that does its work.
+    """
+    words = [word.strip() for word in selection.split(",") if word.strip()]
+    if words == ["none"]:
+        words = []
+    explicit: dict[str, bool] = {}
+    for word in words:
+        if word != "*":
+            name = _resolve_alias(word, table, unsimulated)
+            # Enabling takes precedence, so that `*,-job,job` runs the controller.
+            explicit[name] = explicit.get(name, False) or not word.startswith("-")
+
+    defaults: dict[Enabled | str, bool] = {
+        Enabled.BY_WILDCARD: "*" in words,
+        Enabled.WITH_ANY_OTHER: "*" in words or any(explicit.values()),
+        Enabled.ALWAYS: True,
+    }
+    enabled: dict[str, ControllerDescriptor] = {}
+    rows = [row for row in table if profile in row.profiles]
+    for row in rows:
+        by_default = defaults.get(row.enabled, row.enabled in enabled)
+        if not explicit.get(row.name, by_default):
+            continue
+        if row.create is None and isinstance(row.enabled, str) and row.enabled not in enabled:
+            raise OptionError(f"--controllers: {row.name} runs as part of {row.enabled}; enable {row.enabled} too")
+        enabled[row.name] = row
+    unavailable = tuple(name for name, wanted in explicit.items() if wanted and name not in enabled)
+    return ControllerSelection(tuple(enabled.values()), unavailable)
+
+
+def _resolve_alias(word: str, table: Sequence[ControllerDescriptor], unsimulated: Collection[str]) -> str:
+    name = word.removeprefix("-")
+    for row in table:
+        if name == row.name or name in row.aliases:
+            return row.name
+    if name in unsimulated:
+        return name
+    names = sorted({row.name for row in table})
+    message = f'invalid value "{word}" for --controllers: must be one of {", ".join(names)}'
+    for similar in get_close_matches(name, names, n=1):
+        message += f'; did you mean "{similar}"?'
+    raise OptionError(message)

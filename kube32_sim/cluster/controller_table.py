@@ -1,0 +1,605 @@
+"""List every controller. `--controllers`, the profiles and the reference page are derived from `CONTROLLERS`.
+
+A factory imports its controller when it is called, because a cluster runs only one profile's controllers and never
+needs most of those that have triggers.
+"""
+
+from __future__ import annotations
+
+from kube32_controllers.common.disruption import DisruptionController
+from kube32_controllers.common.event_ttl import EventTTLController
+from kube32_controllers.common.garbage_collector import GarbageCollector
+from kube32_controllers.common.namespace import NamespaceController
+from kube32_controllers.common.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
+from kube32_controllers.common.resource_quota import ResourceQuotaController
+from kube32_controllers.common.serviceaccount import ServiceAccountController, ServiceAccountTokenController
+from kube32_controllers.common.volume_protection import (
+    AttributesClassProtectionController,
+    ClaimProtectionController,
+    VolumeProtectionController,
+)
+
+from kube32_sim.apis.kube32 import GROUP as KUBE32_GROUP
+from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
+from kube32_sim.client.runtime.controller import Controller
+from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor, Enabled
+
+KUBE32 = ("kube32",)
+UPSTREAM = ("kubernetes",)
+EVENT_TTL_INTERVAL = 60.0  # seconds between checks for expired events
+NAMESPACE_DELETION_DELAY = 5.0  # seconds that upstream waits before it empties a deleted namespace
+
+
+def _get_scheduler(context: ControllerContext) -> Controller:
+    assert context.scheduler is not None
+    return context.scheduler
+
+
+def _get_scheduler_interval(context: ControllerContext) -> float | None:
+    return context.reconcile_interval if context.has_board_scheduler else None
+
+
+def _create_kube32_deployment(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.deployment import Kube32DeploymentController
+
+    return Kube32DeploymentController()
+
+
+def _create_kube32_daemonset(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.daemonset import Kube32DaemonSetController
+
+    return Kube32DaemonSetController()
+
+
+def _create_kube32_job(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.job import Kube32JobController
+
+    return Kube32JobController()
+
+
+def _create_kube32_node_lifecycle(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
+
+    return NodeLifecycleController(context.clock.now, context.node_timeouts)
+
+
+def _create_checkpoint(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.checkpoint import CheckpointController
+
+    return CheckpointController(context.scheduler.algorithm if context.scheduler else None)
+
+
+def _create_device(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.device.controller import DeviceController
+
+    return DeviceController()
+
+
+def _create_device_discovery(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.device.discovery import DeviceDiscoveryController
+
+    return DeviceDiscoveryController()
+
+
+def _create_firmware_rollout(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.firmware_rollout import FirmwareRolloutController
+
+    return FirmwareRolloutController()
+
+
+def _create_ingress(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.ingress import IngressController
+
+    return IngressController()
+
+
+def _create_deployment(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.deployment.controller import DeploymentController
+
+    return DeploymentController()
+
+
+def _create_replica_set(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.replicaset import ReplicaSetController
+
+    return ReplicaSetController()
+
+
+def _create_replication_manager(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.replicaset import ReplicationManager
+
+    return ReplicationManager()
+
+
+def _create_stateful_set(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.statefulset.controller import StatefulSetController
+
+    return StatefulSetController()
+
+
+def _create_daemonset(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.daemonset.controller import DaemonSetController, SelfBindingDaemonSetController
+
+    # Daemon pods select their node by affinity, which the board schedulers do not fully support.
+    return SelfBindingDaemonSetController() if context.has_board_scheduler else DaemonSetController()
+
+
+def _create_upstream_job(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.job import UpstreamJobController
+
+    return UpstreamJobController()
+
+
+def _create_ttl_after_finished(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.ttl_after_finished import TTLAfterFinishedController
+
+    return TTLAfterFinishedController()
+
+
+def _create_cron_job(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.cronjob.controller import CronJobController
+
+    return CronJobController()
+
+
+def _create_autoscaler(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
+
+    from kube32_sim.kubelet.usage import is_reporting_usage, simulate_pod_usage
+
+    return AutoscalerController(context.table, simulate_pod_usage, is_reporting_usage)
+
+
+def _create_node_monitor(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.node_lifecycle import NodeMonitor
+
+    return NodeMonitor(context.clock.now, context.node_timeouts)
+
+
+def _create_node_taint(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.node_lifecycle import NodeTaintController
+
+    return NodeTaintController(context.node_timeouts)
+
+
+def _create_taint_eviction(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.node_lifecycle import TaintEvictionController
+
+    return TaintEvictionController()
+
+
+def _create_endpoints(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.endpoints import EndpointsController
+
+    return EndpointsController(
+        writes_slices="endpointslice" in context.enabled, mirrors="endpointslice-mirroring" in context.enabled
+    )
+
+
+def _create_load_balancer(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.load_balancer import LoadBalancerController
+
+    return LoadBalancerController()
+
+
+def _create_persistent_volume_binder(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.volume.binder import PersistentVolumeBinder, ScheduledPodVolumeBinder
+
+    # The board schedulers select no volumes, so claims that wait for a consumer are bound after their pod is.
+    return ScheduledPodVolumeBinder() if context.has_board_scheduler else PersistentVolumeBinder()
+
+
+def _create_ephemeral_volume(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.volume.ephemeral import EphemeralVolumeController
+
+    return EphemeralVolumeController()
+
+
+def _create_root_ca_publisher(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.root_ca_publisher import RootCAPublisher
+
+    return RootCAPublisher(context.ca)
+
+
+def _create_assumed_secrets(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.assumed_secrets import AssumedSecretsController
+
+    return AssumedSecretsController()
+
+
+def _create_metrics_api_service(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.metrics_api_service import MetricsApiServiceController
+
+    return MetricsApiServiceController()
+
+
+CONTROLLERS = (
+    ControllerDescriptor(
+        name="event-ttl",
+        create=lambda context: EventTTLController(),
+        interval=lambda context: EVENT_TTL_INTERVAL,
+        enabled=Enabled.ALWAYS,  # upstream, kube-apiserver expires Events
+    ),
+    ControllerDescriptor(
+        name="scheduler",
+        create=_get_scheduler,
+        interval=_get_scheduler_interval,
+    ),
+    ControllerDescriptor(
+        name="disruption",
+        create=lambda context: DisruptionController(context.table),
+        aliases=("disruption-controller",),
+        service_account="disruption-controller",
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="resourcequota",
+        create=lambda context: ResourceQuotaController(context.store, context.table),
+        aliases=("resourcequota-controller",),
+        service_account="resourcequota-controller",
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="serviceaccount",
+        create=lambda context: ServiceAccountController(),
+        aliases=("serviceaccount-controller",),
+        service_account="service-account-controller",
+    ),
+    ControllerDescriptor(
+        name="serviceaccount-token",
+        create=lambda context: ServiceAccountTokenController(context.ca, context.signing_key),
+        aliases=("serviceaccount-token-controller",),
+        enabled="serviceaccount",
+    ),
+    # kube32's control loops, apart from the scheduler
+    ControllerDescriptor(
+        name="deployment",
+        create=_create_kube32_deployment,
+        profiles=KUBE32,
+        aliases=("deployment-controller",),
+        service_account="deployment-controller",
+        interval=lambda context: context.reconcile_interval,
+    ),
+    ControllerDescriptor(
+        name="daemonset",
+        create=_create_kube32_daemonset,
+        profiles=KUBE32,
+        aliases=("daemonset-controller",),
+        service_account="daemon-set-controller",
+        interval=lambda context: context.reconcile_interval,
+    ),
+    ControllerDescriptor(
+        name="job",
+        create=_create_kube32_job,
+        profiles=KUBE32,
+        aliases=("job-controller",),
+        service_account="job-controller",
+        interval=lambda context: context.reconcile_interval,
+    ),
+    ControllerDescriptor(
+        name="node-lifecycle",
+        create=_create_kube32_node_lifecycle,
+        profiles=KUBE32,
+        aliases=("node-lifecycle-controller", "nodelifecycle"),
+        service_account="node-controller",
+        interval=lambda context: context.node_timeouts.interval,
+    ),
+    ControllerDescriptor(
+        name="endpoints",
+        create=None,  # the registry computes them when they are read
+        profiles=KUBE32,
+        aliases=("endpoints-controller", "endpoint"),
+    ),
+    # kube32's own kinds, and its Ingresses
+    ControllerDescriptor(
+        name="checkpoint",
+        create=_create_checkpoint,
+        profiles=KUBE32,
+        triggers={(KUBE32_GROUP, "checkpoints"): ()},
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="device",
+        create=_create_device,
+        profiles=KUBE32,
+        triggers={(KUBE32_GROUP, "devices"): ()},
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="device-discovery",
+        create=_create_device_discovery,
+        profiles=KUBE32,
+        triggers={("", "nodes"): (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()), (KUBE32_GROUP, "devices"): ()},
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="firmware-rollout",
+        create=_create_firmware_rollout,
+        profiles=KUBE32,
+        triggers={(KUBE32_GROUP, "firmwarerollouts"): ()},
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="ingress",
+        create=_create_ingress,
+        profiles=KUBE32,
+        triggers={("networking.k8s.io", "ingresses"): ()},
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    # Upstream's workloads
+    ControllerDescriptor(
+        name="deployment",
+        create=_create_deployment,
+        profiles=UPSTREAM,
+        aliases=("deployment-controller",),
+        service_account="deployment-controller",
+    ),
+    ControllerDescriptor(
+        name="replicaset",
+        create=_create_replica_set,
+        profiles=UPSTREAM,
+        aliases=("replicaset-controller",),
+        service_account="replicaset-controller",
+    ),
+    ControllerDescriptor(
+        name="replicationcontroller",
+        create=_create_replication_manager,
+        profiles=UPSTREAM,
+        aliases=("replicationcontroller-controller",),
+        service_account="replication-controller",
+    ),
+    ControllerDescriptor(
+        name="statefulset",
+        create=_create_stateful_set,
+        profiles=UPSTREAM,
+        aliases=("statefulset-controller",),
+        service_account="statefulset-controller",
+        triggers={("apps", "statefulsets"): ()},
+    ),
+    ControllerDescriptor(
+        name="daemonset",
+        create=_create_daemonset,
+        profiles=UPSTREAM,
+        aliases=("daemonset-controller",),
+        service_account="daemon-set-controller",
+        triggers={("apps", "daemonsets"): ()},
+    ),
+    ControllerDescriptor(
+        name="job",
+        create=_create_upstream_job,
+        profiles=UPSTREAM,
+        aliases=("job-controller",),
+        service_account="job-controller",
+        triggers={("batch", "jobs"): (), ("", "pods"): (b"/job-tracking",)},
+    ),
+    ControllerDescriptor(
+        name="ttl-after-finished",
+        create=_create_ttl_after_finished,
+        profiles=UPSTREAM,
+        aliases=("ttl-after-finished-controller",),
+        service_account="ttl-after-finished-controller",
+        triggers={("batch", "jobs"): (b'"ttlSecondsAfterFinished"',)},
+        enabled="job",
+    ),
+    ControllerDescriptor(
+        name="cronjob",
+        create=_create_cron_job,
+        profiles=UPSTREAM,
+        aliases=("cronjob-controller",),
+        service_account="cronjob-controller",
+        triggers={("batch", "cronjobs"): ()},
+    ),
+    ControllerDescriptor(
+        name="horizontalpodautoscaling",
+        create=_create_autoscaler,
+        profiles=UPSTREAM,
+        aliases=("horizontal-pod-autoscaler-controller",),
+        service_account="horizontal-pod-autoscaler",
+        triggers={("autoscaling", "horizontalpodautoscalers"): ()},
+    ),
+    # Upstream's nodes
+    ControllerDescriptor(
+        name="node-lifecycle",
+        create=_create_node_monitor,
+        profiles=UPSTREAM,
+        aliases=("node-lifecycle-controller", "nodelifecycle"),
+        service_account="node-controller",
+        interval=lambda context: context.node_timeouts.interval,
+    ),
+    ControllerDescriptor(
+        name="node-taint",
+        create=_create_node_taint,
+        profiles=UPSTREAM,
+        service_account="node-controller",
+        enabled="node-lifecycle",
+    ),
+    ControllerDescriptor(
+        name="taint-eviction",
+        create=_create_taint_eviction,
+        profiles=UPSTREAM,
+        aliases=("taint-eviction-controller",),
+        service_account="node-controller",
+        enabled="node-lifecycle",
+    ),
+    # Upstream's Services
+    ControllerDescriptor(
+        name="endpoints",
+        create=_create_endpoints,
+        profiles=UPSTREAM,
+        aliases=("endpoints-controller", "endpoint"),
+        service_account="endpoint-controller",
+        triggers={("", "services"): ()},
+    ),
+    ControllerDescriptor(
+        name="endpointslice",
+        create=None,
+        profiles=UPSTREAM,
+        aliases=("endpointslice-controller",),
+        enabled="endpoints",
+    ),
+    ControllerDescriptor(
+        name="endpointslice-mirroring",
+        create=None,
+        profiles=UPSTREAM,
+        aliases=("endpointslice-mirroring-controller", "endpointslicemirroring"),
+        enabled="endpoints",
+    ),
+    ControllerDescriptor(
+        name="service-lb",
+        create=_create_load_balancer,
+        profiles=UPSTREAM,
+        aliases=("service-lb-controller", "service"),
+        service_account="service-controller",
+        triggers={("", "services"): (b'"LoadBalancer"',)},
+    ),
+    # Storage
+    ControllerDescriptor(
+        name="persistentvolume-binder",
+        create=_create_persistent_volume_binder,
+        profiles=UPSTREAM,
+        aliases=("persistentvolume-binder-controller",),
+        service_account="persistent-volume-binder",
+        triggers={("", "persistentvolumes"): (), ("", "persistentvolumeclaims"): ()},
+    ),
+    ControllerDescriptor(
+        name="ephemeral-volume",
+        create=_create_ephemeral_volume,
+        profiles=UPSTREAM,
+        aliases=("ephemeral-volume-controller",),
+        service_account="ephemeral-volume-controller",
+        triggers={("", "pods"): (b'"ephemeral":',)},
+    ),
+    ControllerDescriptor(
+        name="pvc-protection",
+        create=lambda context: ClaimProtectionController(),
+        aliases=("persistentvolumeclaim-protection-controller",),
+        service_account="pvc-protection-controller",
+        triggers={("", "persistentvolumeclaims"): ()},
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="pv-protection",
+        create=lambda context: VolumeProtectionController(),
+        aliases=("persistentvolume-protection-controller",),
+        service_account="pv-protection-controller",
+        triggers={("", "persistentvolumes"): ()},
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="volumeattributesclass-protection",
+        create=lambda context: AttributesClassProtectionController(),
+        aliases=("volumeattributesclass-protection-controller",),
+        service_account="volumeattributesclass-protection-controller",
+        triggers={("storage.k8s.io", "volumeattributesclasses"): ()},
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    # Add-ons that charts expect
+    ControllerDescriptor(
+        name="root-ca-cert-publisher",
+        create=_create_root_ca_publisher,
+        profiles=UPSTREAM,
+        aliases=("root-ca-certificate-publisher-controller",),
+        service_account="root-ca-cert-publisher",
+    ),
+    ControllerDescriptor(
+        name="assumed-secrets",
+        create=_create_assumed_secrets,
+        profiles=UPSTREAM,
+        service_account="service-account-controller",
+        triggers={
+            ("rbac.authorization.k8s.io", "roles"): (b'"secrets"', b'"*"'),
+            ("batch", "jobs"): (b'"serviceAccountName"',),
+        },
+        enabled="serviceaccount",
+    ),
+    ControllerDescriptor(
+        name="metrics-apiservice",
+        create=_create_metrics_api_service,
+        profiles=UPSTREAM,
+        service_account="horizontal-pod-autoscaler",
+        triggers={("apiregistration.k8s.io", "apiservices"): (b'"metrics.k8s.io"',)},
+        enabled="horizontalpodautoscaling",
+    ),
+    # The registry does this work as part of each write
+    ControllerDescriptor(
+        name="clusterrole-aggregation",
+        create=None,
+        aliases=("clusterrole-aggregation-controller",),
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    ControllerDescriptor(
+        name="validatingadmissionpolicy-status",
+        create=None,
+        aliases=("validatingadmissionpolicy-status-controller",),
+        enabled=Enabled.WITH_ANY_OTHER,
+    ),
+    # Cleanup
+    ControllerDescriptor(
+        name="pod-garbage-collector",
+        create=lambda context: PodGarbageCollector(),
+        aliases=("pod-garbage-collector-controller", "podgc"),
+        service_account="pod-garbage-collector",
+        interval=lambda context: CHECK_PERIOD,
+    ),
+    ControllerDescriptor(
+        name="namespace",
+        create=lambda context: NamespaceController(context.store, context.table, context.computed_resources),
+        profiles=KUBE32,
+        aliases=("namespace-controller",),
+        service_account="namespace-controller",
+    ),
+    ControllerDescriptor(
+        name="namespace",
+        create=lambda context: NamespaceController(
+            context.store, context.table, context.computed_resources, NAMESPACE_DELETION_DELAY, pods_first=True
+        ),
+        profiles=UPSTREAM,
+        aliases=("namespace-controller",),
+        service_account="namespace-controller",
+    ),
+    ControllerDescriptor(
+        name="garbage-collector",
+        create=lambda context: GarbageCollector(context.store, context.table, context.computed_resources),
+        aliases=("garbage-collector-controller", "garbagecollector"),
+        service_account="generic-garbage-collector",
+    ),
+)
+"""In start order."""
+
+UNSIMULATED_CONTROLLERS = (
+    "attachdetach",
+    "bootstrap-signer-controller",
+    "bootstrapsigner",
+    "certificatesigningrequest-approving-controller",
+    "certificatesigningrequest-cleaner-controller",
+    "certificatesigningrequest-signing-controller",
+    "cloud-node-lifecycle",
+    "cloud-node-lifecycle-controller",
+    "csrapproving",
+    "csrcleaner",
+    "csrsigning",
+    "device-taint-eviction-controller",
+    "kube-apiserver-serving-clustertrustbundle-publisher-controller",
+    "legacy-service-account-token-cleaner",
+    "legacy-serviceaccount-token-cleaner-controller",
+    "node-ipam-controller",
+    "node-route-controller",
+    "nodeipam",
+    "persistentvolume-attach-detach-controller",
+    "persistentvolume-expander",
+    "persistentvolume-expander-controller",
+    "podcertificaterequest-cleaner-controller",
+    "resource-claim-controller",
+    "resourceclaim-controller",
+    "route",
+    "selinux-warning-controller",
+    "service-cidr-controller",
+    "storage-version-gc",
+    "storage-version-migrator-controller",
+    "storageversion-garbage-collector-controller",
+    "token-cleaner-controller",
+    "tokencleaner",
+    "ttl",
+    "ttl-controller",
+)
+"""The names and aliases of kube-controller-manager's other controllers. Enabling one logs a warning."""

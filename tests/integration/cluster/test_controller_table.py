@@ -1,0 +1,95 @@
+"""Test the controller table and `--controllers`."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from kube32_sim import Cluster, ServeOptions
+from kube32_sim.client import JOBS, SERVICES, Resource
+from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
+from kube32_sim.cluster.profile import resolve_profile
+from kube32_sim.options import PROFILES, OptionError
+
+
+def select(controllers: str, profile: str = "kubernetes") -> set[str]:
+    return set(resolve_profile(ServeOptions(profile=profile, controllers=controllers)).controllers)
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+def test_wildcard_enables_each_row_of_the_profile_once(profile: str) -> None:
+    assert sorted(select("*", profile)) == sorted(row.name for row in CONTROLLERS if profile in row.profiles)
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+def test_every_controller_can_be_disabled_by_its_name_and_aliases(profile: str) -> None:
+    for row in CONTROLLERS:
+        dependents = {other.name for other in CONTROLLERS if other.enabled == row.name}
+        for name in (row.name, *row.aliases):
+            assert select(f"*,-{name}", profile) == select("*", profile) - {row.name} - dependents
+
+
+def test_simulated_controllers_are_not_listed_as_unsimulated() -> None:
+    assert not {name for row in CONTROLLERS for name in (row.name, *row.aliases)} & set(UNSIMULATED_CONTROLLERS)
+
+
+@pytest.mark.parametrize("controllers", ["none", "", "-job"])
+def test_empty_selection_only_expires_events(controllers: str) -> None:
+    assert select(controllers) == {"event-ttl"}
+
+
+def test_list_enables_its_names_and_their_dependents() -> None:
+    assert select("scheduler, job") - select("scheduler") == {"job", "ttl-after-finished"}
+    assert {"disruption", "resourcequota"} <= select("scheduler")
+    assert "deployment" not in select("scheduler")
+
+
+def test_enabling_takes_precedence_over_disabling() -> None:
+    assert select("*,-job,job") == select("*,job,-job") == select("*")
+    assert "taint-eviction" in select("*,-node-lifecycle,taint-eviction-controller")
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"controllers": "scheduler,jobs"}, 'invalid value "jobs" for --controllers: must be one of assumed-secrets, '),
+        ({"controllers": "*,-jobs"}, 'did you mean "job"?'),
+        ({"controllers": "endpointslice"}, "endpointslice runs as part of endpoints; enable endpoints too"),
+        (
+            {"scheduler_profile": "kestrel", "controllers": "job"},
+            "--scheduler-profile kestrel requires the scheduler, which --controllers disables",
+        ),
+    ],
+)
+def test_invalid_selection_is_rejected(options: dict[str, str], message: str) -> None:
+    with pytest.raises(OptionError, match=re.escape(message)):
+        Cluster(profile="kubernetes", **options)
+
+
+async def test_enabling_an_unsimulated_controller_logs_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    async with Cluster(nodes=0, clock="virtual", controllers="*,-ttl,tokencleaner,cronjob"):
+        assert caplog.messages == [
+            "--controllers enables tokencleaner, which the kube32 profile does not simulate",
+            "--controllers enables cronjob, which the kube32 profile does not simulate",
+        ]
+
+
+@pytest.mark.parametrize(("controllers", "slices"), [("*", 1), ("*,-endpointslice-controller", 0)])
+async def test_endpoint_slices_can_be_disabled_without_endpoints(controllers: str, slices: int) -> None:
+    async with Cluster(profile="kubernetes", clock="virtual", controllers=controllers) as cluster:
+        service = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
+        await cluster.client.create(SERVICES, "kube-public", service)
+        await cluster.settle()
+        assert len(cluster.store.list(("discovery.k8s.io", "endpointslices"), "kube-public")) == slices
+        assert await cluster.client.get(Resource("", "v1", "endpoints"), "kube-public", "web")
+
+
+@pytest.mark.parametrize(("controllers", "jobs"), [("*", 0), ("*,-ttl-after-finished", 1)])
+async def test_job_expiry_can_be_disabled_without_jobs(controllers: str, jobs: int) -> None:
+    async with Cluster(profile="kubernetes", clock="virtual", controllers=controllers) as cluster:
+        pod = {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}}
+        job = {"metadata": {"name": "etl"}, "spec": {"ttlSecondsAfterFinished": 5, "template": pod}}
+        await cluster.client.create(JOBS, "default", job)
+        await cluster.advance("1m")
+        assert len(cluster.store.list(("batch", "jobs"))) == jobs
