@@ -345,7 +345,8 @@ async def ensure_default_roles(registry: Registry) -> None:
     There are over a hundred, so they are written directly to the store for speed. A test verifies that creating them
     through the API gives the same result.
     """
-    store, pipeline, now = registry.store, registry.pipeline, registry.clock.now_rfc3339()
+    store = registry.store
+    now = registry.clock.now_rfc3339()
     use_cache = _MANAGED_FIELDS_CACHE.mark_started()
     for item in load_bootstrap_objects():
         resource_type = registry.table.get_by_group_resource((RBAC_GROUP, item.plural))
@@ -356,7 +357,7 @@ async def ensure_default_roles(registry: Registry) -> None:
         obj = {**item.obj, "metadata": metadata}
         cached = _MANAGED_FIELDS_CACHE.entries.get((item.plural, request.key))
         if cached is None:
-            pipeline.fields.create(pipeline.build_manager_info(request), obj)
+            registry.fields.create(registry.build_manager_info(request), obj)
         else:
             metadata["managedFields"] = [{**cached, "time": now}]
         if use_cache and cached is None:

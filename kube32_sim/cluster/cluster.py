@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 from kube32_controllers.common.scheduler import Scheduler, build_creation_events
 
 from kube32_sim.apimachinery.authorization import Authorizer
-from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.users import build_service_account_user
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
@@ -22,8 +21,6 @@ from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
-from kube32_sim.apiserver.admission.webhook.client import WebhookClient
-from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
 from kube32_sim.apiserver.bootstrap import (
     API_SERVER_MANAGER,
     bootstrap,
@@ -35,13 +32,9 @@ from kube32_sim.apiserver.bootstrap import (
     update_server_address,
 )
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.apiserver.registry.custom_types import CRDController
-from kube32_sim.apiserver.registry.hooks import WriteHooks
+from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.policies import (
-    POLICIES,
-    StorePolicyDispatcher,
-    create_status_updater,
     sync_policy_statuses,
 )
 from kube32_sim.apiserver.registry.rbac import (
@@ -50,8 +43,6 @@ from kube32_sim.apiserver.registry.rbac import (
     ClusterRoleAggregator,
     build_authorizer,
 )
-from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.apiserver.server.handler import ApiHandler
@@ -62,20 +53,19 @@ from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependenc
 from kube32_sim.cluster.handler_factory import build_handlers
 from kube32_sim.cluster.leadership import LazyComponents, LeaderCandidate, LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
+from kube32_sim.cluster.registry_factory import build_registry
 from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.wiring import (
     LazyForkResource,
     SimApiDependencies,
     Stoppable,
-    build_admission_config,
     get_placement_options,
     load_faults,
-    register_metrics_api,
     register_virtual_resources,
 )
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
-from kube32_sim.options import OptionKeywords, ServeOptions, parse_webhook_routes
+from kube32_sim.options import OptionKeywords, ServeOptions
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
 
@@ -145,16 +135,21 @@ class Cluster:
         scheduler = await self._create_scheduler()
         self._metrics = ClusterMetrics(scheduler)
 
-        self.hooks = self._build_write_hooks(scheduler)
-        self.registry = self._build_registry(deps.table, scheduler, {self.broadcaster, http_broadcaster})
+        self.registry = build_registry(
+            options=self.options,
+            profile=self.profile,
+            deps=deps,
+            authorizer=self._build_authorizer(),
+            broadcasters={self.broadcaster, http_broadcaster},
+            pod_binding=self._build_pod_binding(scheduler),
+            has_scheduler=scheduler is not None,
+        )
+        self._stop_stack.append(self.registry.dynamic_admission)
         self.logs = self.registry.logs
         if deps.logs:
             self.logs.restore(deps.logs)
         self.executor = ContainerExecutor(self.clock)
-        self.registry.signing_key = deps.credentials.key
         virtual_resources = self._register_virtual_resources(scheduler, deps.fork_quota)
-        self.hooks.watch(self.store, self.clock)
-        self._set_up_dynamic_admission(deps.table)
         self.client = LocalClient(self.registry, self.broadcaster)
         self.recorder = create_recorder(self.client, self.clock)
 
@@ -200,48 +195,16 @@ class Cluster:
     async def _create_scheduler(self) -> Scheduler | None:
         return await create_scheduler(self.options, self.profile, self.store)
 
-    def _build_write_hooks(self, scheduler: Scheduler | None) -> WriteHooks:
-        options = self.options
-        binder = None
-        if scheduler is not None and not scheduler.algorithm.event_driven:
-            binder = MeteredBinder(scheduler, self._metrics.scheduling)
-        low, high = options.node_ports.start, options.node_ports.stop - 1
-        allocators = ServiceAllocators(self.ids, str(options.service_network), (low, high))
-        record_events = self._record_scheduling_events if binder is not None else None
-        return WriteHooks(
-            allocators,
-            binder,
-            record_events,
-            self.ids,
-            [self.journal],
-            charges_quotas=self.profile.api.quota_in_admission,
-            allocates_addresses=not self.profile.api.strict,
-        )
-
-    def _build_registry(
-        self, table: ResourceTable, scheduler: Scheduler | None, broadcasters: set[WatchBroadcaster]
-    ) -> Registry:
-        computed = None
-        if self.profile.api.computed_endpoints:
-            computed = ComputedEndpoints(self.store, broadcasters, self.clock, self.ids)
-        return Registry(
-            table,
-            self.store,
-            self.clock,
-            self.ids,
-            build_admission_config(self.options),
-            self.hooks,
-            cascade_by_default=self.profile.api.cascade_by_default,
-            force_status_writes=scheduler is not None and not scheduler.algorithm.event_driven,
-            moves_evicted_pods=self.profile.api.kube32_group and scheduler is not None,
-            computed=computed,
-            authorizer=self._build_authorizer(),
-        )
+    def _build_pod_binding(self, scheduler: Scheduler | None) -> PodBindingHook | None:
+        if scheduler is None or scheduler.algorithm.event_driven:
+            return None
+        binder = MeteredBinder(scheduler, self._metrics.scheduling)
+        return PodBindingHook(self.store, binder, self._record_scheduling_events)
 
     def _register_virtual_resources(
         self, scheduler: Scheduler | None, fork_quota: ForkQuota | None
     ) -> Sequence[Stoppable]:
-        """Register the simulator's API group and the metrics API, and return the resources that must be stopped."""
+        """Register the simulator's API group, and return the resources that must be stopped."""
         self._forks = LazyForkResource(factory=self._create_fork, registry=self.registry, quota=fork_quota)
         self._recording_buffer = RecordingBuffer(
             store=self.store,
@@ -250,11 +213,10 @@ class Cluster:
             options=partial(get_placement_options, self.options),
         )
         self.faults = load_faults(self.options, self.clock)
-        virtual_resources = register_virtual_resources(
+        return register_virtual_resources(
             SimApiDependencies(
                 options=self.options,
                 registry=self.registry,
-                hooks=self.hooks,
                 scheduler=scheduler,
                 run_exclusive=self._run_exclusive,
                 recording_buffer=self._recording_buffer,
@@ -263,10 +225,6 @@ class Cluster:
                 journal=self.journal,
             )
         )
-        # A bare upstream API server has no metrics server.
-        if self.profile.api.lenient or self.profile.has_controllers or self.options.boards:
-            register_metrics_api(self.registry, uploads=self.profile.api.lenient)
-        return virtual_resources
 
     async def _bootstrap(self) -> None:
         await self._ensure_default_objects()
@@ -294,28 +252,8 @@ class Cluster:
         client = self.client.with_identity(AGGREGATION_MANAGER, user)
         aggregator = ClusterRoleAggregator(self.store, create_rules_writer(client))
         if "clusterrole-aggregation" in self.profile.controllers:
-            self.hooks.add_post_write_hook(CLUSTER_ROLES, aggregator.sync)
+            self.registry.add_post_write_hook(CLUSTER_ROLES, aggregator.sync)
         return aggregator
-
-    def _set_up_dynamic_admission(self, table: ResourceTable) -> None:
-        registry = self.registry
-        client = WebhookClient(registry.lookup, parse_webhook_routes(self.options.webhook_routes))
-        registry.webhook_client = client
-        webhooks = StoreWebhookDispatcher(
-            table,
-            self.store,
-            registry.lookup,
-            registry.authorizer,
-            self.clock,
-            self.ids,
-            client,
-            skip_simulated=self.profile.api.skip_simulated_webhooks,
-        )
-        policies = StorePolicyDispatcher(self.store, table, registry.authorizer)
-        registry.dynamic_admission.register(policies, webhooks=webhooks)
-        if "validatingadmissionpolicy-status" in self.profile.controllers:
-            self.hooks.add_post_write_hook(POLICIES, create_status_updater(registry))
-        self._stop_stack.append(webhooks)
 
     def _record_scheduling_events(self, pod: dict[str, object]) -> None:
         for event in build_creation_events(pod):
@@ -323,10 +261,6 @@ class Cluster:
 
     async def _start_server(self, deps: ClusterDependencies, broadcaster: WatchBroadcaster) -> ApiServer:
         """Start serving, and set `port`, `url` and `access`. `broadcaster` feeds the watches of HTTP clients."""
-        if self.profile.api.strict:
-            from kube32_sim.features.strict.storage import limit_storage  # Only --strict pays for this import.
-
-            limit_storage(self.registry, self.hooks)
         handler, non_resource_handler = build_handlers(
             options=self.options,
             profile=self.profile,
@@ -363,7 +297,7 @@ class Cluster:
 
     async def _start_crd_controller(self) -> None:
         self._crd_controller = CRDController(self.registry, self._streams.stop_for_resource)
-        self.hooks.add_post_write_hook(CRD_RESOURCE, self._crd_controller.after_write)
+        self.registry.add_post_write_hook(CRD_RESOURCE, self._crd_controller.after_write)
         if self.store.is_optimistic:  # Other replicas' writes do not call this replica's hooks.
             self.store.subscribe(self._crd_controller.handle_event, [CRD_RESOURCE])
         self._crd_recovery = self._crd_controller.recovery
@@ -461,7 +395,8 @@ class Cluster:
         if "validatingadmissionpolicy-status" in self.profile.controllers:
             await sync_policy_statuses(self.registry)  # custom resource types are registered by now
         now = self.clock.now_rfc3339()
-        await self.hooks.repair(now)
+        if self.registry.service_allocation is not None:
+            await self.registry.service_allocation.repair(now)
         if not self.profile.api.strict:
             await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
 

@@ -21,7 +21,6 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.filters.inflight import HandlerFunc
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
-from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
@@ -33,7 +32,6 @@ from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.resume import list_local_nodes
-from kube32_sim.kubelet.usage import simulate_usage
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions
 
 if TYPE_CHECKING:
@@ -64,7 +62,6 @@ class SimApiDependencies:
 
     options: ServeOptions
     registry: Registry
-    hooks: WriteHooks
     scheduler: Scheduler | None
     run_exclusive: ExclusiveRunner
     recording_buffer: RecordingBuffer
@@ -162,9 +159,8 @@ def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
     return (clocks, deps.forks, deps.recording_buffer)
 
 
-def register_metrics_api(registry: Registry, *, uploads: bool) -> None:
+def register_metrics_api(registry: Registry, metrics: ResourceMetrics, *, uploads: bool) -> None:
     """Serve `metrics.k8s.io`. With `uploads`, kubelets can POST their samples."""
-    metrics = registry.metrics = ResourceMetrics(registry.store, registry.clock, simulate_usage)
     for served in (replace(NODE_METRICS, upload_subresource="" if uploads else None), POD_METRICS):
         registry.table.add(served)
         registry.virtual.register_source(served.group, served.plural, partial(metrics.list, ("", served.plural)))
@@ -248,7 +244,6 @@ class _LazySnapshotResource:
             profile = resolve_profile(options)
             self._snapshots = SnapshotResource(
                 deps.registry,
-                deps.hooks,
                 deps.run_exclusive,
                 computed,
                 names,

@@ -11,7 +11,8 @@ from kube32_sim.apis.builtin import build_builtin_table, enable_leniency
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.registry.hooks import WriteHooks
+from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
+from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from kube32_sim.apiserver.registry.subresources import unbind
@@ -49,11 +50,17 @@ class ControlPlane:
         broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
         self.journal = Journal(self.clock)
         addresses = ServiceAllocators(ids, "10.96.0.0/16", (30000, 32767))
-        hooks = WriteHooks(
-            addresses, self.scheduler if binds else None, self._record_creation_events, ids, [self.journal]
-        )
         config = AdmissionConfig(default_toleration_seconds=300, taint_new_nodes=False, service_accounts=False)
-        registry = Registry(table, self.store, self.clock, ids, config, hooks)
+        registry = Registry(
+            table=table,
+            store=self.store,
+            clock=self.clock,
+            ids=ids,
+            config=config,
+            pod_binding=PodBindingHook(self.store, self.scheduler, self._record_creation_events) if binds else None,
+            service_allocation=ServiceAllocationHook(self.store, self.clock, ids, addresses),
+            observers=[self.journal],
+        )
         self.client = Client(registry, broadcaster)
         self.recorder = EventRecorder(self.client, self.clock)
         self._running = []

@@ -129,10 +129,14 @@ def validate(
     policies: JsonObject | Sequence[JsonObject],
     bindings: Sequence[JsonObject] | None = None,
     authorizer: Authorizer = ALWAYS_ALLOW,
+    warnings: list[str] | None = None,
 ) -> list[str]:
-    """Evaluate validating policies and return the warnings, or raise `ApiError`."""
+    """Evaluate validating policies and return the warnings, or raise `ApiError`. `warnings` receives them too."""
     bound = _bind_policies(policies, bindings, validating.compile_validating)
-    return validating.validate(bound, admission, EquivalentResourceMapper(admission.table), authorizer)
+    warnings = [] if warnings is None else warnings
+    admission.warn = warnings.extend
+    validating.validate(bound, admission, EquivalentResourceMapper(admission.table), authorizer)
+    return warnings
 
 
 def mutate(

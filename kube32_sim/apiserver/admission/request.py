@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -34,6 +34,7 @@ class AdmissionRequest:
         old: The existing object, or None for a CREATE. It must not be modified.
         body: The type of `obj` and `old` if it is not `resource_type`, such as Scale. Such objects are not converted.
         changes: Number of times that `obj` has been replaced.
+        warn: Sends warnings to the client, even if the request is denied.
         plugin_state: Per-request state of admission plugins, each under its own key.
     """
 
@@ -51,6 +52,7 @@ class AdmissionRequest:
     old: JsonObject | None = None
     body: ResourceType | None = None
     changes: int = 0
+    warn: Callable[[Sequence[str]], None] = lambda warnings: None
     plugin_state: dict[str, Any] = field(default_factory=dict)
 
     def get_versioned_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
@@ -122,7 +124,7 @@ def _decode(content: JsonObject, resource_type: ResourceType) -> JsonObject:
 class PolicyDispatcher(Protocol):
     """Interface for evaluating admission policies synchronously.
 
-    `is_active` (whether policies exist) and `handles` (whether any could match) run on every write and must be cheap.
+    `is_active` (whether policies exist) and `handles` (whether any could match) decide whether a write needs it.
     """
 
     @property
@@ -130,14 +132,14 @@ class PolicyDispatcher(Protocol):
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool: ...
 
-    def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> Sequence[str]:
-        """Mutate the request's object and return warnings. Raise ApiError to deny the request.
+    def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> None:
+        """Mutate the request's object. Raise ApiError to deny the request.
 
         On reinvocation, only policies whose reinvocationPolicy is IfNeeded run.
         """
 
-    def validate(self, request: AdmissionRequest) -> Sequence[str]:
-        """Validate the request and return warnings. Raise ApiError to deny it."""
+    def validate(self, request: AdmissionRequest) -> None:
+        """Validate the request. Raise ApiError to deny it."""
 
 
 def build_group_version_kind(resource_type: ResourceType) -> JsonObject:

@@ -20,7 +20,7 @@ from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import build_response
 from kube32_sim.apiserver.registry import subresources
-from kube32_sim.apiserver.registry.inline_images import BLOBS
+from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.apiserver.registry.registry import Registry
 
 SLOT_BYTES = 0x340000  # a board's app partition

@@ -167,8 +167,8 @@ def build_response(
 
 
 def build_warning_headers(warnings: Sequence[str]) -> list[tuple[str, str]]:
-    """Build the Warning headers of one response, within the limit on their total length."""
-    return [build_warning_header(text) for text in _truncate_warnings(warnings)]
+    """Build the Warning headers of one response, without duplicates and within the limit on their total length."""
+    return [build_warning_header(text) for text in _truncate_warnings(list(dict.fromkeys(warnings)))]
 
 
 def _truncate_warnings(warnings: Sequence[str]) -> Sequence[str]:

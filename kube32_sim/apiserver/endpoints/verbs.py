@@ -160,7 +160,7 @@ class ResourceHandler:
             body = response_format.encode_object(context.resource_type, result.stored)
         else:
             body = response_format.encode_unstored(context.resource_type, result.get_object())
-        return self._respond(context.accepted, body, status, list(dict.fromkeys((*context.warnings, *result.warnings))))
+        return self._respond(context.accepted, body, status, context.warnings)
 
     def _respond_with_object(
         self, context: RequestContext, obj: JsonObject, status: int = 200, warnings: Sequence[str] = ()
@@ -316,24 +316,23 @@ class ResourceHandler:
             return await self._patch_virtual(context, patcher, opts)
         if isinstance(patcher, ApplyConfiguration):
             result = await self._registry.apply(context.to_write_request(opts), patcher, force=opts.force)
-            context.warnings.extend(patcher.warnings)
             return self._respond_with_result(context, result)
-        warnings, request = context.warnings, context.to_write_request(opts)
+        request = context.to_write_request(opts)
+        if patcher.may_expose_secrets:
+            request = request._replace(warn=lambda warnings: context.warnings.extend(REDACTED for _ in warnings))
         if context.resource_type.lenient:
             request = board_requests.route_node_status_patch(self._registry, request, patcher.data)
 
         def apply_patch(current: JsonObject) -> JsonObject:
             versioned = self._codec.to_versioned(context.resource_type, current)
             obj, patch_warnings = patcher.apply(versioned, opts.field_validation, request.subresource)
-            warnings.extend(patch_warnings)
+            context.warnings.extend(patch_warnings)
             return self._codec.to_storage_version(context.resource_type, obj)
 
         try:
             result = await self._registry.patch(request, apply_patch)
         except ApiError as error:
             raise (redact_error_values(error) if patcher.may_expose_secrets else error) from None
-        if patcher.may_expose_secrets and result.warnings:
-            result.warnings = [REDACTED]
         return self._respond_with_result(context, result)
 
     async def _patch_virtual(
@@ -372,9 +371,6 @@ class ResourceHandler:
 
     async def _delete(self, context: RequestContext) -> web.StreamResponse:
         opts = await self._read_delete_options(context)
-        context.warnings.extend(
-            self._registry.get_deletion_warnings(context.resource_type, opts)
-        )  # sent even on failure
         backend = self._registry if context.resource_type.is_stored else self._registry.virtual
         result = await backend.delete(context.to_write_request(), opts)
         if not result.removed or context.resource_type.strategy.returns_deleted_object:
@@ -386,7 +382,7 @@ class ResourceHandler:
             context,
             build_success_status(context.resource_type, context.info.name, result.get_object()),
             200,
-            result.warnings,
+            context.warnings,
         )
 
     async def _delete_collection(self, context: RequestContext) -> web.StreamResponse:
@@ -405,9 +401,9 @@ class ResourceHandler:
         )
         if resource_type.converter is not None:
             page = await convert_page(resource_type, selection, page)
-        warnings = await self._registry.delete_collection(context.to_write_request(), page.items, opts)
+        await self._registry.delete_collection(context.to_write_request(), page.items, opts)
         page = replace(page, revision=self._registry.store.revision)
-        return self._respond(context.accepted, response_format.encode_list(resource_type, page), 200, warnings)
+        return self._respond(context.accepted, response_format.encode_list(resource_type, page), 200, context.warnings)
 
     async def _handle_subresource(self, context: RequestContext, accept: str) -> web.StreamResponse:
         name, verb = context.info.subresource, context.info.verb
@@ -451,4 +447,4 @@ class ResourceHandler:
         else:
             patcher, opts = await self._read_patch(context, expected)
             obj = await subresources.patch_scale(self._registry, context.to_write_request(opts), patcher, opts)
-        return self._respond_with_object(context, obj, 200, list(dict.fromkeys(context.warnings)))
+        return self._respond_with_object(context, obj, 200, context.warnings)

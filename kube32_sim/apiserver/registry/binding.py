@@ -6,7 +6,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.meta import set_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.pod_topology import NODES, select_topology_labels
-from kube32_sim.apiserver.admission.request import CREATE
+from kube32_sim.apiserver.admission.request import CREATE, UPDATE
 from kube32_sim.apiserver.registry.identity import build_precondition_error, ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -47,7 +47,8 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
             _check_fit(registry, request, pod, node)
         pod["spec"]["nodeName"] = node
         if metadata.get("annotations"):
-            registry.pipeline.admit_binding(request, binding, pod)
+            plan = registry.planner.get_plan(request.resource_type, UPDATE, request.subresource)
+            plan.plugins.validate(binding, pod, registry.build_write_context(request))
             pod["metadata"].setdefault("annotations", {}).update(metadata["annotations"])
         if added := labels | (metadata.get("labels") or {}):
             pod["metadata"]["labels"] = added | (pod["metadata"].get("labels") or {})
@@ -80,7 +81,9 @@ def _check_fit(registry: Registry, request: WriteRequest, pod: JsonObject, node:
 
     Another server may have bound pods to the node since the scheduler selected it.
     """
-    reason = registry.check_fit(pod, node)
+    if registry.pod_binding is None:
+        return
+    reason = registry.pod_binding.binder.check_fit(pod, node)
     if reason:
         raise errors.conflict(
             "", "pods/binding", request.name, f'pod {request.name} does not fit on node "{node}": {reason}'

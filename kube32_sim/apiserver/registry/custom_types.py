@@ -1,6 +1,6 @@
 """Register and remove custom resource types as CRDs are written, and finish interrupted CRD operations.
 
-After every CRD write (`RegistryHooks.after_write`), the controller checks the names for conflicts, updates the status,
+After every CRD write, the controller checks the names for conflicts, updates the status,
 registers the resource types and creates an APIService for each version. A type is therefore served by the time the
 create request returns. A deleted CRD is removed after the last of its custom resources.
 """

@@ -10,6 +10,8 @@ from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.storage.interface import KeyNotFoundError, Store
+from kube32_sim.storage.objects import StoredObject
 
 FOREGROUND, ORPHAN = "foregroundDeletion", "orphan"
 MAX_TIMESTAMP = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the RFC 3339 maximum; a grace period can exceed it
@@ -102,6 +104,26 @@ def plan_deletion(
         metadata["deletionGracePeriodSeconds"] = seconds
     strategy.mark_deleting(obj)
     return obj, not blocked and seconds == 0
+
+
+def is_finalized(resource_type: ResourceType, obj: JsonObject) -> bool:
+    """Return whether nothing blocks the removal of a terminating object any longer."""
+    metadata = obj["metadata"]
+    blocked = metadata.get("finalizers") or metadata.get("deletionGracePeriodSeconds", 0)
+    return not blocked and resource_type.strategy.can_delete(obj)
+
+
+async def ensure_deleted(store: Store, stored: StoredObject) -> StoredObject:
+    """Delete an object and return its last state, or return `stored` if it was already deleted or recreated."""
+
+    def check_uid(current: StoredObject) -> None:
+        if current.uid != stored.uid:
+            raise KeyNotFoundError(stored.key)
+
+    try:
+        return (await store.delete(stored.group_resource, stored.key, check_uid)).stored
+    except KeyNotFoundError:
+        return stored
 
 
 def build_success_status(resource_type: ResourceType, name: str, obj: JsonObject) -> JsonObject:

@@ -7,12 +7,11 @@ webhooks, one reinvocation round if the object changed, validating policies, val
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
-from typing import NamedTuple, Protocol
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
 import orjson
 
-from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.managedfields import entries
 from kube32_sim.apimachinery.meta import get_managed_fields
 from kube32_sim.apimachinery.options import DEFAULT_WRITE_OPTIONS, DeleteOptions, WriteOptions
@@ -20,8 +19,9 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.conversion import run_with_conversions
-from kube32_sim.apiserver.admission.request import AdmissionRequest, PolicyDispatcher
+from kube32_sim.apiserver.admission.request import CREATE, AdmissionRequest, PolicyDispatcher
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.write import SubresourceView, Write
 
 INVALID_MANAGED_FIELDS_WARNING = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "
@@ -38,181 +38,168 @@ class WebhookDispatcher(Protocol):
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool: ...
 
-    async def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> Sequence[str]: ...
+    async def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> None: ...
 
-    async def validate(self, request: AdmissionRequest) -> Sequence[str]: ...
+    async def validate(self, request: AdmissionRequest) -> None: ...
 
-
-class SubresourceView(NamedTuple):
-    """The form in which webhooks and policies see a subresource write, such as the Scale of a Deployment.
-
-    Neither conversion function modifies its arguments.
-
-    Attributes:
-        from_parent: Builds the subresource object from its parent.
-        to_parent: Builds the updated parent from the parent and the mutated subresource object.
-    """
-
-    subresource: str
-    body: ResourceType
-    from_parent: Callable[[JsonObject], JsonObject]
-    to_parent: Callable[[JsonObject, JsonObject], JsonObject]
+    async def stop(self) -> None: ...
 
 
 class DynamicAdmission:
-    """The registered admission policy and webhook dispatchers."""
+    """The admission policies and webhooks. In each phase, the policies run before the webhooks."""
 
-    def __init__(self, table: ResourceTable, cluster: ObjectReader) -> None:
+    def __init__(
+        self,
+        table: ResourceTable,
+        cluster: ObjectReader,
+        policies: PolicyDispatcher | None = None,
+        webhooks: WebhookDispatcher | None = None,
+    ) -> None:
         self._table = table
         self._cluster = cluster
-        self.policies: tuple[PolicyDispatcher, ...] = ()
-        self.webhooks: WebhookDispatcher | None = None
-        self._plugins: tuple[PolicyDispatcher | WebhookDispatcher, ...] = ()
+        self.policies = policies
+        self.webhooks = webhooks
+        self._dispatchers = [dispatcher for dispatcher in (policies, webhooks) if dispatcher is not None]
 
-    def register(self, *policies: PolicyDispatcher, webhooks: WebhookDispatcher | None = None) -> None:
-        """Append policy dispatchers, and replace the webhook dispatcher if `webhooks` is given.
-
-        In each admission phase, the policies run in registration order, followed by the webhooks.
-        """
-        self.policies = (*self.policies, *policies)
-        self.webhooks = webhooks or self.webhooks
-        self._plugins = (*self.policies, *([self.webhooks] if self.webhooks is not None else []))
+    async def stop(self) -> None:
+        if self.webhooks is not None:
+            await self.webhooks.stop()
 
     @property
     def is_active(self) -> bool:
-        return any(plugin.is_active for plugin in self._plugins)
+        return any(dispatcher.is_active for dispatcher in self._dispatchers)
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
         """Return whether any policy or webhook could match a write."""
         return any(
-            plugin.is_active and plugin.handles(resource_type, subresource, operation) for plugin in self._plugins
+            dispatcher.is_active and dispatcher.handles(resource_type, subresource, operation)
+            for dispatcher in self._dispatchers
         )
 
     def may_call_webhook(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
         return self.webhooks is not None and self.webhooks.handles(resource_type, subresource, operation)
 
-    def create_attempt(
-        self,
-        write: WriteRequest,
-        operation: str,
-        obj: JsonObject | None,
-        old: JsonObject | None,
-        options: JsonObject | None,
-        *,
-        view: SubresourceView | None = None,
-        body: ResourceType | None = None,
-    ) -> AdmissionAttempt:
-        """Create the AdmissionAttempt that runs the policies and webhooks for one write.
+    def create_attempt(self, write: Write) -> AdmissionAttempt:
+        """Create the AdmissionAttempt that runs the policies and webhooks for one preparation of a write."""
+        request = self._build_request(write.request, write.plan.operation, write.context.warn)
+        request.old = write.old
+        if write.delete_options is not None:
+            request.options = encode_delete_options(write.delete_options)
+            return AdmissionAttempt(self, request, size=write.size)
 
-        Args:
-            view: Converts the objects if admission should see a subresource instead.
-            body: Type of the objects, if it differs from the request's resource type. Ignored if `view` is set.
-        """
-        new_body, old_body = obj, old
-        if view is not None:
-            new_body, old_body = (None if parent is None else view.from_parent(parent) for parent in (obj, old))
-        request = AdmissionRequest(
-            write.resource_type,
-            operation,
-            write.namespace,
-            write.name,
-            self._table,
-            self._cluster,
-            subresource=view.subresource if view is not None else write.subresource,
+        if write.old is None:
+            request.options = encode_write_options("CreateOptions", write.request.options)
+        elif write.transform is None:
+            request.options = encode_write_options("UpdateOptions", write.request.options)
+        else:
+            request.options = encode_write_options("PatchOptions", write.request.options)
+        request.obj = write.obj
+        if write.view is None:
+            return AdmissionAttempt(
+                self,
+                request,
+                size=write.size,
+                rerun_plugins=lambda obj: write.plan.plugins.mutate(obj, write.old, write.context),
+            )
+        return AdmissionAttempt(self, request, size=write.size, view=write.view)
+
+    async def admit_body(self, write: WriteRequest, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
+        """Admit a request body of the type `body` that is not stored, and return it after mutation."""
+        request = self._build_request(write, operation, write.warn)
+        request.obj = obj
+        request.body = body
+        if operation == CREATE:
+            request.options = encode_write_options("CreateOptions", write.options)
+        attempt = AdmissionAttempt(self, request, size=write.size)
+        mutated = await attempt.mutate()
+        await attempt.validate(write.name, mutated)
+        return mutated
+
+    def _build_request(
+        self, write: WriteRequest, operation: str, warn: Callable[[Sequence[str]], None]
+    ) -> AdmissionRequest:
+        return AdmissionRequest(
+            resource_type=write.resource_type,
+            operation=operation,
+            namespace=write.namespace,
+            name=write.name,
+            table=self._table,
+            cluster=self._cluster,
+            subresource=write.subresource,
             user=write.user,
             dry_run=write.dry_run,
-            options=options,
-            obj=new_body,
-            old=old_body,
-            body=view.body if view is not None else body,
+            warn=warn,
         )
-        return AdmissionAttempt(self, request, obj, view, write.size)
 
 
 class AdmissionAttempt:
-    """One run of the admission policies and webhooks for a write.
+    """One run of the admission policies and webhooks for a write. Both phases raise ApiError to deny it.
 
-    After `mutate` returns, `obj` holds the mutated object.
+    Args:
+        size: The bytes of input, which decide whether policies are evaluated in a worker thread.
+        view: Admission sees this subresource instead of the objects in `request`.
+        rerun_plugins: Runs the built-in mutating plugins again, in place, on an object that admission has changed.
     """
 
     def __init__(
         self,
         dynamic: DynamicAdmission,
         request: AdmissionRequest,
-        obj: JsonObject | None,
-        view: SubresourceView | None,
+        *,
         size: int,
+        view: SubresourceView | None = None,
+        rerun_plugins: Callable[[JsonObject], None] | None = None,
     ) -> None:
-        self._size = size
-        self._dynamic = dynamic
+        self._policies = dynamic.policies
+        self._webhooks = dynamic.webhooks
         self._request = request
+        self._size = size
         self._view = view
-        self.obj = obj or {}
-        self._warnings: list[str] = []  # from the mutating phase
+        self._rerun_plugins = rerun_plugins
+        self._original = request.obj or {}
+        if view is not None:
+            request.subresource = view.subresource
+            request.body = view.body
+            request.obj = view.from_parent(self._original)
+            request.old = None if request.old is None else view.from_parent(request.old)
 
-    async def mutate(self, built_in: Callable[[JsonObject], Sequence[str]] | None = None) -> list[str]:
-        """Run the mutating policies and webhooks and return their warnings.
-
-        Args:
-            built_in: Reruns the built-in mutating plugins in place and returns their warnings.
-
-        Raises:
-            ApiError: The request was denied.
-        """
-        request, warnings = self._request, list[str]()
+    async def mutate(self) -> JsonObject:
+        """Run the mutating policies and webhooks, and return the resulting object. It is empty for a deletion."""
+        request = self._request
         managers = get_managed_fields(request.obj)
-        await self._run_with_warnings(warnings, self._run_mutators(warnings, reinvocation=False))
-        if request.changes and request.obj is not None:
-            if built_in is not None and self._view is None:
-                before = orjson.dumps(request.obj)
-                warnings += built_in(request.obj)
-                request.changes += orjson.dumps(request.obj) != before
-            await self._run_with_warnings(warnings, self._run_mutators(warnings, reinvocation=True))
-        if request.changes and request.obj is not None:
-            warnings += _revert_invalid_managed_fields(request.obj, managers)
-            changed = request.obj
-            self.obj = changed if self._view is None else self._view.to_parent(self.obj, changed)
-        self._warnings += warnings
-        return warnings
+        await self._run_mutators(reinvocation=False)
+        if not request.changes or request.obj is None:
+            return self._original
+        if self._rerun_plugins is not None:
+            before = orjson.dumps(request.obj)
+            self._rerun_plugins(request.obj)
+            if orjson.dumps(request.obj) != before:
+                request.changes += 1
+        await self._run_mutators(reinvocation=True)
+        request.warn(_revert_invalid_managed_fields(request.obj, managers))
+        return request.obj if self._view is None else self._view.to_parent(self._original, request.obj)
 
-    async def validate(self, name: str, obj: JsonObject | None) -> list[str]:
-        """Run the validating policies and webhooks on the final name and object, and return their warnings."""
-        request, warnings = self._request, list[str]()
+    async def validate(self, name: str, obj: JsonObject | None) -> None:
+        """Run the validating policies and webhooks on the final name and object."""
+        request = self._request
         request.name = name
         if obj is not None:
             request.obj = obj if self._view is None else self._view.from_parent(obj)
-        await self._run_with_warnings(warnings, self._run_validators(warnings))
-        return warnings
+        if self._policies is not None and self._policies.is_active:
+            await run_with_conversions(self._policies.validate, request, size=self._size)
+        if self._webhooks is not None and self._webhooks.is_active:
+            await self._webhooks.validate(request)
 
-    async def _run_mutators(self, warnings: list[str], *, reinvocation: bool) -> None:
-        request, webhooks = self._request, self._dynamic.webhooks
-        for policies in self._dynamic.policies:
-            if policies.is_active:
-                warnings += await run_with_conversions(
-                    self._apply_policies, policies, request.obj, reinvocation, size=self._size
-                )
-        if webhooks is not None and webhooks.is_active:
-            warnings += await webhooks.mutate(request, reinvocation=reinvocation)
+    async def _run_mutators(self, *, reinvocation: bool) -> None:
+        request = self._request
+        if self._policies is not None and self._policies.is_active:
+            await run_with_conversions(self._apply_policies, self._policies, request.obj, reinvocation, size=self._size)
+        if self._webhooks is not None and self._webhooks.is_active:
+            await self._webhooks.mutate(request, reinvocation=reinvocation)
 
-    def _apply_policies(self, policies: PolicyDispatcher, obj: JsonObject | None, reinvocation: bool) -> Sequence[str]:
+    def _apply_policies(self, policies: PolicyDispatcher, obj: JsonObject | None, reinvocation: bool) -> None:
         self._request.obj = obj  # Undo partial mutations, because each conversion webhook call restarts this step.
-        return policies.mutate(self._request, reinvocation=reinvocation)
-
-    async def _run_validators(self, warnings: list[str]) -> None:
-        request, webhooks = self._request, self._dynamic.webhooks
-        for policies in self._dynamic.policies:
-            if policies.is_active:
-                warnings += await run_with_conversions(policies.validate, request, size=self._size)
-        if webhooks is not None and webhooks.is_active:
-            warnings += await webhooks.validate(request)
-
-    async def _run_with_warnings(self, warnings: list[str], step: Awaitable[None]) -> None:
-        """Await an admission step, attaching the warnings collected so far to any ApiError."""
-        try:
-            await step
-        except errors.ApiError as error:
-            error.warnings = (*self._warnings, *warnings, *error.warnings)
-            raise
+        policies.mutate(self._request, reinvocation=reinvocation)
 
 
 def _revert_invalid_managed_fields(obj: JsonObject, before: object) -> Sequence[str]:

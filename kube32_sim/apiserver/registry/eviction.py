@@ -16,8 +16,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.registry.deletion import check_preconditions
-from kube32_sim.apiserver.registry.inline_images import BLOBS
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.apiserver.registry.registry import Registry
 
 BUDGETS = ("policy", "poddisruptionbudgets")

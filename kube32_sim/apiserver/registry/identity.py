@@ -124,7 +124,7 @@ def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old:
         metadata["resourceVersion"] = old["resourceVersion"]
     elif (revision := parse_revision(version)) != 0:
         if str(revision) != old["resourceVersion"]:
-            raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
+            raise build_conflict_error(request)
     elif not resource_type.strategy.allow_unconditional_update and not is_board_lease(request):
         error = errors.invalid_value("metadata.resourceVersion", 0, "must be specified for an update")
         raise errors.invalid(resource_type.group, resource_type.plural, request.name, [error])
@@ -137,6 +137,24 @@ def is_board_lease(request: WriteRequest) -> bool:
     """
     resource_type = request.resource_type
     return resource_type.lenient and resource_type.kind == "Lease" and request.namespace == "kube-node-lease"
+
+
+def check_applied_identity(request: WriteRequest, metadata: JsonObject) -> None:
+    """Check the name and UID of an object that a server-side apply is about to create."""
+    check_name(metadata, request.name)
+    if uid := metadata.get("uid"):
+        reason = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
+        raise errors.conflict(request.resource_type.group, request.resource_type.plural, request.name, reason)
+
+
+def build_not_found_error(request: WriteRequest) -> errors.ApiError:
+    return errors.not_found(request.resource_type.group, request.resource_type.plural, request.name)
+
+
+def build_conflict_error(request: WriteRequest) -> errors.ApiError:
+    """Build the 409 ApiError for a write that is based on an outdated revision."""
+    resource_type = request.resource_type
+    return errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
 
 
 def build_already_exists_error(request: WriteRequest, obj: JsonObject, store: Store) -> errors.ApiError:

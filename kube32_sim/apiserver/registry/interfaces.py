@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.options import DEFAULT_WRITE_OPTIONS, WriteOptions
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.storage.interface import StoreWriteResult
@@ -29,7 +28,7 @@ class WriteRequest(NamedTuple):
     with_status: bool = False  # an update of the main resource also stores the status
     strict: bool = False  # `--strict` applies: the last write wins, and a board's capacity is enforced
     size: int = 0  # bytes of input that the write processes; the steps of a large write are offloaded
-    warn: Callable[[Sequence[str]], None] = lambda warnings: None  # sends warnings even if the write fails
+    warn: Callable[[Sequence[str]], None] = lambda warnings: None  # receives all warnings, even if the write fails
 
     @property
     def key(self) -> str:
@@ -50,7 +49,6 @@ class WriteResult:
     obj: JsonObject | None = None
     created: bool = False
     removed: bool = False
-    warnings: Sequence[str] = field(default=())
 
     def get_object(self) -> JsonObject:
         """Return the object without apiVersion and kind. It is shared, so callers must not modify it."""
@@ -77,40 +75,17 @@ def merge_converted_metadata(original: JsonObject, converted: JsonObject) -> Jso
     return metadata
 
 
-class RegistryHooks(Protocol):
-    """Callbacks that the registry invokes during writes, for example to allocate Service IPs or bind pods."""
+class WriteObserver(Protocol):
+    """Observer that is notified synchronously of registry writes, before they are durable.
 
-    def before_create(self, resource_type: ResourceType, obj: JsonObject, context: WriteContext) -> Sequence[str]: ...
+    Unlike a store subscriber, an observer sees the request that caused the write.
+    """
 
-    def before_update(
-        self, resource_type: ResourceType, obj: JsonObject, old: JsonObject, context: WriteContext
-    ) -> Sequence[str]: ...
-
-    def before_rejection(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
-        """Raise an error that takes precedence over an object's field errors. May be called in an offloaded step."""
-
-    def get_guard_keys(self, resource_type: ResourceType, namespace: str) -> Sequence[str]:
-        """Return the keys of the shared state that must be locked during a write (see `Store.guard`)."""
-
-    def check_fit(self, pod: JsonObject, node: str) -> str:
-        """Return the reason why a pod does not fit on a node, or "" if it fits or no scheduler is running."""
-
-    async def reserve(self, resource_type: ResourceType, obj: JsonObject, before: JsonObject | None, now: str) -> None:
-        """Store an object's allocations, such as IPAddresses. Called before a create and after an update."""
-
-    def release(self, resource_type: ResourceType, obj: JsonObject) -> None:
-        """Release the allocations of an object whose creation failed."""
-
-    async def after_create(self, request: WriteRequest, stored: StoredObject) -> None: ...
-
-    async def charge_quotas(self, request: WriteRequest, stored: StoredObject, previous: StoredObject | None) -> None:
-        """Add a write's increase in usage to the status of the ResourceQuotas that count the object."""
+    def after_create(self, request: WriteRequest, stored: StoredObject) -> None:
+        """Handle the creation of an object."""
 
     def after_change(self, request: WriteRequest, change: StoreWriteResult, *, removed: bool) -> None:
         """Handle an update or deletion. `removed` is true if the object is no longer stored."""
-
-    async def after_write(self, resource_type: ResourceType, stored: StoredObject) -> None:
-        """Run follow-up work after a write is stored and before the response is sent."""
 
 
 class ComputedResources(Protocol):

@@ -166,22 +166,21 @@ class StorePolicyDispatcher:
         policies = self._find_matching(self._validating, resource_type, subresource, operation)
         return bool(policies or self._find_matching(self._mutating, resource_type, subresource, operation))
 
-    def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> Sequence[str]:
+    def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> None:
         if request.operation != DELETE:
             bound = self._find_for_request(self._mutating, request)
             if bound:
                 from kube32_sim.apiserver.admission.policy.mutating import mutate
 
                 mutate(bound, request, self._equivalents, self._authorizer, reinvocation=reinvocation)
-        return ()
 
-    def validate(self, request: AdmissionRequest) -> Sequence[str]:
+    def validate(self, request: AdmissionRequest) -> None:
         bound = self._find_for_request(self._validating, request)
         if not bound:
-            return ()
+            return
         from kube32_sim.apiserver.admission.policy.validating import validate
 
-        return validate(bound, request, self._equivalents, self._authorizer)
+        validate(bound, request, self._equivalents, self._authorizer)
 
     def _find_for_request(self, source: _PolicySource, request: AdmissionRequest) -> Sequence[PolicyWithBindings]:
         if request.resource_type.group_resource in _EXEMPT_RESOURCES or not request.resource_type.is_stored:

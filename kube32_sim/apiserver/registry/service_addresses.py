@@ -1,6 +1,6 @@
 """Maintain an IPAddress object for each cluster IP of a Service.
 
-As in upstream, the IPAddress is created before its Service and deleted after it.
+As in upstream, the IPAddress is created before its Service has the address and deleted after it.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ class IPAddressManager:
     async def reserve(self, service: JsonObject, before: JsonObject | None, now: str) -> None:
         """Create IPAddress objects for a Service's new cluster IPs."""
         for name in sorted(get_cluster_ips(service) - get_cluster_ips(before)):
-            await self._reserve(name, service, now, is_new=before is None)
+            await self._reserve(name, service, now, is_new=True)
 
     async def _reserve(self, name: str, service: JsonObject, now: str, *, is_new: bool) -> None:
         """Create an IPAddress, or take over the one left by the address's previous Service."""

@@ -22,14 +22,18 @@ from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguratio
 from kube32_sim.apiserver.endpoints.bodies import build_body_type
 from kube32_sim.apiserver.endpoints.patch import Patcher
 from kube32_sim.apiserver.registry.binding import SUCCESS, bind
-from kube32_sim.apiserver.registry.dynamic_admission import SubresourceView
 from kube32_sim.apiserver.registry.eviction import evict
-from kube32_sim.apiserver.registry.identity import build_precondition_error, check_name, ensure_namespace_matches
+from kube32_sim.apiserver.registry.identity import (
+    build_conflict_error,
+    build_precondition_error,
+    check_name,
+    ensure_namespace_matches,
+)
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.lists import convert_stored
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.steps import TransformFunc
 from kube32_sim.apiserver.registry.tokens import create_token
+from kube32_sim.apiserver.registry.write import SubresourceView, TransformFunc
 
 
 async def create(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
@@ -149,7 +153,6 @@ async def _write_scale(registry: Registry, request: WriteRequest, apply: Transfo
         to_parent,
     )
     result = await registry.patch(request._replace(subresource=""), apply, managed=True, view=view)
-    request.warn(result.warnings)
     return scale.to_scale(request.resource_type, result.get_object(), 0)
 
 
@@ -168,7 +171,7 @@ async def unbind(registry: Registry, request: WriteRequest, pod: JsonObject) -> 
 
     def transform(current: JsonObject) -> JsonObject:
         if current["metadata"]["resourceVersion"] != pod["metadata"]["resourceVersion"]:
-            raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
+            raise build_conflict_error(request)
         return {**current, "spec": pod["spec"], "status": pod["status"]}
 
     result = await registry.update_without_strategy(request, transform)

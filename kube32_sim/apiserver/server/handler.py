@@ -234,8 +234,7 @@ class ApiHandler:
         except ApiError as error:
             if context.info.verb not in READ_VERBS and not isinstance(error, StoreUnavailableError):
                 await self._registry.store.wait_until_durable(self._registry.store.revision)
-            unique_warnings = list(dict.fromkeys((*warnings, *context.warnings, *error.warnings)))
-            error.headers = (*error.headers, *build_warning_headers(unique_warnings))
+            error.headers = (*error.headers, *build_warning_headers((*warnings, *context.warnings, *error.warnings)))
             raise
         if (warnings or context.stale_reason) and not response.prepared:
             later = response.headers.popall("Warning", ())  # As in upstream, the deprecation warning comes first.

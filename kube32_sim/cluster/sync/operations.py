@@ -151,13 +151,19 @@ class ClusterOperations:
             )
         target_namespace = self._resolve_namespace(obj, namespace) if resource_type.namespaced else ""
         self._check_strict("patch", resource_type, obj)
+        warnings: list[str] = []
         request = WriteRequest(
-            resource_type, target_namespace, name, manager=FIELD_MANAGER, strict=self.cluster.options.strict
+            resource_type,
+            target_namespace,
+            name,
+            manager=FIELD_MANAGER,
+            strict=self.cluster.options.strict,
+            warn=warnings.extend,
         )
         await self._wait_until_idle()
         configuration = ApplyConfiguration(orjson.dumps(obj), resource_type, field_validation.STRICT)
-        result = await self.cluster.registry.apply(request, configuration, force=True)
-        for text in result.warnings:
+        await self.cluster.registry.apply(request, configuration, force=True)
+        for text in dict.fromkeys(warnings):
             log.warning("%s/%s: %s", resource_type.singular, name, text)
         return await self._client.get(Reference(resource_type, target_namespace, name).resource, target_namespace, name)
 

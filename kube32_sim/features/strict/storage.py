@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE
-from kube32_sim.apiserver.registry.hooks import WriteHooks
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.registry import Registry, ensure_deleted
+from kube32_sim.apiserver.registry.deletion import ensure_deleted
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.strict import surface
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -18,21 +19,19 @@ _EVENTS = ("", "events")
 _CONTROLLER_USER_PREFIX = "system:serviceaccount:kube-system:"
 
 
-def limit_storage(registry: Registry, hooks: WriteHooks) -> None:
-    """Apply kube32's limits on storage, Events and logs to a registry, and make it ignore finalizers."""
+def limit_events_and_logs(registry: Registry) -> None:
+    """Apply kube32's limits on the number of Events and the size of logs to a registry."""
     store = registry.store
 
     async def drop_old_events(_: StoredObject) -> None:
         for stored in sorted(store.list_unordered(_EVENTS), key=lambda event: event.revision)[: -surface.MAX_EVENTS]:
             await ensure_deleted(store, stored)
 
-    hooks.add_post_write_hook(_EVENTS, drop_old_events)
-    registry.pipeline.check_capacity = FlashUsage(store).check
-    registry.without_finalizers = surface.SERVED_RESOURCES
+    registry.add_post_write_hook(_EVENTS, drop_old_events)
     registry.logs.upload_limits = registry.logs.upload_limits._replace(max_bytes=surface.MAX_LOG_BYTES)
 
 
-class FlashUsage:
+class FlashUsage(KindHook):
     """Tracker of the flash space that the stored objects and their inline Wasm modules would use on a board."""
 
     def __init__(self, store: Store) -> None:
@@ -58,16 +57,21 @@ class FlashUsage:
         if module := _get_wasm_module_info(stored.get_object()):
             self._modules[key] = module
 
-    def check(self, request: WriteRequest, obj: JsonObject) -> None:
+    def applies_to(self, resource_type: ResourceType) -> bool:
+        return resource_type.group_resource in surface.PERSISTED_RESOURCES
+
+    async def commit(self, write: Write) -> None:
         """Raise ApiError 500, as kube32 does, if a write exceeds the object size limit or the store's capacity.
 
         Only strict client requests and objects that controllers create are checked. A write that needs no additional
         space always passes.
         """
+        request = write.request
+        obj = write.obj
         group_resource = request.resource_type.group_resource
         old_size = self._sizes.get((group_resource, request.key), 0)
         from_controller = not old_size and request.user.name.startswith(_CONTROLLER_USER_PREFIX)
-        if group_resource not in surface.PERSISTED_RESOURCES or not (request.strict or from_controller):
+        if not (request.strict or from_controller):
             return
         size = surface.estimate_stored_size(obj)
         modules, module = dict(self._modules.values()), _get_wasm_module_info(obj)

@@ -15,7 +15,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.filters.inflight import HandlerFunc
-from kube32_sim.apiserver.registry.inline_images import BlobStore
+from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, describe_ignored_fields
 

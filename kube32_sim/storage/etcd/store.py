@@ -245,6 +245,8 @@ class EtcdStore(WatchCache):
                 continue
             try:
                 result = updater(current)
+            except TransactionConflictError:
+                raise  # The caller starts over, so there is no rejection to confirm.
             except Exception:
                 if await self._is_latest(group_resource, key, current):
                     raise

@@ -72,7 +72,7 @@ async def test_leader_finishes_crd_deletion_after_follower_stops(pair: list[Clus
 
 async def test_leader_establishes_crd_whose_post_write_hooks_never_ran(pair: list[Cluster]) -> None:
     leader, follower = pair
-    follower.hooks._post_write_hooks.clear()
+    follower.registry._post_write_hooks.clear()
     await follower.client.create(DEFINITIONS, "", definition())
     await eventually(
         lambda: crd_resource() in _served_resources(leader) and crd_resource() in _served_resources(follower),

@@ -29,7 +29,7 @@ from kube32_sim.apis.apiextensions.resource_types import CustomResourceStrategy
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.openapi.documents import DocumentCache
-from kube32_sim.apiserver.registry.steps import WritePipeline
+from kube32_sim.apiserver.registry import prepare
 from kube32_sim.client import Resource
 from kube32_sim.features.preview import resource as previews
 from kube32_sim.features.snapshot.importer.validation import ImportValidator
@@ -109,21 +109,21 @@ async def test_validation_of_a_pod_with_large_defaults_is_offloaded(cluster: Clu
     limits = [{"type": "Container", "default": {f"example.com/r{number}": "1" for number in range(1000)}}]
     limit_range = {"metadata": {"name": "large"}, "spec": {"limits": limits}}
     await cluster.client.create(Resource("", "v1", "limitranges"), "default", limit_range)
-    interleave(WritePipeline, "validate_create", lambda: cluster.client.create(MAPS, "default", config_map("other")))
+    interleave(prepare, "_validate_create", lambda: cluster.client.create(MAPS, "default", config_map("other")))
     pod = {"metadata": {"name": "small"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     await send(cluster, "POST", "/api/v1/namespaces/default/pods", pod)
     assert await cluster.client.get(MAPS, "default", "other")
 
 
-@pytest.mark.parametrize("step", ["validate_create", "validate_update"])
+@pytest.mark.parametrize("step", ["_validate_create", "_validate_update"])
 async def test_large_apply_merges_with_a_concurrent_apply(cluster: Cluster, interleave: Interleave, step: str) -> None:
     def apply(manager: str, value: str) -> Awaitable[Any]:
         body = config_map_manifest(**{manager: value})
         return send(cluster, "PATCH", f"{MAPS_PATH}/c?fieldManager={manager}", body, "application/apply-patch+yaml")
 
-    if step == "validate_update":
+    if step == "_validate_update":
         await apply("small", "old")
-    interleave(WritePipeline, step, lambda: apply("small", "new"))
+    interleave(prepare, step, lambda: apply("small", "new"))
     assert (await apply("large", LARGE))["data"] == {"small": "new", "large": LARGE}
 
 
@@ -132,7 +132,7 @@ async def test_large_create_fails_if_its_namespace_is_deleted_meanwhile(
 ) -> None:
     await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "doomed", "finalizers": ["example.com/hold"]}})
     await cluster.settle()
-    interleave(WritePipeline, "validate_create", lambda: cluster.client.delete(NAMESPACES, "", "doomed"))
+    interleave(prepare, "_validate_create", lambda: cluster.client.delete(NAMESPACES, "", "doomed"))
     with pytest.raises(ApiError, match="being terminated"):
         await cluster.client.create(MAPS, "doomed", config_map("c", a=LARGE))
 
@@ -146,7 +146,7 @@ async def test_concurrent_patches_of_a_large_object_all_succeed(
         rule = {"operations": ["UPDATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
         await send(cluster, "POST", f"{path}policies", policies.policy({"expression": "true"}, name="p", rules=[rule]))
         await send(cluster, "POST", f"{path}policybindings", policies.binding("p", "p"))
-    monkeypatch.setattr("kube32_sim.apiserver.registry.admission_runner.MAX_ATTEMPTS", 1)
+    monkeypatch.setattr("kube32_sim.apiserver.registry.registry.MAX_ATTEMPTS", 1)
     await cluster.client.create(MAPS, "default", config_map("c", a=LARGE))
     await asyncio.gather(*(cluster.client.patch(MAPS, "default", "c", {"data": {key: "1"}}) for key in "bcd"))
     assert (await cluster.client.get(MAPS, "default", "c"))["data"].keys() == set("abcd")

@@ -111,7 +111,9 @@ async def test_pod_security_checks_one_pod_of_each_owner_first(monkeypatch):
         request = WriteRequest(cluster.registry.table.get_by_group_resource(("", "namespaces")), "", "large")
         namespace = cluster.registry.get(request).copy()
         namespace["metadata"]["labels"]["pod-security.kubernetes.io/enforce"] = "baseline"
-        assert (await cluster.registry.update(request, namespace)).warnings[-1] == "zeta: host namespaces"
+        warnings = []
+        await cluster.registry.update(request._replace(warn=warnings.extend), namespace)
+        assert warnings[-1] == "zeta: host namespaces"
 
 
 async def test_namespace_controller_counts_finalizers_in_batches(monkeypatch):

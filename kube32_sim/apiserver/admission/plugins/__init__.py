@@ -1,15 +1,16 @@
-"""Run the built-in admission plugins in upstream's order.
+"""Select the built-in admission plugins that apply to a resource type and verb, in upstream's order.
 
-The registry calls `mutate` before the strategy prepares and validates an object, and `validate` afterwards. Plugins are
-plain functions that reject a request by raising ApiError.
+The registry calls `PluginChain.mutate` before the strategy prepares and validates an object, and `validate` afterwards.
+Plugins are plain functions that reject a request by raising ApiError.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 
-from kube32_sim.apimachinery.strategy import WriteContext
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.strategy import ResourceInfo, WriteContext
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import unreconciled_kinds
 from kube32_sim.apiserver.admission.plugins import (
     board_annotations,
@@ -19,7 +20,6 @@ from kube32_sim.apiserver.admission.plugins import (
     pod_security,
     pod_topology,
     priority,
-    quota,
     runtime_class,
     service_account,
     sim_annotations,
@@ -30,11 +30,17 @@ from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig as Adm
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
 Mutator = Callable[[str, JsonObject, JsonObject | None, WriteContext, AdmissionConfig], None]
+Validator = Callable[[JsonObject, JsonObject | None, WriteContext], None]
+WarningCollector = Callable[[JsonObject, JsonObject | None, WriteContext], Sequence[str]]
 
 _MUTATORS: Mapping[tuple[str, str], tuple[Mutator, ...]] = {
     ("", "pods"): (
-        *(limit_ranger.mutate, service_account.mutate, priority.mutate, tolerations.mutate),
-        *(runtime_class.mutate, pod_topology.mutate),
+        limit_ranger.mutate,
+        service_account.mutate,
+        priority.mutate,
+        tolerations.mutate,
+        runtime_class.mutate,
+        pod_topology.mutate,
     ),
     ("", "nodes"): (nodes.taint_new_node,),
     ("", "persistentvolumeclaims"): (storage.set_default_storage_class, storage.add_protection_finalizer),
@@ -47,79 +53,119 @@ _CLAIMS = ("", "persistentvolumeclaims")
 _PRIORITY_CLASSES = ("scheduling.k8s.io", "priorityclasses")
 
 
-def mutate(
-    verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
-) -> Sequence[str]:
-    """Mutate `obj` in place for a create or update, and return warnings. Raise ApiError to reject it."""
-    lifecycle.check_namespace(verb, obj, context, required=config.require_namespace)
-    if context.subresource:
-        if context.subresource == "resize":
-            limit_ranger.mutate(verb, obj, old, context, config)
-        return ()
-    group_resource = context.resource_type.group_resource
-    for mutator in _MUTATORS.get(group_resource, ()):
-        mutator(verb, obj, old, context, config)
-    warnings: Sequence[str] = ()
-    if (verb == "create" and group_resource == _PODS) or group_resource in pod_security.POD_TEMPLATE_PATHS:
-        warnings = pod_security.collect_warnings(obj, context)
-    if old is not None and group_resource == NAMESPACES:
-        warnings = pod_security.collect_namespace_warnings(obj, old, context)
-    if verb == "create" and config.unreconciled_warnings:
-        warnings = (*warnings, *unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers))
-    return warnings
+@dataclass(frozen=True, slots=True)
+class PluginChain:
+    """The plugins for one verb on one resource or subresource. They take the new and the old object.
 
-
-def collect_warnings(
-    obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
-) -> Sequence[str]:
-    """Return warnings about an object's simulator annotations, if these warnings are enabled.
-
-    Called after all mutating admission has run. Subresource writes produce no warnings.
+    Attributes:
+        checks_namespace: The object's namespace must accept new content.
+        policy_warnings: Collect upstream's warnings about an object that has passed the validators.
+        simulation_warnings: Collect warnings about how the simulator will treat an object that has been accepted.
+        enforces_quota: ResourceQuotas apply. The registry checks them atomically with the write.
     """
-    if context.subresource or not config.annotation_warnings:
-        return ()
-    return sim_annotations.collect_warnings(context.resource_type.group_resource, context.resource_type.kind, obj, old)
+
+    verb: str
+    config: AdmissionConfig
+    checks_namespace: bool = False
+    mutators: Sequence[Mutator] = ()
+    validators: Sequence[Validator] = ()
+    policy_warnings: Sequence[WarningCollector] = ()
+    simulation_warnings: Sequence[WarningCollector] = ()
+    enforces_quota: bool = False
+
+    def mutate(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
+        """Mutate `obj` in place. Raise ApiError to reject it."""
+        if self.checks_namespace:
+            lifecycle.check_namespace(self.verb, obj, context, required=self.config.require_namespace)
+        for mutator in self.mutators:
+            mutator(self.verb, obj, old, context, self.config)
+
+    def validate(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
+        """Raise ApiError to reject the request."""
+        for validator in self.validators:
+            validator(obj, old, context)
+
+    def recheck(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
+        """Repeat the checks of `mutate` and `validate` whose result another write can change."""
+        if self.checks_namespace:
+            lifecycle.check_namespace(self.verb, obj, context, required=self.config.require_namespace)
+        self.validate(obj, old, context)
 
 
-def validate(
-    verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
-) -> None:
-    """Run the validating plugins for a create, update or delete. Raise ApiError to reject the request."""
+def build_chain(resource_type: ResourceInfo, verb: str, subresource: str, config: AdmissionConfig) -> PluginChain:
+    """Select the plugins for the verb "create", "update" or "delete"."""
     if verb == "delete":
-        lifecycle.check_delete(context)
-        return
-    group_resource = context.resource_type.group_resource
-    if config.board_annotations:  # Subresource writes can also change annotations.
-        board_annotations.validate(obj, old, context)
-    if context.subresource:
-        if group_resource == _PODS and context.subresource == "ephemeralcontainers":
-            _check_pod_security(obj, old, context)
-        if context.subresource == "resize":
-            limit_ranger.validate(verb, obj, context)
-            check_quota(obj, old, context, config)
-        return
-    if group_resource in (_PODS, _CLAIMS):
-        limit_ranger.validate(verb, obj, context)
-    if group_resource == _PODS:
-        _check_pod_security(obj, old, context)
-        if verb == "create" and config.resolve_classes:
-            runtime_class.validate(obj, context)
+        return PluginChain(verb, config, validators=[lambda obj, old, context: lifecycle.check_delete(context)])
+    group_resource = resource_type.group_resource
+    validators = _select_validators(group_resource, verb, subresource, config)
+    checks_namespace = verb == "create" and resource_type.namespaced
+    if subresource:
+        is_resize = subresource == "resize"
+        return PluginChain(
+            verb,
+            config,
+            checks_namespace=checks_namespace,
+            mutators=[limit_ranger.mutate] if is_resize else [],
+            validators=validators,
+            enforces_quota=is_resize and config.resource_quota,
+        )
+    return PluginChain(
+        verb,
+        config,
+        checks_namespace=checks_namespace,
+        mutators=_MUTATORS.get(group_resource, ()),
+        validators=validators,
+        policy_warnings=_select_policy_warnings(group_resource, verb),
+        simulation_warnings=_select_simulation_warnings(resource_type, verb, config),
+        enforces_quota=resource_type.namespaced and config.resource_quota,
+    )
+
+
+def _select_validators(
+    group_resource: GroupResource, verb: str, subresource: str, config: AdmissionConfig
+) -> list[Validator]:
+    validators: list[Validator] = []
+    if config.board_annotations and group_resource in board_annotations.ANNOTATION_PATHS:
+        validators.append(board_annotations.validate)  # Subresource writes can also change annotations.
+    if group_resource in (_PODS, _CLAIMS) and subresource in ("", "resize"):
+        validators.append(lambda obj, old, context: limit_ranger.validate(verb, obj, context))
+    if group_resource == _PODS and subresource in ("", "ephemeralcontainers"):
+        validators.append(_check_pod_security)
+    if subresource:
+        return validators
+    if group_resource == _PODS and verb == "create" and config.resolve_classes:
+        validators.append(lambda obj, old, context: runtime_class.validate(obj, context))
     if group_resource == NAMESPACES:
-        pod_security.validate_namespace(obj, old, context)
+        validators.append(pod_security.validate_namespace)
     if group_resource == _PRIORITY_CLASSES:
-        priority.validate(obj, context)
-    if group_resource == _CLAIMS and old is not None:
-        storage.check_resize(obj, old, context)
-    check_quota(obj, old, context, config)
+        validators.append(lambda obj, old, context: priority.validate(obj, context))
+    if group_resource == _CLAIMS and verb == "update":
+        validators.append(lambda obj, old, context: storage.check_resize(obj, old or {}, context))
+    return validators
 
 
-def check_quota(obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    """Raise a 403 ApiError if quota enforcement is enabled and the write would exceed a ResourceQuota.
+def _select_policy_warnings(group_resource: GroupResource, verb: str) -> list[WarningCollector]:
+    if (group_resource == _PODS and verb == "create") or group_resource in pod_security.POD_TEMPLATE_PATHS:
+        return [lambda obj, old, context: pod_security.collect_warnings(obj, context)]
+    if group_resource == NAMESPACES and verb == "update":
+        return [lambda obj, old, context: pod_security.collect_namespace_warnings(obj, old or {}, context)]
+    return []
 
-    `validate` includes this check. Callers repeat it if other writes may have occurred since then.
-    """
-    if config.resource_quota and context.resource_type.namespaced:
-        quota.check(obj, old, context, by_status=config.quota_by_status, recount=config.quota_recount)
+
+def _select_simulation_warnings(
+    resource_type: ResourceInfo, verb: str, config: AdmissionConfig
+) -> list[WarningCollector]:
+    group_resource = resource_type.group_resource
+    collectors: list[WarningCollector] = []
+    if config.annotation_warnings:
+        collectors.append(
+            lambda obj, old, context: sim_annotations.collect_warnings(group_resource, resource_type.kind, obj, old)
+        )
+    if config.unreconciled_warnings and verb == "create":
+        collectors.append(
+            lambda obj, old, context: unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers)
+        )
+    return collectors
 
 
 def _check_pod_security(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:

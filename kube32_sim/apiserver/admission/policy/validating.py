@@ -80,8 +80,8 @@ def validate(
     request: AdmissionRequest,
     equivalents: EquivalentResourceMapper,
     authorizer: Authorizer,
-) -> list[str]:
-    """Evaluate all matching policies and return their warnings. Raise ApiError to deny the request."""
+) -> None:
+    """Evaluate all matching policies and send their warnings. Raise ApiError to deny the request."""
     rejections: list[tuple[Policy, Binding | None, Denial]] = []
     warnings: list[str] = []
     for invocation in find_invocations(policies, request, equivalents):
@@ -102,11 +102,9 @@ def validate(
                 subject = f"ValidatingAdmissionPolicy '{policy.name}' with binding '{binding.name}'"
                 warnings.append(f"Validation failed for {subject}: {denial.message}")
         rejections += [(policy, binding, denial) for denial in annotation_errors]
+    request.warn(warnings)
     if rejections:
-        error = _build_denied_error(request, *rejections[0])
-        error.warnings = warnings
-        raise error
-    return warnings
+        raise _build_denied_error(request, *rejections[0])
 
 
 def _build_denied_error(request: AdmissionRequest, policy: Policy, binding: Binding | None, denial: Denial) -> ApiError:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -92,35 +91,26 @@ class StoreWebhookDispatcher:
             or self._validating.find(resource_type, subresource, operation)
         )
 
-    async def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> Sequence[str]:
+    async def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> None:
         state: _ReinvocationContext = request.plugin_state.setdefault(REINVOCATION_KEY, _ReinvocationContext())
         if reinvocation and request.changes != state.changes:
             state.mark_changed()
-        warnings: list[str] = []
-        hooks = self._mutating.find(request.resource_type, request.subresource, request.operation)
-        try:
-            for hook in hooks:
-                resource_type = await self._match(hook, request, self._mutating)
-                if resource_type is None or (reinvocation and hook.key not in state.to_reinvoke):
-                    continue
-                if await self._call_mutating(hook, request, resource_type, warnings):
-                    state.mark_changed()
-                if hook.reinvoke:
-                    state.invoked.add(hook.key)
-        except ApiError as error:
-            error.warnings = (*warnings, *error.warnings)
-            raise
+        for hook in self._mutating.find(request.resource_type, request.subresource, request.operation):
+            resource_type = await self._match(hook, request, self._mutating)
+            if resource_type is None or (reinvocation and hook.key not in state.to_reinvoke):
+                continue
+            if await self._call_mutating(hook, request, resource_type):
+                state.mark_changed()
+            if hook.reinvoke:
+                state.invoked.add(hook.key)
         state.changes = request.changes
-        return warnings
 
-    async def _call_mutating(
-        self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType, warnings: list[str]
-    ) -> bool:
+    async def _call_mutating(self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType) -> bool:
         """Call a webhook, apply its patch and return whether the object changed."""
         response = await self._call_with_failure_policy(hook, request, resource_type, mutating=True)
         if response is None:
             return False
-        warnings += response.warnings
+        request.warn(response.warnings)
         if not response.allowed:
             raise review.build_denied_error(hook.name, response.status)
         if not response.patch:
@@ -130,28 +120,25 @@ class StoreWebhookDispatcher:
             raise review.build_patch_unsupported_error(hook.name)
         return await run_with_conversions(request.replace_object, _apply_patch(obj, response.patch), resource_type)
 
-    async def validate(self, request: AdmissionRequest) -> Sequence[str]:
+    async def validate(self, request: AdmissionRequest) -> None:
         hooks = self._validating.find(request.resource_type, request.subresource, request.operation)
-        matches = [(hook, await self._match(hook, request, self._validating)) for hook in hooks]
-        calls = [
-            self._call_validating(hook, request, resource_type)
-            for hook, resource_type in matches
-            if resource_type is not None
-        ]
-        if not calls:
-            return ()
+        candidates = [(hook, await self._match(hook, request, self._validating)) for hook in hooks]
+        matches = [(hook, resource_type) for hook, resource_type in candidates if resource_type is not None]
+        if not matches:
+            return
+        calls = [self._call_with_failure_policy(hook, request, matched, mutating=False) for hook, matched in matches]
         results = await asyncio.gather(*calls, return_exceptions=True)
-        return _merge_results(results)
-
-    async def _call_validating(
-        self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType
-    ) -> Sequence[str]:
-        response = await self._call_with_failure_policy(hook, request, resource_type, mutating=False)
-        if response is None or response.allowed:
-            return response.warnings if response is not None else ()
-        error = review.build_denied_error(hook.name, response.status)
-        error.warnings = response.warnings
-        raise error
+        # Report in the order of the webhooks, not of their responses, so that the result is reproducible.
+        failures: list[BaseException] = []
+        for (hook, _), result in zip(matches, results, strict=True):
+            if isinstance(result, BaseException):
+                failures.append(result)
+            elif result is not None:
+                request.warn(result.warnings)
+                if not result.allowed:
+                    failures.append(review.build_denied_error(hook.name, result.status))
+        if failures:
+            raise failures[0]
 
     async def _match(
         self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations
@@ -223,23 +210,3 @@ def _apply_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
             "json: cannot unmarshal array into Go value of type map[string]interface {}"
         )
     return patched
-
-
-def _merge_results(results: Iterable[Sequence[str] | BaseException]) -> list[str]:
-    """Return the combined warnings of the validating webhook calls, or raise the first error among the results.
-
-    If that error is an ApiError, the combined warnings are attached to it.
-    """
-    warnings: list[str] = []
-    first_error: BaseException | None = None
-    for result in results:
-        if isinstance(result, BaseException):
-            warnings += getattr(result, "warnings", ())
-            first_error = first_error or result
-        else:
-            warnings += result
-    if first_error is None:
-        return warnings
-    if isinstance(first_error, ApiError):
-        first_error.warnings = tuple(warnings)
-    raise first_error

@@ -15,7 +15,7 @@ from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.kube32 import is_sha256
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE, SYSTEM_CONFIG_MAPS, SYSTEM_NAMESPACES
-from kube32_sim.apiserver.registry.inline_images import BLOBS
+from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.objects import StoredObject
 

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.util.clock import MAX_TIME, RealClock, VirtualClock
 from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP
-from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.snapshot.importer.conflicts import ConflictPolicy
 from kube32_sim.features.snapshot.importer.conversion import WorkloadConverter
@@ -145,7 +145,6 @@ class SnapshotResource:
     def __init__(
         self,
         registry: Registry,
-        hooks: RegistryHooks,
         run_exclusive: ExclusiveRunner,
         computed: Collection[GroupResource],
         simulated_nodes: Collection[str] = (),
@@ -157,7 +156,6 @@ class SnapshotResource:
         self._keep_replica_sets = keep_replica_sets
         self._profile = profile
         self._registry = registry
-        self._hooks = hooks
         self._run_exclusive = run_exclusive
         self._computed = frozenset(computed)
         self._simulated_nodes = frozenset(simulated_nodes)
@@ -266,7 +264,7 @@ class SnapshotResource:
         if not request.dry_run:
             notes += await self._set_clock(time)
             self._registry.ids.reseed(session.digest)  # The snapshot may come from the same seed.
-        transaction = ImportTransaction(self._registry, self._hooks, session.objects, session.converter, options)
+        transaction = ImportTransaction(self._registry, session.objects, session.converter, options)
         session.objects = []
         try:
             result = await (transaction.run() if request.dry_run else self._run_exclusive(transaction.run))

@@ -23,9 +23,7 @@ from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apis.core.service_account_tokens import reissue_stored_token
-from kube32_sim.apiserver.registry.admission_runner import MAX_ATTEMPTS
-from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
-from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.registry import MAX_ATTEMPTS, Registry
 from kube32_sim.apiserver.registry.service_addresses import get_cluster_ips
 from kube32_sim.features.snapshot import CONFLICT_HINT
 from kube32_sim.features.snapshot.importer.conflicts import ConflictPolicy, ConflictResolution, resolve_conflict
@@ -144,14 +142,12 @@ class ImportTransaction:
     def __init__(
         self,
         registry: Registry,
-        hooks: RegistryHooks,
         objects: list[ValidatedObject],
         converter: WorkloadConverter,
         options: ImportOptions,
     ):
         self._registry = registry
         self._store = registry.store
-        self._hooks = hooks
         self._objects = objects
         self._board_pods = index_external_board_pods(objects)
         self._converter = converter if options.foreign else None
@@ -310,7 +306,7 @@ class ImportTransaction:
             stored = (await store.update(group_resource, validated.key, lambda current: obj)).stored
             self._result.replaced += 1
         self._result.loaded += 1
-        await self._hooks.after_write(validated.resource_type, stored)
+        await self._registry.run_post_write_hook(stored)
 
     async def _put_all(self, namespaces: Sequence[str], objects: list[ValidatedObject]) -> None:
         """Delete the objects that are being replaced, then store the missing namespaces and the objects.
@@ -426,30 +422,24 @@ class ImportTransaction:
 
         With etcd, the write also invalidates concurrent scheduling and quota decisions that it could affect.
         """
-        resource_type, store = validated.resource_type, self._store
-        guard_keys = (
-            self._hooks.get_guard_keys(resource_type, validated.key.partition("/")[0]) if store.is_optimistic else ()
-        )
-        if resource_type.group_resource != SERVICES:
+        store = self._store
+        group_resource = validated.resource_type.group_resource
+        guard_keys = self._registry.get_guard_keys(validated.resource_type, validated.key.partition("/")[0])
+        allocation = self._registry.service_allocation
+        if group_resource != SERVICES or allocation is None:
             async with store.invalidate_guards(*guard_keys):
-                await store.create(resource_type.group_resource, validated.key, obj)
+                await store.create(group_resource, validated.key, obj)
             return
         async with store.guard(*guard_keys):
+            spec = obj.setdefault("spec", {})
+            if not spec.get("clusterIP") and spec.get("type") != "ExternalName":
+                allocation.allocate(obj, None)
             try:
-                await self._reserve_cluster_ips(validated, obj)
-                await store.create(resource_type.group_resource, validated.key, obj)
+                await allocation.addresses.reserve(obj, None, self._now)
+                await store.create(group_resource, validated.key, obj)
             except TransactionConflictError:
-                self._hooks.release(resource_type, obj)
+                allocation.addresses.release(get_cluster_ips(obj))
                 raise
-
-    async def _reserve_cluster_ips(self, validated: ValidatedObject, service: JsonObject) -> None:
-        """Reserve a Service's cluster IPs, allocating an IP first if the Service needs one and has none."""
-        spec = service.setdefault("spec", {})
-        if not spec.get("clusterIP") and spec.get("type") != "ExternalName":
-            namespace, _, name = validated.key.partition("/")
-            context = self._registry.build_write_context(WriteRequest(validated.resource_type, namespace, name))
-            self._hooks.before_create(validated.resource_type, service, context)
-        await self._hooks.reserve(validated.resource_type, service, None, self._now)
 
     def _resolve_metadata(self, validated: ValidatedObject) -> JsonObject:
         """Decode and convert an object, assign its UID and drop dangling owner references."""

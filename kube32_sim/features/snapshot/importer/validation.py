@@ -26,7 +26,7 @@ from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apiserver.admission.plugins import board_annotations
-from kube32_sim.apiserver.registry.inline_images import BLOBS
+from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.registry.registry import ensure_deleted
+from kube32_sim.apiserver.registry.deletion import ensure_deleted
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")

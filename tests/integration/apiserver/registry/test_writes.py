@@ -12,10 +12,10 @@ import pytest
 from kube32_sim.apimachinery.errors import MAX_ERROR_TEXT_LENGTH, ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission import plugins
-from kube32_sim.apiserver.registry import steps as steps_module
-from kube32_sim.apiserver.registry import subresources
+from kube32_sim.apiserver.admission.plugins import PluginChain
+from kube32_sim.apiserver.registry import prepare, subresources
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service
@@ -49,46 +49,50 @@ async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.Mo
     for name in ("set_defaults", "prepare_create", "validate", "get_warnings", "prepare_update", "validate_update"):
         monkeypatch.setattr(strategy, name, spy(name, getattr(strategy, name)))
     for name in ("mutate", "validate"):
-        monkeypatch.setattr(plugins, name, spy(f"admission.{name}", getattr(plugins, name)))
+        monkeypatch.setattr(PluginChain, name, spy(f"admission.{name}", getattr(PluginChain, name)))
     for name in ("validate_metadata", "validate_metadata_update"):
-        monkeypatch.setattr(steps_module, name, spy(name, getattr(steps_module, name)))
-    hooks = cluster.registry._hooks
-    for name in ("before_create", "after_create", "before_update"):
-        monkeypatch.setattr(hooks, name, spy(name, getattr(hooks, name)))
+        monkeypatch.setattr(prepare, name, spy(name, getattr(prepare, name)))
+    hook = cluster.registry.service_allocation
+    monkeypatch.setattr(hook, "applies_to", lambda resource_type: True)
+    for name in ("prepare", "commit", "after_create"):
+        monkeypatch.setattr(hook, name, spy(f"hook.{name}", getattr(KindHook(), name)))
+    cluster.registry.planner._plans.clear()
     cluster.store.subscribe(lambda event: steps.append(event.type))
     await cluster.client.create(MAPS, "default", config_map("a"))
     assert steps == [
+        "hook.prepare",
         "set_defaults",
         "admission.mutate",
         "prepare_create",
         "validate_metadata",
         "validate",
-        "admission.validate",
         "get_warnings",
-        "before_create",
+        "admission.validate",
+        "hook.commit",
         "ADDED",
-        "after_create",
+        "hook.after_create",
     ]
     steps.clear()
     await cluster.client.update(MAPS, "default", config_map("a", k="v"))
     assert [step for step in steps if step != "validate"] == [
+        "hook.prepare",
         "set_defaults",
         "admission.mutate",
         "prepare_update",
         "validate_update",
         "validate_metadata_update",
-        "admission.validate",
         "get_warnings",
-        "before_update",
+        "admission.validate",
+        "hook.commit",
         "MODIFIED",
     ]
 
 
 def capture_state(cluster: Cluster) -> tuple[Any, ...]:
     """Capture all state that a write could change."""
-    hooks: Any = cluster.registry._hooks
-    allocators = hooks._allocators
-    scheduler = hooks._binder._scheduler
+    registry: Any = cluster.registry
+    allocators = registry.service_allocation._allocators
+    scheduler = registry.pod_binding.binder._scheduler
     return (
         cluster.store.revision,
         [
@@ -244,22 +248,13 @@ async def test_change_detection_distinguishes_json_types(cluster: Cluster, old: 
     assert stored == new
 
 
-class ScriptedIdGenerator:
-    """ID generator that returns the given name suffixes in order."""
-
-    def __init__(self, real: Any, *suffixes: str) -> None:
-        self._suffixes = list(suffixes)
-        self.generate_uid = real.generate_uid
-
-    def name_override(self, group_resource: object, obj: object) -> str:
-        return ""
-
-    def generate_suffix(self, length: int = 5, alphabet: str = "") -> str:
-        return self._suffixes.pop(0)
+def script_suffixes(cluster: Cluster, monkeypatch: pytest.MonkeyPatch, *suffixes: str) -> None:
+    remaining = iter(suffixes)
+    monkeypatch.setattr(type(cluster.ids), "generate_suffix", lambda *arguments: next(remaining))
 
 
-async def test_generate_name_retries_on_collision(cluster: Cluster) -> None:
-    cluster.registry.ids = ScriptedIdGenerator(cluster.ids, "aaaaa", "aaaaa", "aaaaa", "bbbbb")  # type: ignore[assignment]
+async def test_generate_name_retries_on_collision(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    script_suffixes(cluster, monkeypatch, "aaaaa", "aaaaa", "aaaaa", "bbbbb")
     given = {"metadata": {"generateName": "n-"}}
     first = await cluster.client.create(NAMESPACES, "", given)
     second = await cluster.client.create(NAMESPACES, "", given)
@@ -268,8 +263,8 @@ async def test_generate_name_retries_on_collision(cluster: Cluster) -> None:
     assert second["metadata"]["generateName"] == "n-"
 
 
-async def test_generate_name_fails_after_eight_collisions(cluster: Cluster) -> None:
-    cluster.registry.ids = ScriptedIdGenerator(cluster.ids, *["aaaaa"] * 9)  # type: ignore[assignment]
+async def test_generate_name_fails_after_eight_collisions(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    script_suffixes(cluster, monkeypatch, *["aaaaa"] * 9)
     await cluster.client.create(PODS, "default", pod(generateName="p-"))
     before = cluster.store.revision
     error = await expect_error(cluster.client.create(PODS, "default", pod(generateName="p-")))

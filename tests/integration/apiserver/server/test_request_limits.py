@@ -102,7 +102,7 @@ async def test_object_size_limit_applies_to_all_write_verbs(wire: RawConnection)
 async def test_oversized_object_can_shrink_and_be_deleted() -> None:
     async with limited_server(max_object_bytes=6000) as (cluster, wire):
         assert (await wire("POST", MAPS, sized_config_map("a", 5000))).status == 201
-        config = cluster.registry.pipeline._config
+        config = cluster.registry._committer._config
         object.__setattr__(config, "max_object_bytes", 3000)
         assert (await wire("PUT", f"{MAPS}/a", sized_config_map("a", 5200))).status == 413
         assert (await wire("PUT", f"{MAPS}/a", sized_config_map("a", 4500))).status == 200

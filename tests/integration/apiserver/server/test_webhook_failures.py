@@ -16,7 +16,7 @@ from aiohttp import web
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.webhook.client import ServiceResolver, WebhookUnreachableError
 from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
-from kube32_sim.apiserver.registry.admission_runner import MAX_ATTEMPTS
+from kube32_sim.apiserver.registry.registry import MAX_ATTEMPTS
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster

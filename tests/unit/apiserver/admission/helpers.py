@@ -11,9 +11,8 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
-from tests.support import objects
+from tests.support import admission, objects
 from tests.support.strategies import NOW, TABLE
 
 Objects = dict[tuple[str, str], list[JsonObject]]
@@ -51,14 +50,16 @@ def pod(**spec: Any) -> JsonObject:
 
 
 def mutated(obj: JsonObject, write_context: WriteContext, config: AdmissionConfig | None = None) -> list[str]:
-    return list(plugins.mutate("create", obj, None, write_context, config or AdmissionConfig()))
+    config = config or AdmissionConfig()
+    admission.mutate("create", obj, None, write_context, config)
+    return admission.collect_warnings("create", obj, None, write_context, config)
 
 
 def admission_error(obj: JsonObject, write_context: WriteContext, config: AdmissionConfig | None = None) -> ApiError:
     """Run mutating and validating admission for a create, and return the expected error."""
     try:
         mutated(obj, write_context, config)
-        plugins.validate("create", obj, None, write_context, config or AdmissionConfig())
+        admission.validate("create", obj, None, write_context, config or AdmissionConfig())
     except ApiError as error:
         return error
     pytest.fail("the create was accepted")

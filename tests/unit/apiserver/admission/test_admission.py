@@ -8,9 +8,9 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations
+from tests.support import admission
 from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod
 
 
@@ -37,15 +37,17 @@ def test_terminating_namespace_rejects_creates_but_allows_updates() -> None:
             }
         ],
     }
-    plugins.mutate("update", {"metadata": {}}, {"metadata": {}}, context("configmaps", terminating), AdmissionConfig())
+    admission.mutate(
+        "update", {"metadata": {}}, {"metadata": {}}, context("configmaps", terminating), AdmissionConfig()
+    )
 
 
 @pytest.mark.parametrize("name", ["default", "kube-system", "kube-public"])
 def test_system_namespaces_cannot_be_deleted(name: str) -> None:
     write_context = context("namespaces", name=name)
     with pytest.raises(ApiError, match="this namespace may not be deleted"):
-        plugins.validate("delete", {}, {}, write_context, AdmissionConfig())
-    plugins.validate("delete", {}, {}, context("namespaces", name="kube-node-lease"), AdmissionConfig())
+        admission.validate("delete", {}, {}, write_context, AdmissionConfig())
+    admission.validate("delete", {}, {}, context("namespaces", name="kube-node-lease"), AdmissionConfig())
 
 
 NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"
@@ -338,13 +340,15 @@ def test_pod_exceeding_cpu_quota_is_rejected() -> None:
         'pods "p" is forbidden: exceeded quota: q, requested: requests.cpu=500m, used: requests.cpu=600m, '
         "limited: requests.cpu=1"
     )
-    plugins.validate("create", pod_requesting("400m"), None, context("pods", full), AdmissionConfig())
-    plugins.validate("create", pod_requesting("2"), None, context("pods", full), AdmissionConfig(resource_quota=False))
+    admission.validate("create", pod_requesting("400m"), None, context("pods", full), AdmissionConfig())
+    admission.validate(
+        "create", pod_requesting("2"), None, context("pods", full), AdmissionConfig(resource_quota=False)
+    )
 
 
 def test_finished_pods_do_not_count_toward_quota() -> None:
     finished = pod_requesting("1", status={"phase": "Succeeded"})
-    plugins.validate(
+    admission.validate(
         "create", pod_requesting("1"), None, context("pods", quota({"cpu": "1"}, finished)), AdmissionConfig()
     )
 
@@ -363,7 +367,7 @@ def test_quota_applies_only_to_pods_in_scope() -> None:
     best_effort = {**pod(), "status": {"qosClass": "BestEffort"}}
     assert "exceeded quota" in admission_error(best_effort, context("pods", scoped)).message
     burstable = {**pod(), "status": {"qosClass": "Burstable"}}
-    plugins.validate("create", burstable, None, context("pods", scoped), AdmissionConfig())
+    admission.validate("create", burstable, None, context("pods", scoped), AdmissionConfig())
 
 
 @pytest.mark.parametrize("name", ["system-cluster-critical", "system-node-critical"])
@@ -371,4 +375,4 @@ def test_system_priority_classes_cannot_be_deleted(name: str) -> None:
     write_context = context("priorityclasses", group="scheduling.k8s.io", name=name)
     message = f'priorityclasses.scheduling.k8s.io "{name}" is forbidden: this is a system priority class and cannot be'
     with pytest.raises(ApiError, match=message):
-        plugins.validate("delete", {}, {}, write_context, AdmissionConfig())
+        admission.validate("delete", {}, {}, write_context, AdmissionConfig())

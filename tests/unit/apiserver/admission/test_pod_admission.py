@@ -6,9 +6,9 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission import plugins
-from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig, pod_security
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations, list_forbidden_reasons
+from tests.support import admission
 from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod
 
 LABEL_PREFIX = "pod-security.kubernetes.io/"
@@ -30,7 +30,7 @@ def test_runtime_class_adds_overhead_selector_and_tolerations() -> None:
     assert spec["overhead"] == {"cpu": "100m"}
     assert spec["nodeSelector"] == {"x": "y", "a": "b"}
     assert spec["tolerations"][-1] == {"key": "k", "operator": "Exists"}
-    plugins.validate("create", obj, None, context("pods", CLASSES), AdmissionConfig())
+    admission.validate("create", obj, None, context("pods", CLASSES), AdmissionConfig())
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,7 @@ def namespace_enforcing(level: str, *pods: JsonObject) -> Objects:
 def update_error(new: JsonObject, old: JsonObject, subresource: str = "") -> str:
     write_context = context("pods", namespace_enforcing("baseline"), subresource=subresource)
     try:
-        plugins.validate("update", new, old, write_context, AdmissionConfig())
+        admission.validate("update", new, old, write_context, AdmissionConfig())
     except ApiError as error:
         return error.message
     return ""
@@ -106,8 +106,8 @@ def test_invalid_pod_security_labels_are_rejected() -> None:
         'value: "1.2": must be "latest" or "v1.x"]',
     )
     same = namespace(enforce="odd")
-    plugins.validate("update", same, same, write_context, AdmissionConfig())
-    plugins.validate(
+    admission.validate("update", same, same, write_context, AdmissionConfig())
+    admission.validate(
         "create", namespace(enforce="baseline", enforce_version="v1.30"), None, write_context, AdmissionConfig()
     )
 
@@ -119,7 +119,7 @@ def test_raising_enforce_level_warns_about_existing_pods(monkeypatch: pytest.Mon
     write_context = context("namespaces", {("", "pods"): pods}, name="ns")
 
     def warnings_for(new: JsonObject, old: JsonObject) -> list[str]:
-        return list(plugins.mutate("update", new, old, write_context, AdmissionConfig()))
+        return admission.collect_warnings("update", new, old, write_context, AdmissionConfig())
 
     assert warnings_for(namespace(enforce="baseline"), namespace()) == [
         'existing pods in namespace "ns" violate the new PodSecurity enforce level "baseline:latest"',
@@ -128,7 +128,7 @@ def test_raising_enforce_level_warns_about_existing_pods(monkeypatch: pytest.Mon
     assert warnings_for(namespace(enforce="baseline"), namespace(enforce="baseline")) == []
     assert warnings_for(namespace(enforce="baseline"), namespace(enforce="restricted")) == []
     assert warnings_for(namespace(enforce="privileged"), namespace()) == []
-    monkeypatch.setattr(plugins.pod_security, "MAX_CHECKED_PODS", 2)
+    monkeypatch.setattr(pod_security, "MAX_CHECKED_PODS", 2)
     assert warnings_for(namespace(enforce="baseline"), namespace())[::2] == [
         "new PodSecurity enforce level only checked against the first 2 of 4 existing pods",
         "a (and 1 other pod): host namespaces",
@@ -195,7 +195,7 @@ def test_warn_level_defaults_to_enforce_level() -> None:
 
     def warnings_for(**labels: str) -> list[str]:
         write_context = context("deployments", {("", "namespaces"): [namespace(**labels)]}, "apps")
-        return list(plugins.mutate("create", workload, None, write_context, AdmissionConfig()))
+        return admission.collect_warnings("create", workload, None, write_context, AdmissionConfig())
 
     text = "host namespaces (hostPID=true)"
     assert warnings_for(enforce="baseline") == [f'would violate PodSecurity "baseline:latest": {text}']

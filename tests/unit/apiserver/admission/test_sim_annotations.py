@@ -7,12 +7,12 @@ import pytest
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import annotations as sim_annotations
-from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.cluster.wiring import build_admission_config
 from kube32_sim.options import ServeOptions
+from tests.support import admission
 from tests.support.objects import job
 from tests.support.strategies import NOW, TABLE
 from tests.unit.apiserver.admission.helpers import FakeLookup
@@ -37,7 +37,7 @@ def warnings_for(
 ) -> list[str]:
     resource_type = TABLE.get_by_group_resource(group_resource)
     context = WriteContext(resource_type, "ns" if resource_type.namespaced else "", "p", NOW, FakeLookup({}))
-    return list(plugins.collect_warnings(obj, old, context, config))
+    return admission.collect_warnings("create" if old is None else "update", obj, old, context, config)
 
 
 def pod(**annotations: str) -> JsonObject:

@@ -9,10 +9,10 @@ import pytest
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apis import unreconciled_kinds
-from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.cluster.wiring import build_admission_config
 from kube32_sim.options import ServeOptions
+from tests.support import admission
 from tests.support.strategies import NOW, TABLE
 from tests.unit.apiserver.admission.helpers import FakeLookup
 
@@ -25,7 +25,7 @@ def warnings_for(
     resource_type = TABLE.get_by_group_resource((group, plural))
     obj = {"metadata": {"name": "p", **metadata}, "spec": {"template": {"spec": {"containers": []}}}}
     old = obj if verb == "update" else None
-    return list(plugins.mutate(verb, obj, old, context(resource_type), config))
+    return admission.collect_warnings(verb, obj, old, context(resource_type), config)
 
 
 def context(resource_type: ResourceType, subresource: str = "") -> WriteContext:

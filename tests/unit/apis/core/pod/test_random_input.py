@@ -15,7 +15,8 @@ from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.admission import plugins
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from tests.support import admission
 
 TABLE = build_builtin_table()
 KINDS = [
@@ -116,20 +117,18 @@ def random_object(key: str, kind: str, seed: int) -> JsonObject:
 
 
 def create(obj: JsonObject, context: WriteContext) -> str:
-    strategy, config = context.resource_type.strategy, plugins.AdmissionConfig(service_accounts=True)
+    strategy, config = context.resource_type.strategy, AdmissionConfig(service_accounts=True)
     strategy.set_defaults(obj)
-    admitted = is_admitted(plugins.mutate, obj, context, config)
+    admitted = is_admitted(admission.mutate, obj, context, config)
     strategy.prepare_create(obj, context)
     errors = validate_metadata(obj["metadata"], context.resource_type) + strategy.validate(obj, context)
     assert all(isinstance(error, FieldError) for error in errors)
     assert all(isinstance(text, str) for text in strategy.get_warnings(obj, None, context))
-    admitted = is_admitted(plugins.validate, obj, context, config) and admitted
+    admitted = is_admitted(admission.validate, obj, context, config) and admitted
     return "accepted" if admitted and not errors else "rejected"
 
 
-def is_admitted(
-    step: Callable[..., object], obj: JsonObject, context: WriteContext, config: plugins.AdmissionConfig
-) -> bool:
+def is_admitted(step: Callable[..., object], obj: JsonObject, context: WriteContext, config: AdmissionConfig) -> bool:
     try:
         step("create", obj, None, context, config)
     except ApiError as error:

@@ -111,18 +111,20 @@ def test_binding_actions_select_deny_warn_or_audit() -> None:
     assert validate(LARGE, policy_obj, [binding(actions=["Audit"])]) == []
     assert validate(LARGE, policy_obj, []) == []
     both = [binding(actions=["Warn"]), binding(name="c", actions=["Deny"])]
-    error = denial(LARGE, policy_obj, both)
+    warnings: list[str] = []
+    error = denial(LARGE, policy_obj, both, warnings=warnings)
     assert "with binding 'c' denied request: failed" in error.message
-    assert list(error.warnings) == warned
+    assert warnings == warned
 
 
 def test_all_policies_run_and_first_denial_is_returned() -> None:
     policies = [policy("true", name="o"), policy("false", name="p"), policy("false", name="q")]
     warning = binding("q", actions=["Warn"])
+    warnings: list[str] = []
     with pytest.raises(ApiError) as caught:
-        validate(LARGE, policies, [binding("o"), binding("p"), warning])
+        validate(LARGE, policies, [binding("o"), binding("p"), warning], warnings=warnings)
     assert "'p' with binding 'b'" in caught.value.message
-    assert len(caught.value.warnings) == 1
+    assert len(warnings) == 1
 
 
 VARIABLES = [

@@ -11,6 +11,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -20,9 +21,9 @@ from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha25
 from kube32_sim.apiserver.admission.plugins.board_annotations import ANNOTATION_PATHS, decode_module
 from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.options import format_flag_name
-from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, RemoveMarker, Store, Updater
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store
 
 BLOBS = (sim.GROUP, "blobs")
 MAX_UNREFERENCED = 8  # Recent modules stay available to `sha256:` references and to writes in flight.
@@ -33,15 +34,13 @@ Modules = dict[str, bytes]
 _BLOB_OVERHEAD = 512  # bytes of metadata
 
 
-class ModuleNotStoredError(Exception):
-    """An update is valid, but must be retried after its modules have been stored."""
-
-
 class BlobStore:
     """Storage for binary data, which is saved as base64-encoded Blob objects in the cluster's store."""
 
     def __init__(self, store: Store, clock: Clock, ids: IdGenerator) -> None:
-        self._store, self._clock, self._ids = store, clock, ids
+        self._store = store
+        self._clock = clock
+        self._ids = ids
 
     @run_on_event_loop
     def read(self, name: str) -> bytes:
@@ -66,16 +65,25 @@ class BlobStore:
             await self._store.delete(BLOBS, name, lambda current: None)
 
 
-class InlineImageExtractor:
-    """Handler that moves Wasm modules embedded in annotations into Blobs when an object is written.
-
-    The registry calls `extract` before admission, and `persist` once the write is accepted.
-    """
+class InlineImageHook(KindHook):
+    """Hook that moves the Wasm modules in an object's annotations into Blobs."""
 
     def __init__(self, store: Store, blobs: BlobStore, max_object_bytes: int, *, enabled: bool) -> None:
         self._paths = ANNOTATION_PATHS if enabled else {}
-        self._store, self._blobs = store, blobs
+        self._store = store
+        self._blobs = blobs
         self._max_bytes = (max_object_bytes - _BLOB_OVERHEAD) // 4 * 3
+
+    def applies_to(self, resource_type: ResourceType) -> bool:
+        return resource_type.group_resource in self._paths
+
+    def prepare(self, write: Write) -> None:
+        self.extract(write.request, write.obj, write.modules)
+
+    async def commit(self, write: Write) -> None:
+        # etcd commits each write separately, so a crash would lose a module that is written after its object.
+        if write.modules and not write.request.dry_run:
+            await self._persist(write.modules)
 
     def extract(self, request: WriteRequest, obj: JsonObject, modules: Modules) -> None:
         """Replace the inline Wasm modules in an object's annotations with their digests and sizes.
@@ -86,7 +94,9 @@ class InlineImageExtractor:
         Raises:
             ApiError: 413 for a module that is too large.
         """
-        for path in () if request.subresource else self._paths.get(request.resource_type.group_resource, ()):
+        if request.subresource:
+            return
+        for path in self._paths.get(request.resource_type.group_resource, ()):
             annotations = get_nested(obj, path)
             if not isinstance(annotations, dict):  # An apply configuration has not been decoded yet.
                 continue
@@ -111,19 +121,7 @@ class InlineImageExtractor:
             raise errors.request_entity_too_large(f"Request entity too large: {reason}", option)
         return module
 
-    def update_if_modules_stored(
-        self, modules: Modules, updater: Updater, current: StoredObject
-    ) -> JsonObject | RemoveMarker | None:
-        """Run an updater, and raise `ModuleNotStoredError` if its result needs a module that is not stored yet.
-
-        etcd commits each write separately, so a crash would lose a module that is written after its object.
-        """
-        result = updater(current)
-        if modules and result is not None and any(self._store.get(BLOBS, digest) is None for digest in modules):
-            raise ModuleNotStoredError
-        return result
-
-    async def persist(self, modules: Modules) -> None:
+    async def _persist(self, modules: Modules) -> None:
         """Store each Wasm module that is not stored yet, after garbage-collecting old unreferenced modules."""
         for digest, module in modules.items():
             if self._store.get(BLOBS, digest) is None:

@@ -1,0 +1,1 @@
+"""The `KindHook` implementations: steps of a write that only some kinds need."""

@@ -1,0 +1,52 @@
+"""Bind a pod to a node in the write that creates it, as kube32 does."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol
+
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.admission.plugins import pod_topology
+from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
+
+PODS = ("", "pods")
+
+
+class Binder(Protocol):
+    """The scheduler operations that the registry needs when it creates or binds a pod."""
+
+    def bind_on_create(self, pod: JsonObject, now: str) -> object:
+        """Schedule a pod that is about to be stored, modifying the pod in place."""
+
+    def check_fit(self, pod: JsonObject, node: str) -> str:
+        """Return the reason why a pod does not fit on a node, or "" if it fits."""
+
+
+class PodBindingHook(KindHook):
+    """Hook that schedules new pods. `on_created` is called with each stored pod, whether or not it was bound."""
+
+    guard_key = "pods"
+
+    def __init__(self, store: Store, binder: Binder, on_created: Callable[[JsonObject], None]) -> None:
+        self.binder = binder
+        self._store = store
+        self._on_created = on_created
+
+    def applies_to(self, resource_type: ResourceType) -> bool:
+        return resource_type.group_resource == PODS
+
+    async def commit(self, write: Write) -> None:
+        if write.old is not None:
+            return
+        # Bind in a dry run too, so that the response shows what would be stored.
+        pod = write.obj
+        self.binder.bind_on_create(pod, write.context.now)
+        node = self._store.get(pod_topology.NODES, pod["spec"].get("nodeName", ""))
+        if node is not None:
+            pod_topology.add_topology_labels(pod, node.labels)
+
+    def after_create(self, stored: StoredObject) -> None:
+        self._on_created(stored.get_object())

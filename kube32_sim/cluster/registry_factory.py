@@ -1,0 +1,92 @@
+"""Build a cluster's registry, with the admission and hooks that its profile and options select."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.authorization import Authorizer
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apiserver.admission.webhook.client import WebhookClient
+from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
+from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
+from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
+from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
+from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
+from kube32_sim.apiserver.registry.policies import POLICIES, StorePolicyDispatcher, create_status_updater
+from kube32_sim.apiserver.registry.reader import StoreObjectReader
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
+from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
+from kube32_sim.cluster.dependencies import ClusterDependencies
+from kube32_sim.cluster.profile import Profile
+from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
+from kube32_sim.features.strict import surface
+from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
+from kube32_sim.kubelet.usage import simulate_usage
+from kube32_sim.options import ServeOptions, parse_webhook_routes
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.watch import WatchBroadcaster
+
+
+def build_registry(
+    *,
+    options: ServeOptions,
+    profile: Profile,
+    deps: ClusterDependencies,
+    authorizer: Authorizer,
+    broadcasters: set[WatchBroadcaster],
+    pod_binding: PodBindingHook | None,
+    has_scheduler: bool,
+) -> Registry:
+    """Build a registry. The caller must stop its `dynamic_admission` on shutdown.
+
+    Args:
+        broadcasters: All broadcasters of the store, whose watchers need computed resources to be kept up to date.
+        pod_binding: None unless the scheduler binds pods when they are created.
+    """
+    api = profile.api
+    table = deps.table
+    store = deps.store
+    clock = deps.clock
+    ids = deps.ids
+    reader = StoreObjectReader(store)
+    webhook_client = WebhookClient(reader, parse_webhook_routes(options.webhook_routes))
+    webhooks = StoreWebhookDispatcher(
+        table, store, reader, authorizer, clock, ids, webhook_client, skip_simulated=api.skip_simulated_webhooks
+    )
+    policies = StorePolicyDispatcher(store, table, authorizer)
+    is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards)
+    registry = Registry(
+        table=table,
+        store=store,
+        clock=clock,
+        ids=ids,
+        config=build_admission_config(options),
+        authorizer=authorizer,
+        signing_key=deps.credentials.key,
+        dynamic_admission=DynamicAdmission(table, reader, policies, webhooks),
+        webhook_client=webhook_client,
+        pod_binding=pod_binding,
+        computed=ComputedEndpoints(store, broadcasters, clock, ids) if api.computed_endpoints else None,
+        service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
+        extra_hooks=[FlashUsage(store)] if api.strict else [],
+        observers=[deps.journal],
+        metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate_usage),
+        cascade_by_default=api.cascade_by_default,
+        force_status_writes=pod_binding is not None,
+        moves_evicted_pods=api.kube32_group and has_scheduler,
+        without_finalizers=surface.SERVED_RESOURCES if api.strict else (),
+    )
+    if registry.metrics is not None:
+        register_metrics_api(registry, registry.metrics, uploads=api.lenient)
+    if api.strict:
+        limit_events_and_logs(registry)
+    if "validatingadmissionpolicy-status" in profile.controllers:
+        registry.add_post_write_hook(POLICIES, create_status_updater(registry))
+    return registry
+
+
+def _build_service_allocation(
+    options: ServeOptions, store: Store, clock: Clock, ids: IdGenerator
+) -> ServiceAllocationHook:
+    node_ports = (options.node_ports.start, options.node_ports.stop - 1)
+    return ServiceAllocationHook(store, clock, ids, ServiceAllocators(ids, str(options.service_network), node_ports))
