@@ -32,7 +32,8 @@ from kube32_sim.client.runtime.controller import (
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 COMPONENT = "checkpoint-controller"
-MOVE_TIMEOUT, RETENTION = 60, 3600  # seconds
+MOVE_TIMEOUT = 60  # seconds
+RETENTION = 3600  # seconds until a finished Checkpoint is deleted
 
 
 class CheckpointController(Controller):
@@ -71,6 +72,7 @@ class CheckpointController(Controller):
         # The phase is still Saving if the server stopped right after replacing the pod.
         if phase == "Moving" or (phase == "Saving" and replaced):
             return _track_move(checkpoint, pod, lister, now)
+        # Wait while another Checkpoint is moving the same pod.
         other = lister.get(CHECKPOINTS, namespace, get_annotations(pod).get(RESTORE_FROM, ""))
         if other is not None and other["status"].get("phase") in ("Saving", "Moving"):
             return ReconcileResult(requeue_at=now + 1)
@@ -79,7 +81,8 @@ class CheckpointController(Controller):
     def _plan_checkpoint(
         self, checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: float
     ) -> tuple[Action, ...]:
-        spec, digest = checkpoint["spec"], get_annotations(pod).get(WASM_SHA256, "")
+        spec = checkpoint["spec"]
+        digest = get_annotations(pod).get(WASM_SHA256, "")
         if problem := _find_source_problem(spec, pod, lister):
             return _build_failure_actions(checkpoint, pod, problem, now)
         if blockers := find_blockers(pod, lister.get(BLOBS, "", digest)):
@@ -97,6 +100,7 @@ class CheckpointController(Controller):
             return _build_failure_actions(checkpoint, pod, f"no node fits: {problem}", now)
         message = f"moving from node {source} to node {target}"
         outcome = {"targetNode": target, "newPodName": get_name(pod), "message": message}
+        # Record the source and target before the pod is replaced, so that an interrupted move can be resumed.
         return (
             build_status_patch(CHECKPOINTS, checkpoint, phase="Saving", **facts, **outcome),
             _build_recreate_action(checkpoint, pod, target, now, restore=True),
@@ -108,19 +112,25 @@ class CheckpointController(Controller):
         """Choose the node to move a pod to. Return (node name, ""), or ("", reason) if no other node fits."""
         if self._algorithm is None:
             return "", "the scheduler is disabled"
-        cache, spec, wanted = self._algorithm.cache, dict(pod["spec"]), target.get("nodeName")
+        cache = self._algorithm.cache
+        spec = dict(pod["spec"])
+        wanted = target.get("nodeName")
         source = spec.pop("nodeName")
         nodes = [node for name, node in cache.table.nodes.items() if name != source and wanted in (None, name)]
+        if wanted == source:
+            return "", f"the pod is already on node {source}"
         if wanted and not nodes:
-            return "", f"the pod is already on node {source}" if wanted == source else f"node {wanted} not found"
-        own, added = spec.get("nodeSelector", {}), target.get("nodeSelector", {})
-        if own | added != added | own:
+            return "", f"node {wanted} not found"
+        own = spec.get("nodeSelector", {})
+        added = target.get("nodeSelector", {})
+        if any(own.get(key, value) != value for key, value in added.items()):
             return "", "spec.target.nodeSelector contradicts the pod's nodeSelector"
         unbound = {"metadata": pod["metadata"], "spec": spec | {"nodeSelector": own | added}}
         scores, rejected = self._algorithm.evaluate(cache.read_pod(unbound).requirements.spec, nodes)
         if not scores:
             return "", ", ".join(sorted(set(rejected.values()))) or "there is no other node"
-        return min(scores, key=lambda name: (-scores[name], name)), ""
+        best = min(scores, key=lambda name: (-scores[name], name))
+        return best, ""
 
 
 def _find_source_problem(spec: JsonObject, pod: JsonObject, lister: Lister) -> str:
@@ -128,7 +138,8 @@ def _find_source_problem(spec: JsonObject, pod: JsonObject, lister: Lister) -> s
     if not is_running(pod):
         return f"pod {get_name(pod)} is not running"
     names = [container["name"] for container in pod["spec"]["containers"]]
-    if spec.get("containerName", names[0] if len(names) == 1 else "") not in names:
+    default_name = names[0] if len(names) == 1 else ""
+    if spec.get("containerName", default_name) not in names:
         return f"spec.containerName must be one of {', '.join(names)}"
     node = pod["spec"]["nodeName"]
     return "" if _is_node_ready(node, lister) else f"node {node} is not ready"
@@ -148,7 +159,8 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
         return ReconcileResult(
             _build_failure_actions(checkpoint, pod, "the pod was changed or deleted during the move", now)
         )
-    source, target = checkpoint["status"].get("nodeName", ""), checkpoint["status"].get("targetNode", "")
+    source = checkpoint["status"].get("nodeName", "")
+    target = checkpoint["status"].get("targetNode", "")
     if is_running(pod):
         message = f"moved from node {source} to node {target}"
         moved = _build_event(checkpoint, pod, "Moved", message)
@@ -164,7 +176,8 @@ def _track_move(checkpoint: JsonObject, pod: JsonObject, lister: Lister, now: fl
         return ReconcileResult(requeue_at=deadline)
     reason = pod["status"].get("reason", "it exited") if is_finished(pod) else f"timed out after {MOVE_TIMEOUT}s"
     message = f"the pod did not run on node {target}: {reason}"
-    back = _build_recreate_action(checkpoint, pod, source if _is_node_ready(source, lister) else "", now, restore=False)
+    fallback_node = source if _is_node_ready(source, lister) else ""
+    back = _build_recreate_action(checkpoint, pod, fallback_node, now, restore=False)
     failed = _build_event(checkpoint, pod, "MoveFailed", message)
     return ReconcileResult((back, _build_final_status_patch(checkpoint, "Failed", message, now), failed))
 
@@ -184,13 +197,13 @@ def _build_recreate_action(checkpoint: JsonObject, pod: JsonObject, node: str, n
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
     status = {"phase": "Pending", "qosClass": pod["status"].get("qosClass", "BestEffort")}
     if node:
-        spec["nodeName"], status["conditions"] = node, [build_scheduled_condition(format_rfc3339(now))]
+        spec["nodeName"] = node
+        status["conditions"] = [build_scheduled_condition(format_rfc3339(now))]
     outcome = f"moved the pod from {pod['spec']['nodeName']} to {node}" if restore else "failed and was rolled back"
     text = f"Checkpoint {get_name(checkpoint)} {outcome}"
     cause = Cause(COMPONENT, "Moved" if restore else "MoveFailed", text, build_object_ref("Checkpoint", checkpoint))
-    return Update(
-        PODS, metadata["namespace"], {"metadata": metadata, "spec": spec, "status": status}, "recreate", cause
-    )
+    replacement = {"metadata": metadata, "spec": spec, "status": status}
+    return Update(PODS, metadata["namespace"], replacement, subresource="recreate", cause=cause)
 
 
 def _build_failure_actions(
@@ -231,5 +244,6 @@ def _get_status_time(checkpoint: JsonObject, field: str) -> float:
 
 
 def _build_event(checkpoint: JsonObject, pod: JsonObject, reason: str, message: str) -> Emit:
-    kind, text = "Warning" if reason.endswith("Failed") else "Normal", f"Checkpoint {get_name(checkpoint)}: {message}"
+    kind = "Warning" if reason.endswith("Failed") else "Normal"
+    text = f"Checkpoint {get_name(checkpoint)}: {message}"
     return Emit(build_object_reference("v1", "Pod", pod), kind, reason, text, COMPONENT)

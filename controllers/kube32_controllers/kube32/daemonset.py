@@ -85,29 +85,34 @@ def reconcile_daemonset(
     """Compute the actions for a DaemonSet, given the pods that it owns and all nodes."""
     if is_terminating(daemonset):
         return ReconcileResult()
-    eligible, owned = set(find_matching_nodes(daemonset, nodes)), list_sorted_owned_pods(pods, "DaemonSet", daemonset)
+    eligible = set(find_matching_nodes(daemonset, nodes))
+    owned = list_sorted_owned_pods(pods, "DaemonSet", daemonset)
     by_node: dict[str, JsonObject] = {}
     to_delete = []
-    for pod in (pod for pod in owned if not is_terminating(pod)):
-        if (node := _get_target_node(pod)) not in eligible:
+    for pod in owned:
+        if is_terminating(pod):
+            continue
+        node = _get_target_node(pod)
+        if node not in eligible:
             to_delete.append((pod, "NotWanted"))
-        elif by_node.setdefault(node, pod) is not pod:
+        elif node in by_node:
             to_delete.append((pod, "TooMany"))
-    revision, ready = compute_revision_hash(daemonset), sum(map(is_running_and_ready, by_node.values()))
+        else:
+            by_node[node] = pod
+    revision = compute_revision_hash(daemonset)
+    ready = sum(map(is_running_and_ready, by_node.values()))
     stale = [pod for _, pod in sorted(by_node.items()) if not has_hash(pod, HASH_LABEL, revision)]
-    to_delete += (
-        (pod, "OldTemplate") for pod in _select_pods_to_replace(daemonset["spec"], stale, len(eligible), ready)
-    )
-    reference, owner = (
-        build_object_reference("apps/v1", "DaemonSet", daemonset),
-        build_object_ref("DaemonSet", daemonset),
-    )
+    for pod in _select_pods_to_replace(daemonset["spec"], stale, desired=len(eligible), ready=ready):
+        to_delete.append((pod, "OldTemplate"))
+    reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
+    owner = build_object_ref("DaemonSet", daemonset)
     actions: list[Action] = []
-    for node in sorted(eligible.difference(map(_get_target_node, owned)))[:BURST]:
+    # A terminating pod still occupies its node, so that a board never has to hold two copies.
+    missing = sorted(eligible.difference(map(_get_target_node, owned)))
+    for node in missing[:BURST]:
         pod = build_pod(daemonset, reference, node)
-        actions.append(
-            build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=build_creation_cause(owner, node))
-        )
+        cause = build_creation_cause(owner, node)
+        actions.append(build_pod_creation(pod, reference, COMPONENT, emit_success=True, cause=cause))
     for pod, reason in to_delete[:BURST]:
         actions += build_pod_deletion_with_event(pod, reference, COMPONENT, build_deletion_cause(owner, reason))
     status = {
@@ -115,7 +120,8 @@ def reconcile_daemonset(
         "currentNumberScheduled": sum(pod["spec"].get("nodeName") == node for node, pod in by_node.items()),
         "numberMisscheduled": sum(reason == "NotWanted" and "nodeName" in pod["spec"] for pod, reason in to_delete),
         "numberReady": ready,
-    } | drop_zero_counts(
+    }
+    status |= drop_zero_counts(
         observedGeneration=daemonset["metadata"].get("generation", 0),
         updatedNumberScheduled=len(by_node) - len(stale),
         numberAvailable=ready,
@@ -134,13 +140,16 @@ def _select_pods_to_replace(
     if spec.get("updateStrategy", {}).get("type") == "OnDelete":
         return []
     budget = max(0, compute_max_unavailable(spec, desired) - (desired - ready))
-    return [pod for pod in stale if not is_running_and_ready(pod)] + list(filter(is_running_and_ready, stale))[:budget]
+    unready_pods = [pod for pod in stale if not is_running_and_ready(pod)]
+    ready_pods = [pod for pod in stale if is_running_and_ready(pod)]
+    return unready_pods + ready_pods[:budget]
 
 
 class Kube32DaemonSetController(Kube32WorkloadController):
     """Reconciles DaemonSets as kube32 does."""
 
-    resource, kind = DAEMONSETS, "DaemonSet"
+    resource = DAEMONSETS
+    kind = "DaemonSet"
     watches = (DAEMONSETS, PODS, NODES)
 
     def __init__(self) -> None:

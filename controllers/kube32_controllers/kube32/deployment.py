@@ -55,7 +55,8 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
     missing = desired - len(active)
     budget = compute_creation_budget(deployment, desired, active)
     reference = build_object_reference("apps/v1", "Deployment", deployment)
-    name, cause = reference["name"], _build_scaling_cause(deployment, len(active), len(stale))
+    name = reference["name"]
+    cause = _build_scaling_cause(deployment, len(active), len(stale))
     actions: list[Action] = []
     for number in range(min(missing, budget.pods)):
         pod = build_pod_from_template(
@@ -69,19 +70,24 @@ def reconcile_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now
     created = len(actions)
     if missing < 0:
         order = active[::-1]  # The sort is stable, so ties are deleted in reverse name order.
+        # Unready pods go first, then outdated ones.
         order.sort(key=lambda pod: (is_running_and_ready(pod), has_hash(pod, HASH_LABEL, current_hash)))
         for number, pod in enumerate(order[: min(-missing, BURST)]):
             deletion, event = build_pod_deletion_with_event(pod, reference, COMPONENT, cause)
-            actions += (deletion, event) if number < MAX_EVENTS else (deletion,)
+            actions.append(deletion)
+            if number < MAX_EVENTS:
+                actions.append(event)
     elif stale:
         message = f"the pod has an outdated template, and Deployment {name} is replacing it"
         actions.append(build_pod_deletion(stale[0], Cause(COMPONENT, "OldTemplate", message, cause.trigger)))
-    return ReconcileResult((*actions, *build_status_patches(DEPLOYMENTS, deployment, status, "replicas", created)))
+    actions += build_status_patches(DEPLOYMENTS, deployment, status, counter="replicas", created=created)
+    return ReconcileResult(tuple(actions))
 
 
 def _build_scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:
     """Return the `Cause` that explains why a Deployment is creating missing pods or deleting surplus pods."""
-    owner, desired = build_object_ref("Deployment", deployment), deployment["spec"].get("replicas", 1)
+    owner = build_object_ref("Deployment", deployment)
+    desired = deployment["spec"].get("replicas", 1)
     status = deployment.get("status", {})
     message = f"Deployment {owner.name} wants {pluralize(desired, 'pod')} and has {active}"
     if active > desired:
@@ -104,13 +110,13 @@ def _compute_minimum_available(spec: JsonObject) -> int:
     strategy = spec.get("strategy", {})
     if strategy.get("type") == "Recreate":
         return desired
-    return desired - resolve_int_or_percent(
-        strategy.get("rollingUpdate", {}).get("maxUnavailable", "25%"), desired, up=False
-    )
+    max_unavailable = strategy.get("rollingUpdate", {}).get("maxUnavailable", "25%")
+    return desired - resolve_int_or_percent(max_unavailable, desired, up=False)
 
 
 def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], updated: int, now: float) -> JsonObject:
-    name, desired = deployment["metadata"]["name"], deployment["spec"].get("replicas", 1)
+    name = deployment["metadata"]["name"]
+    desired = deployment["spec"].get("replicas", 1)
     ready = sum(map(is_running_and_ready, active))
     transitions = {
         (old["type"], old.get("status"), old.get("reason")): old.get("lastTransitionTime")
@@ -123,28 +129,36 @@ def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], upda
         return {"type": kind, "status": value, "reason": reason, "message": message, **times}
 
     if ready >= _compute_minimum_available(deployment["spec"]):
-        available = "True", "MinimumReplicasAvailable", "Deployment has minimum availability."
+        available = build_condition(
+            "Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability."
+        )
     else:
-        available = "False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability."
+        available = build_condition(
+            "Available", "False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability."
+        )
     if len(active) == updated == ready == desired:
-        progress = "NewReplicaSetAvailable", f'Deployment "{name}" has successfully progressed.'
+        message = f'Deployment "{name}" has successfully progressed.'
+        progressing = build_condition("Progressing", "True", "NewReplicaSetAvailable", message)
     else:
         counts = f"{updated} of {desired} pods updated, {ready} available"
-        progress = "PodsUpdating", f'Deployment "{name}" is progressing: {counts}'
-    return drop_zero_counts(
+        message = f'Deployment "{name}" is progressing: {counts}'
+        progressing = build_condition("Progressing", "True", "PodsUpdating", message)
+    status = drop_zero_counts(
         observedGeneration=deployment["metadata"].get("generation", 0),
         replicas=len(active),
         updatedReplicas=updated,
         readyReplicas=ready,
         availableReplicas=ready,
         unavailableReplicas=max(0, desired - ready),
-    ) | {"conditions": [build_condition("Available", *available), build_condition("Progressing", "True", *progress)]}
+    )
+    return status | {"conditions": [available, progressing]}
 
 
 class Kube32DeploymentController(Kube32WorkloadController):
     """Reconciles Deployments when they or their pods change."""
 
-    resource, kind = DEPLOYMENTS, "Deployment"
+    resource = DEPLOYMENTS
+    kind = "Deployment"
     watches = (DEPLOYMENTS, PODS)
 
     def sync(self, workload: JsonObject, pods: Iterable[JsonObject], lister: Lister, now: float) -> ReconcileResult:

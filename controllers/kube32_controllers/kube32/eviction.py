@@ -47,14 +47,17 @@ def build_eviction_actions(pod: JsonObject, node: str, reason: str, now: float) 
     A terminating pod is force-deleted instead, unless its grace period is already zero.
     """
     metadata = pod["metadata"]
-    namespace, name, uid = metadata["namespace"], metadata["name"], metadata["uid"]
+    namespace = metadata["namespace"]
+    name = metadata["name"]
+    uid = metadata["uid"]
     node_ref = ObjectRef("Node", "", node)
     if is_terminating(pod):
-        force_deleted = metadata.get("deletionGracePeriodSeconds") == 0
+        if metadata.get("deletionGracePeriodSeconds") == 0:
+            return ()
         cause = Cause(
             COMPONENT, "NodeUnreachable", f"the pod was terminating, and node {node} is unreachable", node_ref
         )
-        return () if force_deleted else (Delete(PODS, namespace, name, uid, grace_period_seconds=0, cause=cause),)
+        return (Delete(PODS, namespace, name, uid, grace_period_seconds=0, cause=cause),)
     message = f"Node {node} is unreachable and the pod does not tolerate {UNREACHABLE}:{NO_EXECUTE} any longer"
     cause = Cause(COMPONENT, "Evicted", message, node_ref)
     return (

@@ -55,18 +55,22 @@ class FirmwareRolloutController(Controller):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         rollouts = lister.list(FIRMWARE_ROLLOUTS)
+        # A rollout that has started takes precedence over new ones.
         active = sorted(filter(is_rollout_active, rollouts), key=lambda rollout: "phase" not in rollout["status"])
-        nodes = sorted(lister.select(NODES, ""), key=lambda node: CONTROL_PLANE_LABEL in node.labels)
+        nodes = sorted(lister.select(NODES, ""), key=lambda node: CONTROL_PLANE_LABEL in node.labels)  # workers first
         digests = {rollout["metadata"]["uid"]: _get_digest(rollout) for rollout in rollouts}
         # Release the nodes of rollouts that were deleted or superseded.
         abandoned = {digest for uid, digest in self._digests.items() if active or uid not in digests}
         abandoned -= set(map(_get_digest, active[:1]))
-        if stale := [node.name for node in nodes if node.summarize(_summarize_node).pending in abandoned]:
-            return ReconcileResult(tuple(_build_firmware_target_patch(name, None) for name in stale), now)
+        stale = [node.name for node in nodes if node.summarize(_summarize_node).pending in abandoned]
+        if stale:  # Keep the old digests until these patches have succeeded.
+            releases = tuple(_build_firmware_target_patch(name, None) for name in stale)
+            return ReconcileResult(releases, requeue_at=now)
         self._digests = digests
         if not active:
             return ReconcileResult()
-        rollout, actions = active[0], list[Action]()
+        rollout = active[0]
+        actions: list[Action] = []
         for other in active[1:]:
             actions += _build_completion_actions(
                 other, "Failed", f"FirmwareRollout {get_name(rollout)} is already in progress"
@@ -79,9 +83,10 @@ class FirmwareRolloutController(Controller):
         return replace(result, actions=(*actions, *result.actions))
 
     def _advance(self, rollout: JsonObject, nodes: Sequence[LazyObject], lister: Lister, now: float) -> ReconcileResult:
-        digest, current = _get_digest(rollout), rollout["status"].get("node")
+        digest = _get_digest(rollout)
+        current = rollout["status"].get("node")
         image = (lister.get(BLOBS, "", kube32.FIRMWARE_BLOB) or {}).get("status", {})
-        staged = (image.get("phase"), image.get("sha256")) == ("Staged", digest)
+        staged = image.get("phase") == "Staged" and image.get("sha256") == digest
         remaining = [node for node in nodes if node.summarize(_summarize_node).confirmed != digest]
         status: JsonObject = {"updatedNodes": len(nodes) - len(remaining), "totalNodes": len(nodes)}
         if staged:
@@ -90,11 +95,15 @@ class FirmwareRolloutController(Controller):
             return ReconcileResult(
                 _build_completion_actions(rollout, "Complete", f"updated {len(nodes)} node(s)", node="", **status)
             )
+        # Stay with the current node until it is done, even if another one now sorts before it.
         node = next((node for node in remaining if node.name == current), remaining[0]).get_object()
-        name, annotations, timeout = get_name(node), get_annotations(node), rollout["spec"]["nodeTimeoutSeconds"]
+        name = get_name(node)
+        annotations = get_annotations(node)
+        timeout = rollout["spec"]["nodeTimeoutSeconds"]
         attempt = rollout["metadata"]["uid"], name
         self._started_at = {attempt: self._started_at.get(attempt, now)}
-        deadline, failed = self._started_at[attempt] + timeout, annotations.get(kube32.FIRMWARE_FAILED) == digest
+        deadline = self._started_at[attempt] + timeout
+        failed = annotations.get(kube32.FIRMWARE_FAILED) == digest
         problem = ""
         if failed and name == current:
             problem = f"node {name} failed to update{_describe_update(node)}"
@@ -108,10 +117,8 @@ class FirmwareRolloutController(Controller):
         if failed:  # The failure is from an earlier rollout. The node clears it when its target is removed.
             actions = (_build_firmware_target_patch(name, None),)
         elif annotations.get(kube32.FIRMWARE_TARGET) != digest:
-            reference, text = (
-                build_object_reference("v1", "Node", node),
-                f"Updating the firmware to image {digest[:12]}",
-            )
+            reference = build_object_reference("v1", "Node", node)
+            text = f"Updating the firmware to image {digest[:12]}"
             actions = (
                 _build_firmware_target_patch(name, digest),
                 Emit(reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT),
@@ -127,9 +134,10 @@ def _get_digest(rollout: JsonObject) -> str:
 
 def _summarize_node(node: JsonObject) -> _NodeFirmware:
     annotations = get_annotations(node)
-    running, target = annotations.get(kube32.FIRMWARE_SHA256), annotations.get(kube32.FIRMWARE_TARGET)
+    running = annotations.get(kube32.FIRMWARE_SHA256)
+    target = annotations.get(kube32.FIRMWARE_TARGET)
     is_confirmed = annotations.get(kube32.FIRMWARE_STATE) == "Confirmed"
-    return _NodeFirmware(running if is_confirmed else None, None if target == running else target)
+    return _NodeFirmware(confirmed=running if is_confirmed else None, pending=None if target == running else target)
 
 
 def _build_firmware_target_patch(node: str, digest: str | None) -> Patch:

@@ -51,8 +51,10 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     owned = filter_owned_pods(pods, "Job", job["metadata"])
     active = list(filter(is_active, owned))
     phases = [pod.get("status", {}).get("phase") for pod in owned if not is_terminating(pod)]
-    succeeded, failed = phases.count("Succeeded"), phases.count("Failed")
-    reference, owner = build_object_reference("batch/v1", "Job", job), build_object_ref("Job", job)
+    succeeded = phases.count("Succeeded")
+    failed = phases.count("Failed")
+    reference = build_object_reference("batch/v1", "Job", job)
+    owner = build_object_ref("Job", job)
     status = {
         key: value for key, value in job.get("status", {}).items() if key not in ("active", "succeeded", "failed")
     }
@@ -80,7 +82,8 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
         active = []
     status |= drop_zero_counts(active=len(active), succeeded=succeeded, failed=failed)
     status["ready"] = sum(map(is_running_and_ready, active))
-    return ReconcileResult((*actions, *build_status_patches(JOBS, job, status, "active", created), *events))
+    actions += build_status_patches(JOBS, job, status, counter="active", created=created)
+    return ReconcileResult((*actions, *events))
 
 
 def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed: int, now: float) -> list[Emit]:
@@ -89,15 +92,18 @@ def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed:
     Set the start time if it is missing. Add the Complete condition if enough pods have succeeded, or the Failed
     condition if the failures exceed `backoffLimit`.
     """
-    reference, conditions = build_object_reference("batch/v1", "Job", job), status.get("conditions", [])
+    reference = build_object_reference("batch/v1", "Job", job)
+    conditions = status.get("conditions", [])
     status.setdefault("startTime", format_rfc3339(now))
     if succeeded >= _get_completions(job):
-        status["conditions"] = ensure_condition(conditions, "Complete", "True", *COMPLETIONS_REACHED, now)
+        reason, message = COMPLETIONS_REACHED
+        status["conditions"] = ensure_condition(conditions, "Complete", "True", reason, message, now)
         status["completionTime"] = format_rfc3339(now)
         return [Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)]
     if failed > job["spec"].get("backoffLimit", 6):
-        status["conditions"] = ensure_condition(conditions, "Failed", "True", *BACKOFF_LIMIT_EXCEEDED, now)
-        return [Emit(reference, "Warning", *BACKOFF_LIMIT_EXCEEDED, COMPONENT)]
+        reason, message = BACKOFF_LIMIT_EXCEEDED
+        status["conditions"] = ensure_condition(conditions, "Failed", "True", reason, message, now)
+        return [Emit(reference, "Warning", reason, message, COMPONENT)]
     return []
 
 

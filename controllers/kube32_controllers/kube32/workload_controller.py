@@ -60,9 +60,13 @@ def build_status_patches(
         changes = create_merge_patch(owner.get("status", {}), new)
         return {"status": changes} if changes else {}
 
-    namespace, name, observed = owner["metadata"]["namespace"], owner["metadata"]["name"], diff(status)
+    namespace = owner["metadata"]["namespace"]
+    name = owner["metadata"]["name"]
+    observed = diff(status)
     expected = diff(status | {counter: status.get(counter, 0) + created}) if created else observed
-    return [Patch(resource, namespace, name, expected, "status", observed)] if expected or observed else []
+    if not expected and not observed:
+        return []
+    return [Patch(resource, namespace, name, expected, subresource="status", failure_patch=observed)]
 
 
 class Kube32WorkloadController(Controller):

@@ -33,7 +33,8 @@ from kube32_sim.client.runtime.controller import (
 )
 
 COMPONENT = "device-controller"
-INITIAL_BACKOFF, MAX_BACKOFF = 60.0, 600.0  # seconds until a failed driver pod is replaced
+INITIAL_BACKOFF = 60.0  # seconds until a failed driver pod is replaced
+MAX_BACKOFF = 600.0
 
 
 @dataclass(slots=True)
@@ -71,7 +72,8 @@ class DeviceController(Controller):
         self._subscribers: dict[str, set[str]] = {}  # Device key -> names of pods that may subscribe to it
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        name, namespace = get_name(obj), obj["metadata"].get("namespace")
+        name = get_name(obj)
+        namespace = obj["metadata"].get("namespace")
         if resource == NODES:
             devices = (device for device in lister.list(DEVICES) if _can_use_node(device, obj))
             return [f"{device['metadata']['namespace']}/{get_name(device)}" for device in devices]
@@ -80,15 +82,20 @@ class DeviceController(Controller):
         keys = [f"{namespace}/{device}" for device in _list_subscriptions(obj)]
         for key in keys:
             self._subscribers.setdefault(key, set()).add(name)
-        return [*keys, f"{namespace}/{name.removesuffix('-driver')}"] if name.endswith("-driver") else keys
+        if name.endswith("-driver"):  # Match by name, because an unrelated pod can also occupy it.
+            keys.append(f"{namespace}/{name.removesuffix('-driver')}")
+        return keys
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
-        device, subscribed = lister.get(DEVICES, namespace, name), self._has_subscribers(key, lister)
-        pod, service = lister.get(PODS, namespace, f"{name}-driver"), lister.get(SERVICES, namespace, name)
+        device = lister.get(DEVICES, namespace, name)
+        subscribed = self._has_subscribers(key, lister)
+        pod = lister.get(PODS, namespace, f"{name}-driver")
+        service = lister.get(SERVICES, namespace, name)
         uid = device["metadata"]["uid"] if device else ""
         cause = Cause(COMPONENT, "OwnerGone", f"its owner, Device {name}, was deleted")
         actions: list[Action] = []
+        # Delete what a deleted Device of the same name has left behind.
         for resource, obj in ((PODS, pod), (SERVICES, service)):
             if obj is not None and _get_owner_uid(obj, name) not in ("", uid):
                 actions += _plan_deletion(resource, obj, cause)
@@ -100,17 +107,16 @@ class DeviceController(Controller):
         state = self._states.setdefault(key, _DeviceState())
         if state.subscribed and not subscribed:  # The idle period starts when the last subscriber stops.
             state.subscribed = False
-            return ReconcileResult((build_status_patch(DEVICES, device, lastUsedAt=format_rfc3339_micro(now)),), now)
+            patch = build_status_patch(DEVICES, device, lastUsedAt=format_rfc3339_micro(now))
+            return ReconcileResult((patch,), requeue_at=now)
         state.subscribed = subscribed
 
         node = _select_node(device, lister)
         chips = iter_detected_chips(node) if node else ()
         chip = next((chip.name for chip in chips if chip.i2c == device["spec"].get("i2c")), "")
         if pod is not None and _get_owner_uid(pod, name) != uid:
-            result, pod = (
-                _DriverResult("Pending", f"pod {name}-driver already exists and is not owned by this Device"),
-                None,
-            )
+            result = _DriverResult("Pending", f"pod {name}-driver already exists and is not owned by this Device")
+            pod = None
         else:
             result = _reconcile_driver(device, node, chip, pod, state, now)
         if service is None:
@@ -126,7 +132,8 @@ class DeviceController(Controller):
     def _has_subscribers(self, key: str, lister: Lister) -> bool:
         namespace, _, name = key.partition("/")
         pods = (lister.get(PODS, namespace, pod) for pod in self._subscribers.pop(key, ()))
-        if names := {get_name(pod) for pod in pods if pod and is_active(pod) and name in _list_subscriptions(pod)}:
+        names = {get_name(pod) for pod in pods if pod and is_active(pod) and name in _list_subscriptions(pod)}
+        if names:
             self._subscribers[key] = names
         return bool(names)
 
@@ -177,22 +184,27 @@ def _select_node(device: JsonObject, lister: Lister) -> JsonObject | None:
 def _reconcile_driver(
     device: JsonObject, node: JsonObject | None, chip: str, pod: JsonObject | None, state: _DeviceState, now: float
 ) -> _DriverResult:
-    spec, idle_at = device["spec"], inf
+    spec = device["spec"]
+    idle_at = inf
     if spec["activation"] == "OnDemand" and not state.subscribed:
-        idle_at = (parse_optional_time(device["status"].get("lastUsedAt")) or -inf) + spec["idleSeconds"]
+        last_used = parse_optional_time(device["status"].get("lastUsedAt")) or -inf  # An unused Device starts idle.
+        idle_at = last_used + spec["idleSeconds"]
     if _is_discovered(device) and not chip:
-        phase, message = "Absent", "the node no longer detects the chip"
+        phase = "Absent"
+        message = "the node no longer detects the chip"
     elif node is None:
         phase = "Pending"
         message = f"node {spec['nodeName']} not found" if "nodeName" in spec else "no ready node matches nodeSelector"
     elif now >= idle_at:
-        phase, message = "Idle", "the driver is idle and starts when the device is next used"
+        phase = "Idle"
+        message = "the driver is idle and starts when the device is next used"
     else:
         result = _reconcile_driver_pod(device, build_pod(device, node), pod, state, now)
         return replace(result, requeue_at=min(result.requeue_at, idle_at))
-    return _DriverResult(
-        phase, message, _plan_deletion(PODS, pod, _build_cause(device, phase, f"is {phase}")) if pod else ()
-    )
+    if pod is None:
+        return _DriverResult(phase, message)
+    cause = _build_cause(device, phase, f"is {phase}")
+    return _DriverResult(phase, message, actions=_plan_deletion(PODS, pod, cause))
 
 
 def _reconcile_driver_pod(
@@ -206,24 +218,26 @@ def _reconcile_driver_pod(
     if is_terminating(pod):
         return _DriverResult("Pending", "the previous driver pod is terminating")
     outdated = get_annotations(pod).get(HASH_ANNOTATION) != get_annotations(desired)[HASH_ANNOTATION]
-    if is_finished(pod) and not outdated:
+    if is_finished(pod) and not outdated:  # A changed Device may fix the failure, so it skips the backoff.
         uid = pod["metadata"]["uid"]
         if uid not in state.replace_at:
-            state.replace_at, state.backoff = {uid: now + state.backoff}, min(state.backoff * 2, MAX_BACKOFF)
+            state.replace_at = {uid: now + state.backoff}
+            state.backoff = min(state.backoff * 2, MAX_BACKOFF)
         if now < state.replace_at[uid]:
             return _DriverResult("Failed", _describe_problem(pod), requeue_at=state.replace_at[uid])
     if outdated or is_finished(pod):
         cause = _build_cause(device, "Replacing", "has changed" if outdated else "has a failed driver pod")
-        return _DriverResult(
-            "Pending", "", (*_plan_deletion(PODS, pod, cause), _build_event(device, "Replacing", cause.message))
-        )
-    labels, current = desired["metadata"]["labels"], pod["metadata"].get("labels", {})
+        event = _build_event(device, "Replacing", cause.message)
+        return _DriverResult("Pending", actions=(*_plan_deletion(PODS, pod, cause), event))
+    labels = desired["metadata"]["labels"]
+    current = pod["metadata"].get("labels", {})
+    # In a merge patch, None removes the labels that the Device no longer has.
     patch = {} if labels == current else {"metadata": {"labels": dict.fromkeys(current) | labels}}
     relabel = (Patch(PODS, namespace, get_name(pod), patch),)
     if is_pending_or_waiting(pod["status"]):
         return _DriverResult("Pending", _describe_problem(pod), relabel)
     state.backoff = INITIAL_BACKOFF
-    return _DriverResult("Running", "", relabel)
+    return _DriverResult("Running", actions=relabel)
 
 
 def _describe_problem(pod: JsonObject) -> str:
@@ -235,7 +249,8 @@ def _describe_problem(pod: JsonObject) -> str:
 
 
 def _build_phase_events(device: JsonObject, result: _DriverResult) -> list[Emit]:
-    before, reason = device["status"].get("phase"), ""
+    before = device["status"].get("phase")
+    reason = ""
     if before is None:
         reason = "Discovered" if _is_discovered(device) else ""
     elif before == result.phase:

@@ -17,7 +17,8 @@ from kube32_sim.apis.kube32.strategy import DRIVERS, validate_device_spec
 from kube32_sim.client import DEVICES, NODES, Resource
 from kube32_sim.client.runtime.controller import Controller, Create, Lister, ReconcileResult
 
-DISCOVERED_LABEL, DRIVER_LABEL = "kube32.io/discovered", "kube32.io/driver"
+DISCOVERED_LABEL = "kube32.io/discovered"
+DRIVER_LABEL = "kube32.io/driver"
 _LABEL_VALUE = re.compile(r"bus-([01])(?:\.mux-(7[0-7])\.([0-7]))?")
 
 
@@ -47,8 +48,9 @@ def iter_detected_chips(node: JsonObject) -> Iterator[DetectedChip]:
             i2c: JsonObject = {"bus": int(entry["bus"]), "address": f"0x{int(entry['address'], 16):02x}"}
             if entry.get("mux"):
                 i2c["mux"] = {"address": f"0x{int(entry['mux'], 16):02x}", "channel": int(entry["channel"])}
-            if not any(validate_device_spec({"driver": entry["driver"], "nodeName": get_name(node), "i2c": i2c})):
-                yield DetectedChip(entry["driver"], str(entry.get("chip") or DRIVERS[entry["driver"]].chip), i2c)
+            driver = entry["driver"]
+            if not any(validate_device_spec({"driver": driver, "nodeName": get_name(node), "i2c": i2c})):
+                yield DetectedChip(driver=driver, name=str(entry.get("chip") or DRIVERS[driver].chip), i2c=i2c)
 
 
 def _parse_i2c_labels(labels: dict[str, str]) -> Iterator[JsonObject]:
@@ -62,7 +64,7 @@ def _build_device(node: str, chip: DetectedChip) -> JsonObject:
     mux = chip.i2c.get("mux")
     channel = f"-m{mux['address'][2:]}c{mux['channel']}" if mux else ""
     name = f"{chip.driver}-{node.replace('.', '-')}-b{chip.i2c['bus']}{channel}-{chip.i2c['address'][2:]}"
-    if len(name) > 63:
+    if len(name) > 63:  # The name is also that of a Service. The hash keeps a truncated name unique.
         name = f"{name[:54]}-{sha256(name.encode()).hexdigest()[:8]}"
     return {
         "metadata": {"name": name, "labels": {DISCOVERED_LABEL: "true", DRIVER_LABEL: chip.driver}},
@@ -87,7 +89,8 @@ class DeviceDiscoveryController(Controller):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
-        if node is None or not (chips := list(iter_detected_chips(node))):
+        chips = list(iter_detected_chips(node)) if node is not None else []
+        if not chips:
             return ReconcileResult()
         claimed = [device["spec"].get("i2c") for device in lister.list(DEVICES) if _get_node_name(device) == key]
         devices = (_build_device(key, chip) for chip in chips if chip.i2c not in claimed)
