@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_controllers.common.util.ownership import get_controller_of
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.selectors import compile_label_selector
+from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.autoscaling.scale import to_scale
@@ -53,7 +53,7 @@ class Owner(NamedTuple):
     uid: str
 
 
-_intern_owner = lru_cache(maxsize=1024)(Owner)
+_intern_owner = lru_cache(maxsize=1024)(Owner)  # The summaries of sibling pods share one tuple.
 
 
 class PodSummary(NamedTuple):
@@ -67,8 +67,13 @@ class PodSummary(NamedTuple):
 
 
 def summarize_pod(pod: JsonObject) -> PodSummary:
-    moving = RESTORE_FROM in get_annotations(pod)
-    return PodSummary(pod["metadata"]["name"], is_ready(pod), is_terminating(pod), moving, _find_owner(pod))
+    return PodSummary(
+        name=pod["metadata"]["name"],
+        ready=is_ready(pod),
+        terminating=is_terminating(pod),
+        moving=RESTORE_FROM in get_annotations(pod),
+        owner=_find_owner(pod),
+    )
 
 
 def _find_owner(obj: JsonObject) -> Owner | None:
@@ -115,14 +120,15 @@ def reconcile_budget(budget: JsonObject, pods: Sequence[PodSummary], scales: Sca
     except UnknownScaleError as error:
         message = f"Failed to calculate the number of expected pods: {error}"
         events.append(Emit(reference, "Warning", "CalculateExpectedPodCountFailed", message, COMPONENT))
-        status, requeue_at = _build_fail_safe_status(old, str(error), now), None
+        status = _build_fail_safe_status(old, str(error), now)
+        requeue_at = None
     else:
         if expected.unmanaged:
             message = _UNMANAGED_MESSAGE.format(compile_label_selector(budget["spec"].get("selector")).text)
             events.append(Emit(reference, "Warning", "UnmanagedPods", message, COMPONENT))
         healthy = sum(pod.ready and not pod.terminating and pod.name not in disrupted for pod in pods)
         status = calculate_status(budget, expected, healthy, disrupted, now)
-    if status == old:
+    if status == old:  # The events are dropped too, or every pod change would repeat them.
         return ReconcileResult((), requeue_at)
     update = Update(BUDGETS, reference["namespace"], {**budget, "status": status}, "status")
     return ReconcileResult((update, *events), requeue_at)
@@ -136,7 +142,8 @@ def build_disrupted_pod_map(
     An entry is dropped after `DELETION_TIMEOUT`, or once its pod is deleted, terminating or being moved by a
     Checkpoint. The time is None if no entries remain.
     """
-    disrupted, due = {}, []
+    disrupted = {}
+    due = []
     for pod in pods:
         name = pod.name
         if name not in recorded or pod.terminating or pod.moving:
@@ -154,14 +161,19 @@ def count_expected_pods(spec: JsonObject, pods: Sequence[PodSummary], scales: Sc
     The total is the number of selected pods if minAvailable is an integer. For a percentage or maxUnavailable, it is
     the sum of the replicas of the pods' controllers. Both counts are 0 if neither field is set.
     """
-    max_unavailable, min_available = spec.get("maxUnavailable"), spec.get("minAvailable")
+    max_unavailable = spec.get("maxUnavailable")
+    min_available = spec.get("minAvailable")
     if max_unavailable is not None:
         count, unmanaged = compute_expected_scale(pods, scales)
-        return ExpectedCounts(count, max(0, count - resolve_int_or_percent(max_unavailable, count, up=True)), unmanaged)
+        unavailable = resolve_int_or_percent(max_unavailable, count, up=True)
+        return ExpectedCounts(pods=count, healthy=max(0, count - unavailable), unmanaged=unmanaged)
     if isinstance(min_available, str):
         count, unmanaged = compute_expected_scale(pods, scales)
-        return ExpectedCounts(count, resolve_int_or_percent(min_available, count, up=True), unmanaged)
-    return ExpectedCounts(0, 0) if min_available is None else ExpectedCounts(len(pods), min_available)
+        healthy = resolve_int_or_percent(min_available, count, up=True)
+        return ExpectedCounts(pods=count, healthy=healthy, unmanaged=unmanaged)
+    if min_available is None:
+        return ExpectedCounts(pods=0, healthy=0)
+    return ExpectedCounts(pods=len(pods), healthy=min_available)
 
 
 def compute_expected_scale(pods: Iterable[PodSummary], scales: ScaleByUid) -> tuple[int, bool]:
@@ -180,7 +192,7 @@ def compute_expected_scale(pods: Iterable[PodSummary], scales: ScaleByUid) -> tu
             raise UnknownScaleError(scale)
         if scale is None:
             raise UnknownScaleError(f'found no controllers for pod "{pod.name}"')
-        counted[scale.uid] = scale.replicas
+        counted[scale.uid] = scale.replicas  # Count a Deployment once, even if it has several ReplicaSets.
     return sum(counted.values()), unmanaged
 
 
@@ -193,7 +205,8 @@ def calculate_status(
     """
     allowed = max(0, healthy - expected.healthy) if expected.pods > 0 else 0
     generation = budget["metadata"].get("generation", 0)
-    value, reason = ("True", "SufficientPods") if allowed else ("False", "InsufficientPods")
+    value = "True" if allowed else "False"
+    reason = "SufficientPods" if allowed else "InsufficientPods"
     status: JsonObject = {
         "currentHealthy": healthy,
         "desiredHealthy": expected.healthy,
@@ -249,16 +262,17 @@ class DisruptionController(Controller):
         budgets = lister.list(BUDGETS, metadata["namespace"])
         if not budgets:
             return ()
-        pod_metadata = metadata if resource == PODS else ((obj["spec"].get("template") or {}).get("metadata") or {})
-        labels = pod_metadata.get("labels") or {}
+        # Scaling a workload changes the expected count of the budgets that select its pods.
+        pod = obj if resource == PODS else obj["spec"].get("template") or {}
+        labels = (pod.get("metadata") or {}).get("labels") or {}
         return [_get_budget_key(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
 
     def prepare(self, key: str, lister: Lister) -> Iterable[object]:
         namespace, _, name = key.partition("/")
         budget = lister.get(BUDGETS, namespace, name)
-        return (
-            prefetch_summaries(lister.select(PODS, namespace, _parse_selector(budget)), summarize_pod) if budget else ()
-        )
+        if budget is None:
+            return ()
+        return prefetch_summaries(lister.select(PODS, namespace, _parse_selector(budget)), summarize_pod)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
@@ -286,7 +300,7 @@ class DisruptionController(Controller):
         return ControllerScale(owner.uid, to_scale(resource_type, controller)["spec"].get("replicas", 0))
 
 
-def _parse_selector(budget: JsonObject) -> Any:
+def _parse_selector(budget: JsonObject) -> LabelSelector:
     return compile_label_selector(budget["spec"].get("selector"))
 
 

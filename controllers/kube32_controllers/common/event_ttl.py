@@ -44,9 +44,11 @@ class EventTTLController(Controller):
         self._early_deadlines: dict[str, float] = {}  # for the keys of future-dated Events
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        key, name = self._build_expiry_key(obj), obj["metadata"]["name"]
+        key = self._build_expiry_key(obj)
+        name = obj["metadata"]["name"]
         events = self._expiring.setdefault(key, {})
         current = lister.get(EVENTS, obj["metadata"].get("namespace", ""), name)
+        # `obj` may be an old version. If the Event has been deleted or repeated since, it leaves this key.
         if current is not None and (current is obj or self._build_expiry_key(current) == key):
             events[name] = current["metadata"].get("uid", "")
             self._early_deadlines.pop(key, None)
@@ -62,8 +64,9 @@ class EventTTLController(Controller):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, expiry = key.partition("/")
         events = self._expiring.get(key, {})
-        due = min(self._early_deadlines.pop(key, int(expiry)), now + self._ttl)
-        if events and due < int(expiry):
+        deadline = self._early_deadlines.pop(key, int(expiry))
+        due = min(deadline, now + self._ttl)
+        if events and due < int(expiry):  # The Events are dated in the future.
             self._early_deadlines[key] = due
         if events and now < due:
             return ReconcileResult(requeue_at=due)

@@ -36,7 +36,8 @@ from kube32_sim.client.runtime.lister import Store
 from kube32_sim.storage.interface import ObjectRevision
 
 COMPONENT = "garbage-collector-controller"
-FOREGROUND, ORPHAN = "foregroundDeletion", "orphan"
+FOREGROUND = "foregroundDeletion"
+ORPHAN = "orphan"
 BATCH_DELAY = 1.0  # seconds until the next batch of an owner's dependents
 PRUNE_THRESHOLD = 500  # minimum size of the absent owner cache, as in kube-controller-manager
 
@@ -94,7 +95,8 @@ class GarbageCollector(SweepingController):
 
     def map_event_to_keys(self, event: Any) -> Iterator[str]:
         """Yield the UIDs to reconcile after a store event. This runs on every write and must be cheap."""
-        stored, previous = event.stored, event.previous
+        stored = event.stored
+        previous = event.previous
         if event.type == "DELETED":
             dependents = [dependent.uid for dependent in self._store.list_by_owner(stored.uid)]
             if dependents:
@@ -103,6 +105,7 @@ class GarbageCollector(SweepingController):
             yield from self._iter_terminating_owners(stored.owners)
             return
         yield from self._iter_affected_keys(stored)
+        # An owner in foreground deletion may have been waiting for a reference that this write removed or unblocked.
         if previous is not None and previous.owners:
             deleting = list(self._iter_terminating_owners(previous.owners))
             if deleting and _get_owner_references(previous) != _get_owner_references(stored):
@@ -114,6 +117,7 @@ class GarbageCollector(SweepingController):
             self._absent_owners = {
                 uid: entry for uid, entry in self._absent_owners.items() if self._store.list_by_owner(uid)
             }
+            # Doubling keeps the cost of pruning constant per deletion.
             self._prune_threshold = max(PRUNE_THRESHOLD, 2 * len(self._absent_owners))
         self._absent_owners[owner.uid] = owner.group_resource[0], owner.name
 
@@ -206,8 +210,9 @@ class GarbageCollector(SweepingController):
         owners = ClassifiedOwners()
         for reference in _get_owner_references(stored):
             self._classify_reference(stored, resource_type, reference, owners)
-        yield from (_build_invalid_namespace_event(stored, resource_type, owner) for owner in owners.invalid_namespace)
-        if owners.solid:
+        for owner in owners.invalid_namespace:
+            yield _build_invalid_namespace_event(stored, resource_type, owner)
+        if owners.solid:  # One remaining owner keeps the object.
             stale_uids = {owner["uid"] for owner in owners.dangling + owners.waiting}
             if stale_uids:
                 yield _build_remove_owners_patch(stored, resource_type, stale_uids)
@@ -219,7 +224,7 @@ class GarbageCollector(SweepingController):
         pending_finalizers = get_finalizers(stored.get_object())
         policy = "Background"
         if foreground and any(True for _ in self._store.list_by_owner(stored.uid)):
-            policy = "Foreground"
+            policy = "Foreground"  # The waiting owner must also wait for this object's own dependents.
         elif ORPHAN in pending_finalizers:
             policy = "Orphan"
         elif FOREGROUND in pending_finalizers:
@@ -241,10 +246,14 @@ class GarbageCollector(SweepingController):
         kind = self._table.get_by_kind(group, version, owner["kind"])
         if kind is None or not kind.is_stored:
             was_deleted = self._absent_owners.get(owner["uid"]) == (group, owner["name"])
-            (classified.dangling if was_deleted else classified.solid).append(owner)
+            if was_deleted:
+                classified.dangling.append(owner)
+            else:  # The owner cannot be looked up, so assume that it exists.
+                classified.solid.append(owner)
             return
         actual = self._store.get_by_uid(owner["uid"])
         if kind.namespaced and not resource_type.namespaced:
+            # Such a reference can never be resolved. Upstream reports it and never collects the object.
             classified.invalid_namespace.append(owner)
             classified.solid.append(owner)
             return
@@ -278,9 +287,9 @@ def _get_owner_references(stored: ObjectRevision) -> list[JsonObject]:
 
 
 def _blocks_owner_deletion(dependent: ObjectRevision, uid: str) -> bool:
-    return b'"blockOwnerDeletion":true' in dependent.raw and any(  # The first test avoids decoding the object.
-        owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _get_owner_references(dependent)
-    )
+    if b'"blockOwnerDeletion":true' not in dependent.raw:  # This test avoids decoding most objects.
+        return False
+    return any(owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _get_owner_references(dependent))
 
 
 def _build_unblock_owners_patch(stored: ObjectRevision, resource_type: ResourceType) -> Patch:

@@ -28,7 +28,8 @@ from kube32_sim.client.runtime.lister import Event, LazyObject, Store, prefetch_
 
 COMPONENT = "namespace-controller"
 FINALIZER = "kubernetes"
-NAMESPACE_RESOURCE, POD_RESOURCE = ("", "namespaces"), ("", "pods")
+NAMESPACE_RESOURCE = ("", "namespaces")
+POD_RESOURCE = ("", "pods")
 _METADATA_FIELDS = ("name", "uid", "deletionTimestamp", "finalizers")
 DELETE_BATCH_SIZE = 1000  # objects per type and pass, so that requests are served in between
 
@@ -57,14 +58,15 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
     cause = Cause(
         COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", build_object_ref("Namespace", namespace)
     )
-    deletes: list[Action] = [
-        Delete(to_resource(kind.resource_type), name, meta["name"], meta["uid"], continue_on_error=True, cause=cause)
-        for kind in content
-        for obj in kind.objects
-        if "deletionTimestamp" not in (meta := obj["metadata"])
-    ]
+    deletes: list[Action] = []
+    for kind in content:
+        resource = to_resource(kind.resource_type)
+        for obj in kind.objects:
+            meta = obj["metadata"]
+            if "deletionTimestamp" not in meta:
+                deletes.append(Delete(resource, name, meta["name"], meta["uid"], continue_on_error=True, cause=cause))
     old = namespace.get("status", {}).get("conditions", [])
-    if deletes:
+    if deletes:  # Successful deletions trigger another pass, so only a failure needs to be reported now.
         on_failure = {"status": {"conditions": calculate_conditions(old, content, now, failed=True)}}
         return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", failure_patch=on_failure)))
     conditions = calculate_conditions(old, content, now)
@@ -120,7 +122,10 @@ def calculate_conditions(
     }
     before = {condition["type"]: condition for condition in old}
     others = [condition for condition in old if condition["type"] not in desired]
-    return others + [_build_condition(before.get(kind), kind, *state, now) for kind, state in desired.items()]
+    return others + [
+        _build_condition(before.get(kind), kind, status, reason, message, now)
+        for kind, (status, reason, message) in desired.items()
+    ]
 
 
 def _build_condition(
@@ -160,7 +165,8 @@ class NamespaceController(SweepingController):
             delay: Seconds to wait after a namespace's deletion timestamp before emptying the namespace.
             pods_first: Delete other objects only once no pods remain.
         """
-        self._delay, self._pods_first = delay, pods_first
+        self._delay = delay
+        self._pods_first = pods_first
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
@@ -176,6 +182,7 @@ class NamespaceController(SweepingController):
         stored = event.stored
         if stored.group_resource == NAMESPACE_RESOURCE:
             return (stored.name,) if stored.deleting and event.type != "DELETED" else ()
+        # Nothing can be created in a terminating namespace, so only deletions change what remains.
         if not stored.namespace or not (stored.deleting or event.type == "DELETED"):
             return ()
         namespace = self._store.get(NAMESPACE_RESOURCE, stored.namespace)
@@ -193,8 +200,10 @@ class NamespaceController(SweepingController):
         if namespace is None:
             return ReconcileResult()
         deleted = namespace["metadata"].get("deletionTimestamp")
-        if self._delay and deleted and now < (start := parse_time(deleted) + self._delay):
-            return ReconcileResult(requeue_at=start)
+        if self._delay and deleted:
+            start = parse_time(deleted) + self._delay
+            if now < start:
+                return ReconcileResult(requeue_at=start)
         content = [
             RemainingObjects(resource_type, [obj.summarize(_summarize_metadata) for obj in batch], omitted)
             for resource_type, batch, omitted in self._list_batches(key)
@@ -216,7 +225,9 @@ class NamespaceController(SweepingController):
         for key, remaining in objects.items():
             batch = remaining
             if len(remaining) > DELETE_BATCH_SIZE:
-                batch = [stored for stored in remaining if not stored.deleting][:DELETE_BATCH_SIZE] or remaining
+                undeleted = [stored for stored in remaining if not stored.deleting]
+                # Once all are terminating, the conditions need every object in order to count the finalizers.
+                batch = undeleted[:DELETE_BATCH_SIZE] or remaining
             if batch:
                 batches.append((self._table.get_by_group_resource(key), batch, len(remaining) - len(batch)))
         return batches

@@ -22,7 +22,8 @@ COMPONENT = "pod-garbage-collector"
 CHECK_PERIOD = 20.0  # seconds
 QUARANTINE_SECONDS = 40.0  # time for a deleted node to register again
 TERMINATED_POD_THRESHOLD = 12_500
-REASON, MESSAGE = "DeletionByPodGC", "PodGC: node no longer exists"
+REASON = "DeletionByPodGC"
+MESSAGE = "PodGC: node no longer exists"
 
 _Rank = tuple[bool, float, str, str]
 
@@ -40,7 +41,7 @@ def plan_orphaned_pod_cleanup(pods: Iterable[JsonObject], missing_since: float, 
         return ReconcileResult((), due)
     actions: list[Action] = []
     for pod in bound:
-        if not is_finished(pod):
+        if not is_finished(pod):  # Fail the pod first, so that a Job sees how it ended.
             actions.append(_build_failed_status_patch(pod, now))
         if not _is_force_deleted(pod):
             node = pod["spec"]["nodeName"]
@@ -65,7 +66,8 @@ def _build_failed_status_patch(pod: JsonObject, now: float) -> Patch:
 
 
 def _build_force_deletion(pod: JsonObject, reason: str, message: str, trigger: ObjectRef | None = None) -> Delete:
-    metadata, cause = pod["metadata"], Cause(COMPONENT, reason, message, trigger)
+    metadata = pod["metadata"]
+    cause = Cause(COMPONENT, reason, message, trigger)
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause)
 
 
@@ -105,7 +107,8 @@ class PodGarbageCollector(Controller):
         return self._iter_pod_keys(obj, lister.get(PODS, metadata["namespace"], metadata["name"]), lister)
 
     def _iter_pod_keys(self, obj: JsonObject, current: JsonObject | None, lister: Lister) -> Iterable[str]:
-        namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        namespace = obj["metadata"]["namespace"]
+        name = obj["metadata"]["name"]
         if current is None or not is_finished(current) or is_terminating(current):
             self._finished.pop((namespace, name), None)
         else:
@@ -125,9 +128,10 @@ class PodGarbageCollector(Controller):
 
     def _iter_excess_pods(self, lister: Lister) -> Iterable[JsonObject]:
         """Yield the finished pods in excess of the threshold, choosing evicted pods first and then the oldest."""
-        finished = [key for key in self._finished if lister.exists(PODS, *key)]
-        for key in nsmallest(max(0, len(finished) - self._terminated_threshold), finished, self._finished.__getitem__):
-            if pod := lister.get(PODS, *key):
+        finished = [(namespace, name) for namespace, name in self._finished if lister.exists(PODS, namespace, name)]
+        excess = max(0, len(finished) - self._terminated_threshold)
+        for namespace, name in nsmallest(excess, finished, key=self._finished.__getitem__):
+            if pod := lister.get(PODS, namespace, name):
                 yield pod
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -140,8 +144,9 @@ class PodGarbageCollector(Controller):
         if lister.exists(NODES, "", rest):
             self._missing_since.pop(rest, None)
             return ReconcileResult()
-        since = self._missing_since[rest] = min(now, self._missing_since.get(rest, now))  # the clock can go back
+        since = min(now, self._missing_since.get(rest, now))  # the clock can go back
+        self._missing_since[rest] = since
         result = plan_orphaned_pod_cleanup(lister.list_by_field(PODS, "spec.nodeName", rest), since, now)
-        if result == ReconcileResult():
+        if result == ReconcileResult():  # No pods are left to wait for.
             self._missing_since.pop(rest, None)
         return result

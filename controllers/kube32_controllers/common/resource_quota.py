@@ -99,13 +99,12 @@ class ResourceQuotaController(SweepingController):
             return False
 
         def compute_usage(stored: Any) -> dict[str, Any]:
-            return (
-                compute_scoped_usage(quota["spec"], names, group_resource, stored.get_object())
-                if stored is not None
-                else {}
-            )
+            if stored is None:
+                return {}
+            return compute_scoped_usage(quota["spec"], names, group_resource, stored.get_object())
 
-        return compute_usage(event.previous) != compute_usage(None if event.type == "DELETED" else event.stored)
+        current = None if event.type == "DELETED" else event.stored
+        return compute_usage(event.previous) != compute_usage(current)
 
     def prepare(self, key: str, lister: Lister) -> Iterator[object]:
         namespace, _, name = key.partition("/")

@@ -58,13 +58,17 @@ def reconcile_token(secret: JsonObject | None, account: JsonObject | None, ca: s
         return ReconcileResult()
     metadata = secret["metadata"]
     account_uid = metadata["annotations"].get(UID_ANNOTATION, "")
+    # A different UID means that the ServiceAccount was recreated, which invalidates its old tokens.
     if account is None or account_uid not in ("", account["metadata"]["uid"]):
         return ReconcileResult((Delete(SECRETS, metadata["namespace"], metadata["name"], metadata["uid"]),))
-    desired = {"namespace": _encode_base64(metadata["namespace"]), **({"ca.crt": _encode_base64(ca)} if ca else {})}
+    desired = {"namespace": _encode_base64(metadata["namespace"])}
+    if ca:
+        desired["ca.crt"] = _encode_base64(ca)
     existing = secret.get("data") or {}
     data = {key: value for key, value in desired.items() if existing.get(key) != value}
     if not existing.get("token"):
-        data["token"] = _encode_base64(sign_token(build_legacy_claims(account["metadata"], metadata["name"]), key))
+        claims = build_legacy_claims(account["metadata"], metadata["name"])
+        data["token"] = _encode_base64(sign_token(claims, key))
     if not data and account_uid:
         return ReconcileResult()
     patch = {"metadata": {"annotations": {UID_ANNOTATION: account["metadata"]["uid"]}}, "data": data}

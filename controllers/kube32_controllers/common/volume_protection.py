@@ -59,8 +59,10 @@ class PodsByClaim:
 
         `pod` may be outdated, so each of its claims is checked against the current pod in `lister`.
         """
-        namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
-        if not (claims := set(iter_pod_claim_names(pod))):
+        namespace = pod["metadata"]["namespace"]
+        name = pod["metadata"]["name"]
+        claims = set(iter_pod_claim_names(pod))
+        if not claims:
             return
         current_claims = set(iter_pod_claim_names(lister.get(PODS, namespace, name) or {}))
         for claim in claims:
@@ -91,7 +93,8 @@ def _uses_claim(pod: JsonObject, claim: JsonObject) -> bool:
     only if the pod owns it and has not shut down. Otherwise, a pod in foreground deletion and its claim would wait for
     each other forever.
     """
-    name, volumes = claim["metadata"]["name"], pod["spec"].get("volumes") or ()
+    name = claim["metadata"]["name"]
+    volumes = pod["spec"].get("volumes") or ()
     named = any(volume.get("persistentVolumeClaim", {}).get("claimName") == name for volume in volumes)
     return named or (name in iter_pod_claim_names(pod) and is_controlled_by(claim, pod) and not _is_shut_down(pod))
 

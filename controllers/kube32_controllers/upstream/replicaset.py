@@ -30,7 +30,7 @@ from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, Re
 
 REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
-MAX_BACKOFF = 300
+MAX_BACKOFF = 300  # seconds
 _PHASE_ORDER = {"Unknown": 1, "Running": 2}
 
 
@@ -38,8 +38,10 @@ class ReplicaSetController(AdoptingController):
     """Reconciles ReplicaSets when they or their pods change."""
 
     component = "replicaset-controller"
-    resource, dependents = REPLICA_SETS, PODS
-    api_version, kind = "apps/v1", "ReplicaSet"
+    resource = REPLICA_SETS
+    dependents = PODS
+    api_version = "apps/v1"
+    kind = "ReplicaSet"
 
     def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, *tuple[str, ...]] | None:
         """Prefetch the owner's pods and, if it is scaling down, those that `_list_related_pods` reads."""
@@ -47,8 +49,8 @@ class ReplicaSetController(AdoptingController):
         if owner is None:
             return None
         shrinks = owner.get("status", {}).get("replicas", 0) > owner["spec"]["replicas"]
-        owners = (shrinks and self._list_siblings(owner, lister)) or [owner]
-        return PODS, *(item["metadata"]["uid"] for item in owners)
+        siblings = self._list_siblings(owner, lister) if shrinks else ()
+        return PODS, *(item["metadata"]["uid"] for item in siblings or [owner])
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         owner = get_workload(self.resource, key, lister)
@@ -62,7 +64,7 @@ class ReplicaSetController(AdoptingController):
 
         due = [compute_available_time(pod, owner["spec"].get("minReadySeconds", 0)) for pod in active]
         available = sum(at is not None and at <= now for at in due)
-        due += [get_creation_time(pod) + MIN_AGE for pod in mismatched]
+        due += [get_creation_time(pod) + MIN_AGE for pod in mismatched]  # when they can be released
         missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - len(active)
         actions: list[Action] = []
         if missing > 0:
@@ -77,17 +79,19 @@ class ReplicaSetController(AdoptingController):
             actions = self._plan_pod_deletions(owner, len(active), ranked[: min(-missing, BURST)])
         counts = self._count_pods(owner, pods, active, available)
         status = self._build_status_patch(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
-        if actions or status.patch:
+        if actions or status.patch:  # Even an empty patch is needed to report a failed action.
             actions.append(status)
         return ReconcileResult(tuple(actions), find_earliest_after(now, due))
 
     def _plan_pod_creations(self, owner: JsonObject, active: int, count: int, rejection: str) -> list[Action]:
-        metadata, reference = owner["metadata"], build_object_reference(self.api_version, self.kind, owner)
+        metadata = owner["metadata"]
+        reference = build_object_reference(self.api_version, self.kind, owner)
         status = owner.get("status", {})
         scaled = metadata.get("generation") != status.get("observedGeneration")
+        # A large scale-up continues in later reconciliations, after the generation has been observed.
         next_burst = active >= status.get("replicas", 0) + BURST
         cause = self._build_cause(owner, "ScaledUp" if scaled or next_burst else "Missing", active)
-        prefix = f"{metadata['name']}-"[:253]
+        prefix = f"{metadata['name']}-"[:253]  # generateName has the same maximum length as a name
         pods = (build_pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count))
         return [
             build_pod_creation(pod, reference, self.component, emit_success=True, cause=cause, rejection=rejection)
@@ -105,7 +109,8 @@ class ReplicaSetController(AdoptingController):
         ]
 
     def _build_cause(self, owner: JsonObject, reason: str, active: int) -> Cause:
-        name, desired = owner["metadata"]["name"], owner["spec"]["replicas"]
+        name = owner["metadata"]["name"]
+        desired = owner["spec"]["replicas"]
         message = f"{self.kind} {name} wants {desired} pod{'' if desired == 1 else 's'} and has {active}"
         return Cause(self.component, reason, message, build_object_ref(self.kind, owner))
 
@@ -140,7 +145,7 @@ class ReplicaSetController(AdoptingController):
         """Return the status patch, which sets ReplicaFailure if an earlier action fails and otherwise clears it."""
         conditions = owner.get("status", {}).get("conditions", [])
         others = [condition for condition in conditions if condition["type"] != REPLICA_FAILURE]
-        if others == conditions:
+        if others == conditions:  # Keep an existing failure condition, so that retries do not rewrite the status.
             failure = {"type": REPLICA_FAILURE, "status": "True", "reason": failure_reason, "message": "{error}"}
             conditions = [*others, {**failure, "lastTransitionTime": format_rfc3339(now)}]
         return replace(
@@ -154,7 +159,8 @@ class ReplicationManager(ReplicaSetController):
 
     component = "replication-controller"
     resource = REPLICATION_CONTROLLERS
-    api_version, kind = "v1", "ReplicationController"
+    api_version = "v1"
+    kind = "ReplicationController"
 
 
 def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject], now: float) -> list[JsonObject]:
@@ -166,10 +172,16 @@ def rank_for_deletion(pods: Iterable[JsonObject], related: Iterable[JsonObject],
     per_node = Counter(pod["spec"].get("nodeName", "") for pod in related)
 
     def compute_log2_age(timestamp: str | None) -> int:
-        return int(max(0.0, now - parse_time(timestamp)) * 1e9).bit_length() if timestamp else -1
+        # Upstream compares the logarithms of ages in nanoseconds, so that pods of similar age rank equally.
+        if not timestamp:
+            return -1
+        nanoseconds = int(max(0.0, now - parse_time(timestamp)) * 1e9)
+        return nanoseconds.bit_length()
 
     def rank(pod: JsonObject) -> tuple[int | str, ...]:
-        node, status, ready = pod["spec"].get("nodeName", ""), pod.get("status", {}), find_true_ready_condition(pod)
+        node = pod["spec"].get("nodeName", "")
+        status = pod.get("status", {})
+        ready = find_true_ready_condition(pod)
         sidecars = {item["name"] for item in pod["spec"].get("initContainers", ()) if item.get("restartPolicy")}
         return (
             bool(node),

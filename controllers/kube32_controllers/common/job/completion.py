@@ -16,6 +16,7 @@ from kube32_controllers.common.job.policies import (
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 
+# The (reason, message) of each outcome.
 COMPLETIONS_REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")
 BACKOFF_LIMIT_EXCEEDED = ("BackoffLimitExceeded", "Job has reached the specified backoff limit")
 DEADLINE_EXCEEDED = ("DeadlineExceeded", "Job was active longer than specified deadline")
@@ -59,9 +60,8 @@ class JobCounts:
     def build_tracking_status(self) -> JsonObject:
         """Return the status fields that record finished pods before their finalizers are removed."""
         uncounted = {"succeeded": list(self.uncounted_succeeded), "failed": list(self.uncounted_failed)}
-        return {
-            "uncountedTerminatedPods": {key: uids for key, uids in uncounted.items() if uids}
-        } | self.build_index_status()
+        nonempty = {key: uids for key, uids in uncounted.items() if uids}
+        return {"uncountedTerminatedPods": nonempty, **self.build_index_status()}
 
 
 def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonObject]) -> JobCounts:
@@ -73,14 +73,24 @@ def count_finished_pods(job: JsonObject, observed: JobPods, pods: Sequence[JsonO
     failed = status.get("failed", 0) + len(failures)
     if is_indexed(job):
         previous = parse_indexes(status.get("completedIndexes", ""))
-        completed = (previous | to_index_set(map(get_completion_index, observed.succeeded))).select_below(
-            job["spec"]["completions"]
-        )
+        added = to_index_set(map(get_completion_index, observed.succeeded))
+        completed = (previous | added).select_below(job["spec"]["completions"])  # The Job may have been scaled down.
         # Once the Job has failed, its remaining pods are deleted. Their indexes must not count as failed.
         indexes = find_failed_indexes(job, () if find_true_condition(status, "FailureTarget") else pods)
-        return JobCounts(len(completed), failed, (), failures, completed, indexes)
+        return JobCounts(
+            succeeded=len(completed),
+            failed=failed,
+            uncounted_failed=failures,
+            completed=completed,
+            failed_indexes=indexes,
+        )
     successes = _merge_uids(recorded.get("succeeded", []), observed.succeeded)
-    return JobCounts(status.get("succeeded", 0) + len(successes), failed, successes, failures)
+    return JobCounts(
+        succeeded=status.get("succeeded", 0) + len(successes),
+        failed=failed,
+        uncounted_succeeded=successes,
+        uncounted_failed=failures,
+    )
 
 
 def _merge_uids(recorded: Sequence[str], pods: Iterable[JsonObject]) -> tuple[str, ...]:
@@ -111,15 +121,15 @@ def determine_outcome(
             return JobOutcome(kind, condition.get("reason", ""), condition.get("message", ""))
     failure = _find_failure_reason(job, observed, counts, pods, now)
     if failure is not None:
-        return JobOutcome("FailureTarget", *failure)
+        reason, message = failure
+        return JobOutcome("FailureTarget", reason, message)
     message = match_success_policy(job, counts.completed)
     if message:
         return JobOutcome("SuccessCriteriaMet", "SuccessPolicy", message)
-    return (
-        JobOutcome("SuccessCriteriaMet", *COMPLETIONS_REACHED)
-        if _has_reached_completions(job, observed, counts)
-        else None
-    )
+    if _has_reached_completions(job, observed, counts):
+        reason, message = COMPLETIONS_REACHED
+        return JobOutcome("SuccessCriteriaMet", reason, message)
+    return None
 
 
 def _find_failure_reason(
@@ -130,9 +140,8 @@ def _find_failure_reason(
     message = find_fail_job_message(job, pods)
     if message:
         return "PodFailurePolicy", message
-    if counts.failed > spec.get("backoffLimit", 6) or _has_too_many_restarts(
-        spec, observed.active + observed.terminating
-    ):
+    unfinished = observed.active + observed.terminating
+    if counts.failed > spec.get("backoffLimit", 6) or _has_too_many_restarts(spec, unfinished):
         return BACKOFF_LIMIT_EXCEEDED
     due = compute_active_deadline(job, job.get("status", {}))
     if due is not None and due <= now:

@@ -92,7 +92,8 @@ def reconcile_job(
     owned = filter_owned_pods(pods, "Job", job["metadata"])
     if find_finished_condition(job) is not None:
         return ReconcileResult(tuple(build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)))
-    observed = classify_pods(job, owned, failing=bool(find_true_condition(job.get("status", {}), "FailureTarget")))
+    failing = find_true_condition(job.get("status", {}), "FailureTarget") is not None
+    observed = classify_pods(job, owned, failing=failing)
     if failed_pods is not None:
         failed_pods.update((pod["metadata"]["uid"], pod) for pod in observed.failed)
         owned = [*(pod for pod in owned if pod["metadata"]["uid"] not in failed_pods), *failed_pods.values()]
@@ -102,9 +103,9 @@ def reconcile_job(
     status, events = _calculate_status(job, reference, observed, counts, outcome, now)
     actions = _plan_status_and_finalizer_patches(job, reference, observed, counts, status)
     if "deletionTimestamp" in job["metadata"] and not observed.finished:
-        actions += map(
-            build_remove_finalizer_patch, filter(has_tracking_finalizer, observed.active + observed.terminating)
-        )
+        # A Job that is being deleted counts no more pods, and their finalizers would block its deletion.
+        tracked = filter(has_tracking_finalizer, observed.active + observed.terminating)
+        actions += map(build_remove_finalizer_patch, tracked)
     requeue_times: list[float | None] = []
     if outcome is not None:
         actions += _plan_active_pod_deletions(job, reference, observed, outcome)
@@ -184,7 +185,8 @@ def _plan_pod_actions(
     backoffs = compute_backoff_deadlines(job, pods, now) if missing else {}
     if WHOLE_JOB in backoffs:
         missing = 0
-    indexes = _find_first_pending_indexes(job, existing, min(budget.pods, missing), done | to_index_set(backoffs))
+    skipped = done | to_index_set(backoffs)
+    indexes = _find_first_pending_indexes(job, existing, number=min(budget.pods, missing), done=skipped)
     summary = f"Job {reference['name']} wants {desired} pod{'s' if desired != 1 else ''} to run and has {len(running)}"
     details = f"{summary} ({counts.succeeded} succeeded, {counts.failed} failed)"
     create_cause = _build_job_cause(job, "Missing", details)
@@ -203,10 +205,12 @@ def _build_job_cause(job: JsonObject, reason: str, message: str) -> Cause:
 def _build_pods(
     job: JsonObject, reference: JsonObject, indexes: Iterable[int], pods: Sequence[JsonObject]
 ) -> Iterator[JsonObject]:
-    failures = count_index_failures(pods, job) if has_backoff_limit_per_index(job) else None
-    ignored = {} if failures is None else count_index_failures(pods, job, ignored=True)
+    # Each pod carries the failure counts of its index, because the failed pods themselves may be deleted.
+    per_index = has_backoff_limit_per_index(job)
+    failures = count_index_failures(pods, job) if per_index else {}
+    ignored = count_index_failures(pods, job, ignored=True) if per_index else {}
     for index in indexes:
-        annotations = {} if failures is None else {FAILURE_COUNT_ANNOTATION: str(failures.get(index, 0))}
+        annotations = {FAILURE_COUNT_ANNOTATION: str(failures.get(index, 0))} if per_index else {}
         if ignored.get(index):
             annotations[IGNORED_COUNT_ANNOTATION] = str(ignored[index])
         yield build_job_pod(job, reference, index, annotations)
@@ -248,10 +252,12 @@ def _calculate_status(
         "uncountedTerminatedPods": {},
     }
     counts = {"active": len(observed.active), "succeeded": tally.succeeded, "failed": tally.failed}
-    status |= {name: number for name, number in counts.items() if number} | tally.build_index_status()
+    status |= {name: number for name, number in counts.items() if number}
+    status |= tally.build_index_status()
     if has_backoff_limit_per_index(job):
         status.setdefault("failedIndexes", "")
-    conditions, events = list(old.get("conditions", [])), list[Emit]()
+    conditions = list(old.get("conditions", []))
+    events: list[Emit] = []
     if outcome is None:
         conditions, events = _update_suspended_condition(job, reference, conditions, now)
     else:
@@ -264,6 +270,7 @@ def _calculate_status(
             status["completionTime"] = format_rfc3339(now)
     if conditions:
         status["conditions"] = conditions
+    # A suspended Job has no start time, so activeDeadlineSeconds starts again when it is resumed.
     if outcome is not None or not job["spec"].get("suspend"):
         status["startTime"] = old.get("startTime", format_rfc3339(now))
     return status, events
@@ -288,9 +295,9 @@ def ensure_condition(
         "reason": reason,
         "message": message,
     }
-    return [added if condition["type"] == kind else condition for condition in conditions] + (
-        [added] if current is None else []
-    )
+    if current is None:
+        return [*conditions, added]
+    return [added if condition["type"] == kind else condition for condition in conditions]
 
 
 def _update_suspended_condition(
@@ -299,9 +306,11 @@ def _update_suspended_condition(
     suspended = any(condition["type"] == "Suspended" and condition["status"] == "True" for condition in conditions)
     if bool(job["spec"].get("suspend")) == suspended:
         return conditions, []
-    value, word = ("False", "resumed") if suspended else ("True", "suspended")
-    event = Emit(reference, "Normal", word.capitalize(), f"Job {word}", COMPONENT)
-    return ensure_condition(conditions, "Suspended", value, f"Job{word.capitalize()}", f"Job {word}", now), [event]
+    if suspended:
+        conditions = ensure_condition(conditions, "Suspended", "False", "JobResumed", "Job resumed", now)
+        return conditions, [Emit(reference, "Normal", "Resumed", "Job resumed", COMPONENT)]
+    conditions = ensure_condition(conditions, "Suspended", "True", "JobSuspended", "Job suspended", now)
+    return conditions, [Emit(reference, "Normal", "Suspended", "Job suspended", COMPONENT)]
 
 
 def _build_finished_event(reference: JsonObject, outcome: JobOutcome) -> Emit:
@@ -337,16 +346,14 @@ class JobController(Controller):
         if not name:
             return self._reconcile_orphan(lister.get(PODS, namespace, rest[0]))
         if rest:
-            return ReconcileResult(
-                tuple(
-                    plan_orphan_cleanup(find_orphaned_pods(lister, "Job", key), build_owner_deleted_cause("Job", key))
-                )
-            )
+            orphans = find_orphaned_pods(lister, "Job", key)
+            cause = build_owner_deleted_cause("Job", key)
+            return ReconcileResult(tuple(plan_orphan_cleanup(orphans, cause)))
         job = lister.get(JOBS, namespace, name)
         if job is None:
             return ReconcileResult()
         pods = lister.list_owned(PODS, job["metadata"]["uid"])
-        if is_namespace_terminating(lister, namespace):
+        if is_namespace_terminating(lister, namespace):  # Create nothing, but do not block the deletion of pods.
             tracked = (pod for pod in pods if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"])
             return ReconcileResult(tuple(map(build_remove_finalizer_patch, tracked)))
         return self.sync(job, pods, now)

@@ -32,12 +32,18 @@ class IndexSet:
 
     def __and__(self, other: IndexSet) -> IndexSet:
         common = []
-        left, right = list(self.intervals[::-1]), list(other.intervals[::-1])
+        left = list(self.intervals[::-1])
+        right = list(other.intervals[::-1])
         while left and right:
-            first, last = max(left[-1][0], right[-1][0]), min(left[-1][1], right[-1][1])
+            first = max(left[-1][0], right[-1][0])
+            last = min(left[-1][1], right[-1][1])
             if first <= last:
                 common.append((first, last))
-            (left if left[-1][1] <= right[-1][1] else right).pop()
+            # The interval that ends first cannot overlap any later one.
+            if left[-1][1] <= right[-1][1]:
+                left.pop()
+            else:
+                right.pop()
         return IndexSet(tuple(common))
 
     def select_below(self, end: int) -> IndexSet:
@@ -74,9 +80,10 @@ def parse_indexes(text: str) -> IndexSet:
     intervals: list[Interval] = []
     for part in text.split(","):
         first, dash, last = part.partition("-")
-        if _is_index(first) and _is_index(last if dash else first):
-            interval = int(first), int(last if dash else first)
-            intervals += [interval] if interval[0] <= interval[1] else []
+        if not dash:
+            last = first
+        if _is_index(first) and _is_index(last) and int(first) <= int(last):
+            intervals.append((int(first), int(last)))
     return _merge_intervals(intervals)
 
 

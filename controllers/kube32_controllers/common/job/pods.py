@@ -95,7 +95,8 @@ def build_remove_finalizer_patch(pod: JsonObject) -> Patch:
 
 def plan_orphan_cleanup(pods: Iterable[JsonObject], cause: Cause | None = None) -> Iterator[Action]:
     """Yield the actions that delete up to `BURST` pods of a deleted Job and remove their tracking finalizers."""
-    for pod in islice((pod for pod in pods if has_tracking_finalizer(pod) or not is_terminating(pod)), BURST):
+    remaining = (pod for pod in pods if has_tracking_finalizer(pod) or not is_terminating(pod))
+    for pod in islice(remaining, BURST):
         if has_tracking_finalizer(pod):
             yield build_remove_finalizer_patch(pod)
         if not is_terminating(pod):
@@ -153,7 +154,11 @@ def find_surplus_indexed_pods(job: JsonObject, pods: Sequence[JsonObject], done:
 def build_job_pod(job: JsonObject, reference: JsonObject, index: int, annotations: dict[str, str]) -> JsonObject:
     """Build a pod from the Job's template. `index` is -1 if the Job is not Indexed."""
     name = job["metadata"]["name"]
-    prefix = f"{name}-" if index < 0 else f"{name[: MAX_NAME_PREFIX - len(str(index)) - 2]}-{index}-"
+    if index < 0:
+        prefix = f"{name}-"
+    else:
+        suffix = f"-{index}-"
+        prefix = name[: MAX_NAME_PREFIX - len(suffix)] + suffix
     pod = build_pod_from_template(job["spec"]["template"], reference, prefix)
     pod["metadata"].setdefault("finalizers", []).append(TRACKING_FINALIZER)
     if annotations:

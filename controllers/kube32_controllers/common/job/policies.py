@@ -80,8 +80,11 @@ def count_index_failures(pods: Iterable[JsonObject], job: JsonObject, *, ignored
     for pod in pods:
         index = get_completion_index(pod)
         if index is not None and _has_failed(job, pod):
-            counted = (match_pod_failure_policy(job, pod)[0] == "Ignore") == ignored
-            counts[index] = max(counts.get(index, 0), _parse_count_annotation(pod, annotation) + counted)
+            action, _ = match_pod_failure_policy(job, pod)
+            count = _parse_count_annotation(pod, annotation)  # the failures before this pod
+            if (action == "Ignore") == ignored:
+                count += 1
+            counts[index] = max(counts.get(index, 0), count)
     return counts
 
 
@@ -117,12 +120,15 @@ def match_success_policy(job: JsonObject, completed: IndexSet) -> str:
         required = parse_indexes(rule["succeededIndexes"]) if "succeededIndexes" in rule else None
         reached = completed if required is None else completed & required
         count = rule.get("succeededCount")
-        if len(reached) >= (count if count is not None else len(required or NO_INDEXES)):
+        if count is None:  # Every listed index must succeed.
+            count = len(required or NO_INDEXES)
+        if len(reached) >= count:
             return f"Matched rules at index {position}"
     return ""
 
 
-INITIAL_BACKOFF, MAX_BACKOFF = 10.0, 600.0
+INITIAL_BACKOFF = 10.0  # seconds
+MAX_BACKOFF = 600.0  # seconds
 WHOLE_JOB = -1
 
 
@@ -139,7 +145,8 @@ def compute_backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: 
     last_success = _find_last_finish_times(succeeded, per_index)
     failures: dict[int, list[float]] = {}
     for pod in failed:
-        index, at = _get_backoff_key(pod, per_index), get_finish_time(pod)
+        index = _get_backoff_key(pod, per_index)
+        at = get_finish_time(pod)
         # Also count pods created in the same second as the last success, or they would be replaced without a backoff.
         if at > last_success.get(index, 0.0) or get_creation_time(pod) == last_success.get(index):
             failures.setdefault(index, []).append(at)
@@ -148,7 +155,7 @@ def compute_backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: 
 
 
 def _compute_backoff_delay(failures: int) -> float:
-    return min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(failures - 1, 10))
+    return min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(failures - 1, 10))  # A larger exponent could overflow.
 
 
 def _find_last_finish_times(pods: Iterable[JsonObject], per_index: bool) -> dict[int, float]:
@@ -174,7 +181,8 @@ def get_finish_time(pod: JsonObject) -> float:
     If no container has terminated, return the time at which deletion was requested for a terminating pod, and the
     creation time for any other pod.
     """
-    metadata, fallback = pod["metadata"], get_creation_time(pod)
+    metadata = pod["metadata"]
+    fallback = get_creation_time(pod)
     if is_terminating(pod):
         fallback = parse_time(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
     return max(_iter_container_finish_times(pod), default=fallback)

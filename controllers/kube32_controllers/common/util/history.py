@@ -15,7 +15,7 @@ from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Lister, Patch
 
 CONTROLLER_REVISIONS = Resource("apps", "v1", "controllerrevisions")
-_MAX_PREFIX = 223
+_MAX_PREFIX = 223  # as upstream; leaves room for the hash in a name
 
 
 def get_revision_template(revision: JsonObject) -> JsonObject:
@@ -38,7 +38,9 @@ class RevisionHistory:
     """
 
     def __init__(self, resource: Resource, kind: str, owner: JsonObject, lister: Lister, hash_label: str) -> None:
-        self._resource, self._owner, self._lister = resource, owner, lister
+        self._resource = resource
+        self._owner = owner
+        self._lister = lister
         self._namespace = owner["metadata"]["namespace"]
         self._reference = build_controller_reference("apps/v1", kind, owner)
         self._collisions = owner.get("status", {}).get("collisionCount", 0)
@@ -59,10 +61,13 @@ class RevisionHistory:
         if orphans := [item for item in self.revisions if get_controller_of(item) is None]:
             return [self._build_adoption_patch(item["metadata"]) for item in orphans]
         name = self.latest["metadata"]["name"]
-        if "uid" in self.latest["metadata"]:
-            renumber = Patch(CONTROLLER_REVISIONS, self._namespace, name, {"revision": self._next_number})
-            return [] if self.latest is self.revisions[-1] else [renumber]
+        if "uid" in self.latest["metadata"]:  # already stored
+            if self.latest is self.revisions[-1]:
+                return []
+            # A rollback reuses the old revision under a new number.
+            return [Patch(CONTROLLER_REVISIONS, self._namespace, name, {"revision": self._next_number})]
         if self._lister.get(CONTROLLER_REVISIONS, self._namespace, name) is not None:
+            # Another revision has this name. Counting the collision changes the hash.
             return [build_status_patch(self._resource, self._owner, collisionCount=self._collisions + 1)]
         # kubectl detects a rollback to the current template by comparing `data` bytewise with sorted JSON.
         revision = orjson.loads(orjson.dumps(self.latest, option=orjson.OPT_SORT_KEYS))
@@ -81,10 +86,12 @@ class RevisionHistory:
 
     def _list_revisions(self) -> list[JsonObject]:
         """Return the controlled revisions or, if there are none, the orphans that match the selector."""
-        uid, matches = self._reference["uid"], compile_label_selector(self._owner["spec"]["selector"]).matches
+        uid = self._reference["uid"]
+        owned = self._lister.list_owned(CONTROLLER_REVISIONS, uid)
+        if controlled := [item for item in owned if is_controlled_by(item, self._owner)]:
+            return controlled
+        matches = compile_label_selector(self._owner["spec"]["selector"]).matches
         return [
-            item for item in self._lister.list_owned(CONTROLLER_REVISIONS, uid) if is_controlled_by(item, self._owner)
-        ] or [
             item
             for item in self._lister.list(CONTROLLER_REVISIONS, self._namespace)
             if get_controller_of(item) is None and matches(item["metadata"].get("labels") or {})

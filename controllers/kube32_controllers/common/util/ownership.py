@@ -27,7 +27,8 @@ def get_controller_of(obj: JsonObject) -> JsonObject | None:
 
 def is_controlled_by(obj: JsonObject, owner: JsonObject) -> bool:
     """Return whether `owner` is the object's controller and is in the same namespace."""
-    reference, metadata = get_controller_of(obj), owner["metadata"]
+    reference = get_controller_of(obj)
+    metadata = owner["metadata"]
     return (
         reference is not None
         and reference["uid"] == metadata["uid"]
@@ -59,19 +60,22 @@ class AdoptingController(Controller):
         self._orphans: dict[str, dict[str, Mapping[str, str]]] = {}  # namespace -> name -> labels
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        namespace = obj["metadata"]["namespace"]
+        name = obj["metadata"]["name"]
         if resource == self.resource:
             return (f"{namespace}/{name}",)
-        if (owner := get_controller_of(obj)) is not None:
+        owner = get_controller_of(obj)
+        if owner is not None:
             return (f"{namespace}/{owner['name']}",) if owner["kind"] == self.kind else ()
         orphans = self._orphans.setdefault(namespace, {})
-        current = lister.get(resource, namespace, name)
+        current = lister.get(resource, namespace, name)  # `obj` may be an outdated or deleted version.
         if current is None or not _is_adoptable(current):
             orphans.pop(name, None)
             if not orphans:
                 del self._orphans[namespace]
             return ()
-        if orphans.get(name) == (labels := get_labels(current)):
+        labels = get_labels(current)
+        if orphans.get(name) == labels:  # The owners have already seen this orphan.
             return ()
         orphans[name] = labels
         owners = lister.list(self.resource, namespace)
@@ -97,7 +101,8 @@ class AdoptingController(Controller):
         """
         if "deletionTimestamp" in owner["metadata"]:
             return [], []
-        matches, namespace = self._get_selector(owner).matches, owner["metadata"]["namespace"]
+        matches = self._get_selector(owner).matches
+        namespace = owner["metadata"]["namespace"]
         names = sorted(name for name, labels in self._orphans.get(namespace, {}).items() if matches(labels))
         orphans = [obj for name in names if (obj := lister.get(self.dependents, namespace, name))]
         return list(filter(_is_adoptable, orphans)), [obj for obj in controlled if not matches(get_labels(obj))]
@@ -114,13 +119,17 @@ class AdoptingController(Controller):
 
     def build_ownership_patch(self, owner: JsonObject, obj: JsonObject) -> Patch:
         """Return the patch that adopts `obj` if it is an orphan, and otherwise releases it."""
-        metadata, title = obj["metadata"], f"{self.kind} {owner['metadata']['name']}"
+        metadata = obj["metadata"]
+        title = f"{self.kind} {owner['metadata']['name']}"
         references = [ref for ref in metadata.get("ownerReferences") or () if ref["uid"] != owner["metadata"]["uid"]]
         if get_controller_of(obj) is None:
             references.append(build_controller_reference(self.api_version, self.kind, owner))
-            reason, message = "Adopted", f"adopted by {title}, whose selector matches its labels"
+            reason = "Adopted"
+            message = f"adopted by {title}, whose selector matches its labels"
         else:
-            reason, message = "Released", f"released by {title}, whose selector no longer matches its labels"
+            reason = "Released"
+            message = f"released by {title}, whose selector no longer matches its labels"
+        # Without the preconditions, two owners could both adopt the object.
         preconditions = {key: metadata[key] for key in ("uid", "resourceVersion") if key in metadata}
         patch = {"metadata": {**preconditions, "ownerReferences": references or None}}
         cause = Cause(self.component, reason, message, build_object_ref(self.kind, owner))
@@ -147,11 +156,9 @@ class AdoptingController(Controller):
 
     def _get_selector(self, owner: JsonObject) -> LabelSelector:
         selector = owner["spec"].get("selector")
-        return (
-            compile_map_selector(selector)
-            if self.resource == REPLICATION_CONTROLLERS
-            else compile_label_selector(selector)
-        )
+        if self.resource == REPLICATION_CONTROLLERS:  # Its selector is a plain map of labels.
+            return compile_map_selector(selector)
+        return compile_label_selector(selector)
 
 
 def _is_adoptable(obj: JsonObject) -> bool:

@@ -59,7 +59,10 @@ def build_pod_from_template(
 def get_controller_ref(pod: JsonObject) -> JsonObject | None:
     """Return the controlling owner reference, or else the first reference, or None if there are no owners."""
     owners: list[JsonObject] = pod["metadata"].get("ownerReferences", [])
-    return next((owner for owner in owners if owner.get("controller")), owners[0] if owners else None)
+    for owner in owners:
+        if owner.get("controller"):
+            return owner
+    return owners[0] if owners else None
 
 
 def filter_owned_pods(pods: Iterable[JsonObject], kind: str, owner: JsonObject) -> list[JsonObject]:
@@ -260,7 +263,8 @@ def create_merge_patch(old: JsonObject, new: JsonObject) -> JsonObject:
         before = old.get(key)
         if before == value and key in old:
             continue
-        patch[key] = (
-            create_merge_patch(before, value) if isinstance(before, dict) and isinstance(value, dict) else value
-        )
+        if isinstance(before, dict) and isinstance(value, dict):
+            patch[key] = create_merge_patch(before, value)
+        else:
+            patch[key] = value
     return patch

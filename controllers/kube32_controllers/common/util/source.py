@@ -38,11 +38,13 @@ class AllResourcesSource(StoreLister):
 
     def drain(self) -> Iterator[str | None]:
         """Yield pending keys until none remain. A periodic None tells the runner to yield to the event loop."""
-        initial, self._initial = self._initial, ()
+        initial = self._initial
+        self._initial = ()
         self._pending.update(dict.fromkeys(initial))
         done = 0
         while self._pending:
-            yield self._pending.popitem(last=False)[0]
+            key, _ = self._pending.popitem(last=False)
+            yield key
             done += 1
             if done % YIELD_EVERY == 0:
                 yield None

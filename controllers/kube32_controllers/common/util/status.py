@@ -14,7 +14,8 @@ def build_status_patch(resource: Resource, obj: JsonObject, **fields: Any) -> Pa
 
     A value of None or "" removes the field.
     """
-    metadata, status = obj["metadata"], obj.get("status") or {}
+    metadata = obj["metadata"]
+    status = obj.get("status") or {}
     desired = {name: None if value == "" else value for name, value in fields.items()}
     changes = {name: value for name, value in desired.items() if status.get(name) != value}
     patch = {"status": changes} if changes else {}

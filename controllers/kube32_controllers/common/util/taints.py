@@ -15,7 +15,8 @@ def tolerates(toleration: JsonObject, taint_key: str, value: str, effect: str = 
     """Return whether the toleration matches the taint with the given key, value and effect."""
     if toleration.get("effect") not in (None, "", effect):
         return False
-    key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
+    key = toleration.get("key") or ""
+    operator = toleration.get("operator") or "Equal"
     if key not in ("", taint_key):
         return False
     return operator == "Exists" or (operator == "Equal" and key != "" and (toleration.get("value") or "") == value)

@@ -55,8 +55,10 @@ class StatefulSetController(AdoptingController):
     """Reconciles StatefulSets when they or their pods, claims or revisions change."""
 
     component = COMPONENT
-    resource, dependents = STATEFUL_SETS, PODS
-    api_version, kind = "apps/v1", "StatefulSet"
+    resource = STATEFUL_SETS
+    dependents = PODS
+    api_version = "apps/v1"
+    kind = "StatefulSet"
 
     def __init__(self) -> None:
         super().__init__()
@@ -68,6 +70,7 @@ class StatefulSetController(AdoptingController):
             yield from super().map_to_keys(resource, obj, lister)
         if resource in (PODS, CLAIMS):  # An unowned pod or claim may occupy a name that a StatefulSet needs.
             name, _ = split_name_and_ordinal(obj)
+            # A claim is named VOLUME-SET-ORDINAL, and both names may contain dashes, so try every suffix.
             while name:
                 if lister.get(STATEFUL_SETS, namespace, name):
                     yield f"{namespace}/{name}"
@@ -77,14 +80,21 @@ class StatefulSetController(AdoptingController):
         owner = get_workload(STATEFUL_SETS, key, lister)
         if owner is None:
             return ReconcileResult()
-        name, pods = owner["metadata"]["name"], self.list_controlled(owner, lister)
+        name = owner["metadata"]["name"]
+        pods = self.list_controlled(owner, lister)
         orphans, mismatched = self.find_ownership_changes(owner, pods, lister)
-        if claimed := [pod for pod in orphans if split_name_and_ordinal(pod)[0] == name] + mismatched:
+        # Matching labels are not enough: a member is also named after the StatefulSet.
+        adoptable = [pod for pod in orphans if split_name_and_ordinal(pod)[0] == name]
+        if claimed := adoptable + mismatched:
             return ReconcileResult(tuple(self.build_ownership_patch(owner, pod) for pod in claimed[:BURST]))
         history = RevisionHistory(STATEFUL_SETS, self.kind, owner, lister, "controller.kubernetes.io/hash")
         if actions := history.sync():
             return ReconcileResult(tuple(actions))
-        members = {split_name_and_ordinal(pod)[1]: pod for pod in pods if split_name_and_ordinal(pod)[0] == name}
+        members = {}
+        for pod in pods:
+            prefix, ordinal = split_name_and_ordinal(pod)
+            if prefix == name:
+                members[ordinal] = pod
         return _StatefulSetSync(owner, members, history, lister, now).run()
 
 
@@ -94,9 +104,15 @@ class _StatefulSetSync:
     def __init__(
         self, owner: JsonObject, pods: dict[int, JsonObject], history: RevisionHistory, lister: Lister, now: float
     ) -> None:
-        self._owner, self._pods, self._history, self._lister, self._now = owner, pods, history, lister, now
-        self._namespace, self._name = owner["metadata"]["namespace"], owner["metadata"]["name"]
-        spec, self._status = owner["spec"], owner.get("status", {})
+        self._owner = owner
+        self._pods = pods
+        self._history = history
+        self._lister = lister
+        self._now = now
+        self._namespace = owner["metadata"]["namespace"]
+        self._name = owner["metadata"]["name"]
+        spec = owner["spec"]
+        self._status = owner.get("status", {})
         self._ordinals = get_desired_ordinals(owner)
         self._condemned = sorted((ordinal for ordinal in pods if ordinal not in self._ordinals), reverse=True)
         self._min_ready = spec.get("minReadySeconds", 0)
@@ -105,11 +121,14 @@ class _StatefulSetSync:
         self._templates = {
             item["metadata"]["name"]: get_revision_template(item) for item in (*history.revisions, history.latest)
         }
-        self._update, current = history.latest["metadata"]["name"], self._status.get("currentRevision")
+        self._update = history.latest["metadata"]["name"]
+        current = self._status.get("currentRevision")
+        # The current revision is unset at first, and a user may have deleted or damaged it.
         self._current = current if "spec" in self._templates.get(current, ()) else self._update
 
     def run(self) -> ReconcileResult:
-        status, pods = self._build_status_patch(), list(self._pods.values())
+        status = self._build_status_patch()
+        pods = list(self._pods.values())
         actions: list[Action] = [status] if status.patch else []
         if not is_terminating(self._owner):
             for ordinal, pod in self._pods.items():
@@ -124,21 +143,28 @@ class _StatefulSetSync:
 
     def _sync_in_order(self) -> Iterable[Action]:
         for ordinal in self._ordinals:
-            if not self._is_healthy(ordinal):
-                return (
-                    self._delete_if_finished(ordinal) if ordinal in self._pods else self._plan_replica_creation(ordinal)
-                )
+            if ordinal not in self._pods:
+                return self._plan_replica_creation(ordinal)
+            if not self._is_healthy(ordinal):  # Later ordinals wait for this one.
+                return self._delete_if_finished(ordinal)
         if not self._condemned:
             return self._plan_rolling_update()
         highest, *lower = self._condemned
-        return self._scale_down(highest) if self._is_healthy(highest) or all(map(self._is_healthy, lower)) else ()
+        # As upstream does, delete an unhealthy pod only if it is the lowest unhealthy one.
+        if self._is_healthy(highest) or all(map(self._is_healthy, lower)):
+            return self._scale_down(highest)
+        return ()
 
     def _sync_in_parallel(self) -> Iterator[Action]:
         budget = compute_creation_budget(self._owner, len(self._ordinals), list(self._pods.values()))
-        for ordinal in islice((ordinal for ordinal in self._ordinals if ordinal not in self._pods), budget.pods):
+        missing = (ordinal for ordinal in self._ordinals if ordinal not in self._pods)  # lazy: the range can be huge
+        for ordinal in islice(missing, budget.pods):
             yield from self._plan_replica_creation(ordinal, budget.rejection)
         for ordinal in sorted(self._pods, reverse=True):
-            yield from self._delete_if_finished(ordinal) if ordinal in self._ordinals else self._scale_down(ordinal)
+            if ordinal in self._ordinals:
+                yield from self._delete_if_finished(ordinal)
+            else:
+                yield from self._scale_down(ordinal)
         yield from self._plan_rolling_update()
 
     def _plan_rolling_update(self) -> Iterable[Action]:
@@ -146,7 +172,9 @@ class _StatefulSetSync:
 
         All pods with higher ordinals must be available first. Pods below the partition are not updated.
         """
-        for ordinal in reversed(self._ordinals[self._partition :]) if self._rolling else ():
+        if not self._rolling:
+            return ()
+        for ordinal in reversed(self._ordinals[self._partition :]):
             if ordinal in self._pods and get_revision(self._pods[ordinal]) != self._update:
                 return self._plan_pod_deletion(ordinal, "OldTemplate", "has a new pod template")
             if not self._is_healthy(ordinal):
@@ -171,7 +199,8 @@ class _StatefulSetSync:
             yield from self._plan_pod_deletion(ordinal, "Finished", "recreates pods that have finished")
 
     def _plan_pod_deletion(self, ordinal: int, reason: str, message: str) -> Iterator[Delete]:
-        if not is_terminating(pod := self._pods[ordinal]):
+        pod = self._pods[ordinal]
+        if not is_terminating(pod):
             succeeded, failed = self._build_events("Delete", f"Pod {pod['metadata']['name']}")
             yield replace(
                 build_pod_deletion(pod, self._build_cause(reason, message)),
@@ -189,6 +218,7 @@ class _StatefulSetSync:
             return claims
         if self._lister.get(PODS, self._namespace, name) or any(map(_awaits_deletion, self._list_claims(name))):
             return []
+        # A pod that the rolling update has not reached is recreated from the old template.
         held = self._status.get("currentReplicas", 0) if self._partition is None else self._partition
         revision = self._current if self._rolling and ordinal < self._ordinals.start + held else self._update
         pod = build_stateful_pod(self._owner, self._templates[revision], ordinal, revision)
@@ -201,7 +231,9 @@ class _StatefulSetSync:
 
     def _plan_claim_creations(self, pod: str) -> Iterator[Action]:
         for volume, template in get_claim_templates(self._owner).items():
-            if self._lister.get(CLAIMS, self._namespace, name := f"{volume}-{pod}") is None:
+            name = f"{volume}-{pod}"
+            if self._lister.get(CLAIMS, self._namespace, name) is None:
+                # Upstream words the two events differently.
                 succeeded, _ = self._build_events("Create", f"Claim {name} Pod {pod}", "success")
                 _, failed = self._build_events("Create", f"Claim {name} for Pod {pod}")
                 yield Create(CLAIMS, self._namespace, build_claim(self._owner, template, name), succeeded, failed)
@@ -215,16 +247,19 @@ class _StatefulSetSync:
 
         If the pod is pending and still desired, also recreate its missing claims.
         """
-        name, labels = pod["metadata"]["name"], build_identity_labels(self._owner, ordinal)
+        name = pod["metadata"]["name"]
+        labels = build_identity_labels(self._owner, ordinal)
         spec_changed = self._owner["metadata"].get("generation") != self._status.get("observedGeneration")
         if not labels.items() <= pod["metadata"].get("labels", {}).items():
             yield Patch(PODS, self._namespace, name, {"metadata": {"labels": labels}})
             yield self._build_events("Update", f"Pod {name}")[0]
         if ordinal in self._ordinals and pod.get("status", {}).get("phase") == "Pending":
             yield from self._plan_claim_creations(name)
-        for metadata in (claim["metadata"] for claim in self._list_claims(name)):
+        for claim in self._list_claims(name):
+            metadata = claim["metadata"]
             references = metadata.get("ownerReferences", [])
-            if (owners := build_claim_owner_references(self._owner, pod, references)) != references:
+            owners = build_claim_owner_references(self._owner, pod, references)
+            if owners != references:
                 changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": owners or None}
                 yield Patch(CLAIMS, self._namespace, metadata["name"], {"metadata": changes})
                 if spec_changed and ordinal in self._ordinals:

@@ -50,7 +50,8 @@ def build_stateful_pod(owner: JsonObject, template: JsonObject, ordinal: int, re
 
     `metadata.name` is left for the caller to set.
     """
-    name, reference = format_pod_name(owner, ordinal), build_object_reference("apps/v1", "StatefulSet", owner)
+    name = format_pod_name(owner, ordinal)
+    reference = build_object_reference("apps/v1", "StatefulSet", owner)
     labels = {REVISION_LABEL: revision, **build_identity_labels(owner, ordinal)}
     pod = build_pod_from_template(template, reference, f"{reference['name']}-", labels)
     spec = pod["spec"]
@@ -76,9 +77,11 @@ def build_claim_owner_references(owner: JsonObject, pod: JsonObject, references:
     """Return a claim's owner references, changed so that the garbage collector enforces the retention policy."""
     policy = owner["spec"].get("persistentVolumeClaimRetentionPolicy", {})
     others = [ref for ref in references if ref["uid"] not in (owner["metadata"]["uid"], pod["metadata"]["uid"])]
-    if any(ref.get("controller") for ref in others):
+    if any(ref.get("controller") for ref in others):  # Another controller manages the claim.
         return others
-    if policy.get("whenScaled") == "Delete" and split_name_and_ordinal(pod)[1] not in get_desired_ordinals(owner):
+    _, ordinal = split_name_and_ordinal(pod)
+    if policy.get("whenScaled") == "Delete" and ordinal not in get_desired_ordinals(owner):
+        # The pod must be the only owner, so that the claim is collected with it.
         return [*others, build_controller_reference("v1", "Pod", pod)]
     if policy.get("whenDeleted") == "Delete":
         return [*others, build_controller_reference("apps/v1", "StatefulSet", owner)]
