@@ -1,9 +1,8 @@
-"""Shared fixtures. Tests that use a shared server must confine themselves to their own `namespace`."""
+"""Fixtures and settings for all tests."""
 
 from __future__ import annotations
 
 import gc
-import os
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractContextManager
@@ -17,9 +16,8 @@ from hypothesis import HealthCheck, given, settings, strategies
 
 from kube32_sim.storage import gc_pause
 from tests.support.etcd import Etcd, running_etcd
-from tests.support.http import Http
-from tests.support.kubectl import Kubectl
-from tests.support.servers import ADMIN_TOKEN, FAST, Server, admin_token_file, running_server
+from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
+from tests.support.suites import pytest_collection_modifyitems, pytest_ignore_collect  # noqa: F401 - hooks
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster  # Slow to import.
@@ -49,25 +47,6 @@ def _initialize_hypothesis(_: None) -> None:
     """
 
 
-@pytest.hookimpl(trylast=True)  # After deselection.
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Give each xdist worker a share of the stress tests, then of the end-to-end tests, and then of the short tests.
-
-    Workers start with equal, consecutive parts of the list, and an idle worker steals from the end of another's part.
-    A long test that started late would finish while the other workers are idle.
-    """
-    workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-    groups: dict[str, list[pytest.Item]] = {"tests/stress/": [], "tests/e2e/": [], "": []}
-    for item in items:
-        groups[next(filter(item.nodeid.startswith, groups))].append(item)
-    items[:] = [
-        item
-        for worker in range(workers)
-        for group in groups.values()
-        for item in group[len(group) * worker // workers : len(group) * (worker + 1) // workers]
-    ]
-
-
 def pytest_collection_finish() -> None:
     """Freeze the objects created during collection. Scanning them took an eighth of the CPU time."""
     _initialize_hypothesis()
@@ -89,13 +68,6 @@ def isolate_process_state() -> Iterator[None]:
         if not gc.isenabled() and not gc_pause._Pauses.count:
             gc.enable()
             pytest.fail("the test left garbage collection disabled")
-
-
-@pytest.fixture(scope="session")
-def full_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """A shared server with all controllers, two nodes and short intervals."""
-    with running_server(tmp_path_factory.mktemp("full"), "--board", "esp32-c6", *FAST) as server:
-        yield server
 
 
 @pytest.fixture(scope="session")
@@ -127,31 +99,6 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
     """A shared etcd. Each test must use its own key prefix."""
     with running_etcd(tmp_path_factory.mktemp("etcd")) as running:
         yield running
-
-
-@pytest.fixture
-def http(full_server: Server) -> Iterator[Http]:
-    """An HTTP client for `full_server`."""
-    client = full_server.http()
-    yield client
-    client.close()
-
-
-@pytest.fixture
-def namespace(request: pytest.FixtureRequest, http: Http) -> Iterator[str]:
-    """A new namespace on `full_server`, deleted after the test."""
-    created = http.post("/api/v1/namespaces", {"metadata": {"generateName": "test-"}})
-    name: str = created["metadata"]["name"]
-    yield name
-    http("DELETE", f"/api/v1/namespaces/{name}")
-
-
-@pytest.fixture
-def kubectl(full_server: Server, namespace: str, tmp_path: Path) -> Kubectl:
-    """A kubectl for the shared full server, in the test's namespace."""
-    home = tmp_path / "home"
-    home.mkdir()
-    return Kubectl(full_server.kubeconfig, home, namespace)
 
 
 @pytest_asyncio.fixture

@@ -12,6 +12,8 @@ from tests.support import scenario
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WORKLOAD_TIMEOUT
 
+pytestmark = pytest.mark.slow
+
 
 def run_in_subprocess(driver: str, seed: int, hash_seed: str) -> list[str]:
     """Run the scenario in a subprocess with the given PYTHONHASHSEED."""
@@ -36,7 +38,6 @@ def assert_same(expected: Sequence[str], other: Sequence[str]) -> None:
 
 
 @pytest.mark.parametrize("driver", scenario.DRIVERS)
-@pytest.mark.slow
 async def test_same_seed_gives_same_output_across_processes(driver: str) -> None:
     expected = await scenario.run(driver, 0)
     assert len(expected) > 500

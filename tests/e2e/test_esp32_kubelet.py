@@ -14,6 +14,7 @@ from tests.support.waiting import until
 PODS = "/api/v1/namespaces/default/pods"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flags", [(), pytest.param(("--strict",), marks=pytest.mark.slow)], ids=["default", "strict"])
 def test_pod_is_rescheduled_when_example_kubelet_is_killed(start_server, tmp_path, flags):
     with start_server("--nodes", "1", "--clock", "virtual", *flags) as server, closing(server.http()) as http:

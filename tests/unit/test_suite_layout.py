@@ -1,8 +1,10 @@
 """Structural rules for the test suite."""
 
 import grimp
+import pytest
 
 from tests.support.servers import CLONE
+from tests.support.suites import mark_unsampled_cases
 
 
 def test_test_modules_and_conftest_files_are_not_imported() -> None:
@@ -21,3 +23,15 @@ def test_every_test_directory_is_a_package() -> None:
     tests = (path.relative_to(CLONE) for path in (CLONE / "tests").rglob("test_*.py"))
     directories = {parent for path in tests if "node_modules" not in path.parts for parent in path.parents[:-1]}
     assert [path for path in directories if not (CLONE / path / "__init__.py").exists()] == []
+
+
+def test_sample_marker_moves_the_other_cases_to_the_slow_suite(request: pytest.FixtureRequest) -> None:
+    module = request.node.parent
+    items = [pytest.Function.from_parent(module, name=f"test[{case}]", callobj=lambda: None) for case in range(6)]
+    for item in items[:5]:
+        item.add_marker(pytest.mark.sample(2))
+    items[0].add_marker(pytest.mark.slow)
+    mark_unsampled_cases(items)
+    default = [item for item in items if not item.get_closest_marker("slow")]
+    assert len(default) == 3
+    assert items[5] in default

@@ -239,6 +239,7 @@ def test_unusable_files_produce_short_errors(tmp_path: Path) -> None:
         assert result.stdout == ""
 
 
+@pytest.mark.slow
 def test_port_in_use_error_suggests_alternatives(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]

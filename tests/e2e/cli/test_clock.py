@@ -188,6 +188,7 @@ def test_ctrl_c_cancels_advance_and_stops_clock(virtual_server: Server, now: Cal
     until(lambda: is_clock_stopped(now), "the clock has stopped")
 
 
+@pytest.mark.slow
 def test_advance_shows_progress_on_a_terminal(
     virtual_server: Server, now: Callable[[], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -122,6 +122,7 @@ def test_fork_does_not_overwrite_parent_or_foreign_kubeconfig(
     assert fork("--list")[1] == "No forks found\n"
 
 
+@pytest.mark.slow
 def test_fork_accepts_tokens_of_parent(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

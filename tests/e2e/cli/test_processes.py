@@ -18,6 +18,7 @@ from tests.support.waiting import WAIT_TIMEOUT, until
 PODS = "/api/v1/namespaces/default/pods"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGINT])
 def test_serve_exits_cleanly_on_signal(tmp_path: Path, signum: signal.Signals) -> None:
     log, kubeconfig = tmp_path / "log", tmp_path / "kubeconfig"
@@ -37,6 +38,7 @@ def test_serve_exits_cleanly_on_signal(tmp_path: Path, signum: signal.Signals) -
     assert line.endswith(": stopped")
 
 
+@pytest.mark.slow
 def test_banner_explains_virtual_clock(tmp_path: Path) -> None:
     options = ("--port", "0", "--kubeconfig", "./kubeconfig", "--clock", "virtual", "--nodes", "0")
     process = start_command(["serve", *options], tmp_path / "log")
@@ -141,6 +143,7 @@ def test_kubelet_waits_for_server_and_reconnects_after_restart(tmp_path: Path) -
     assert "INFO kube32_sim.kubelet.process: registered: bench\n" in log_text
 
 
+@pytest.mark.slow
 def test_kubelet_warns_about_virtual_server_clock(tmp_path: Path) -> None:
     warning = "WARNING kube32_sim.kubelet.process: the server's clock is virtual"
     log = tmp_path / "kubelet.log"

@@ -127,6 +127,7 @@ def test_load_fails_if_no_object_is_loadable(
     assert snapshot("load", str(unknown_kind_file), "--on-conflict", "skip", *server_args)[0] == 0
 
 
+@pytest.mark.slow
 def test_closed_stdout_pipe_prints_no_error(server: Server) -> None:
     for arguments in (("snapshot", "save", "-", "--server", server.url), ("--help",), ("serve", "--help")):
         command = [sys.executable, "-m", "kube32_sim", *arguments]

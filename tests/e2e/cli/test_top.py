@@ -124,6 +124,7 @@ def test_unreachable_server_is_reported_on_one_line() -> None:
     assert line.startswith("kube32-sim: cannot reach the simulator: ")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("keys", ["q", "\x03", "xyz\x1b[Bq"])
 def test_quit_key_exits_and_restores_terminal(virtual_server: Server, keys: str) -> None:
     with terminal("--server", virtual_server.url) as term:
@@ -136,6 +137,7 @@ def test_quit_key_exits_and_restores_terminal(virtual_server: Server, keys: str)
         assert "Traceback" not in term.output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("signum", [signal.SIGTERM, signal.SIGINT])
 def test_signal_exits_and_restores_terminal(virtual_server: Server, signum: signal.Signals) -> None:
     with terminal("--server", virtual_server.url) as term:
@@ -145,6 +147,7 @@ def test_signal_exits_and_restores_terminal(virtual_server: Server, signum: sign
         assert "\x1b[?1049l" in term.output
 
 
+@pytest.mark.slow
 def test_display_updates_on_pod_changes_and_sort_key(virtual_server: Server) -> None:
     api = virtual_server.http()
     with terminal("--server", virtual_server.url) as term:
@@ -167,6 +170,7 @@ def strip_ansi(output: str) -> str:
     return re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", output)
 
 
+@pytest.mark.slow
 def test_dumb_terminal_gets_single_plain_table(virtual_server: Server) -> None:
     with terminal("--server", virtual_server.url, TERM="dumb") as term:
         assert term.wait_for_exit() == 0

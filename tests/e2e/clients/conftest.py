@@ -17,7 +17,7 @@ VERSIONS = [
 ]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def full_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """A shared server with the kubernetes profile, because these clients use the whole upstream API."""
     with running_server(tmp_path_factory.mktemp("upstream"), "--profile", "kubernetes", *FAST) as server:

@@ -23,6 +23,8 @@ from tests.support.objects import MAPS
 from tests.support.servers import Server, running_server
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
@@ -47,7 +49,6 @@ def get_rule_hits(http: Http) -> dict[str, int]:
 
 
 @pytest.mark.parametrize("effect", [{"status": 429, "retryAfter": 1}, {"status": 503, "retryAfter": 1}])
-@pytest.mark.slow
 def test_kubectl_retries_responses_with_retry_after(
     server: Server, http: Http, tmp_path: Path, effect: JsonObject
 ) -> None:
@@ -107,7 +108,6 @@ def test_informer_recovers_from_interrupted_watch(server: Server, http: Http, en
     assert get_rule_hits(http)["cut"] > 1
 
 
-@pytest.mark.slow
 async def test_kopf_operator_handles_all_objects_despite_faults() -> None:
     async with Cluster(nodes=0, controllers="none") as cluster:
         kopf_match = {"userAgents": ["kopf/*"]}

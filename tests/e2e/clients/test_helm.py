@@ -104,6 +104,7 @@ def test_failed_upgrade_is_recorded_and_can_roll_back(helm, kubectl):
     assert revision_statuses(helm)[-1] == "uninstalled"
 
 
+@pytest.mark.slow
 def test_helm_test_reports_failed_pod(helm):
     helm.run_without_warnings("install", "lamp", CHART, "--set=testExitCode=1")
     assert "lamp-blinks" in helm.fails("test", "lamp")

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import re
 
+import pytest
+
 from tests.support.kubectl import Kubectl
 from tests.support.manifests import POD_WITH_UNKNOWN_FIELD, SETTINGS, WEB
 
@@ -13,6 +15,7 @@ def apply_on_server(kubectl: Kubectl, manifest: str, *options: str) -> str:
     return kubectl.run_without_warnings("apply", "--server-side", *options, "-f", "-", stdin=manifest)
 
 
+@pytest.mark.slow
 def test_server_side_apply_tracks_ownership_and_conflicts(kubectl):
     for _ in range(2):
         assert apply_on_server(kubectl, WEB) == "deployment.apps/web serverside-applied\n"
@@ -43,6 +46,7 @@ def test_server_side_apply_tracks_ownership_and_conflicts(kubectl):
     assert kubectl.run_without_warnings("get", "cm/settings", "--ignore-not-found") == ""
 
 
+@pytest.mark.slow
 def test_client_side_applied_object_migrates_to_server_side_apply(kubectl):
     kubectl.run_without_warnings("apply", "-f", "-", stdin=SETTINGS)
     apply_on_server(kubectl, SETTINGS.replace(', b: "2"', ""))

@@ -14,6 +14,8 @@ from lightkube.types import CascadeType, PatchType
 
 from tests.support.servers import Server
 
+pytestmark = pytest.mark.slow
+
 WEB = """
 apiVersion: apps/v1
 kind: Deployment

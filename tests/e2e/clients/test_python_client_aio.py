@@ -12,6 +12,8 @@ from kubernetes.aio import client, config, dynamic, watch
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT
 
+pytestmark = pytest.mark.slow
+
 LABELS = {"app": "test"}
 
 

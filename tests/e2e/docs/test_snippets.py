@@ -46,6 +46,7 @@ def test_command_lines_in_guides_parse() -> None:
         parser.parse_args(shlex.split(line, comments=True))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("path", ["docs/reference/kestrel.md", "docs/how-to/library.md"])
 def test_python_example_prints_documented_output(path: str, tmp_path: Path) -> None:
     page = Page(path)
@@ -53,6 +54,7 @@ def test_python_example_prints_documented_output(path: str, tmp_path: Path) -> N
     page.check_block("text", run("python -W error ~/example.py", user_environment(tmp_path, tmp_path / "none")))
 
 
+@pytest.mark.slow
 def test_readme_pytest_example_passes(tmp_path: Path) -> None:
     (source,) = blocks(Page("README.md").text, "python")
     (tmp_path / "test_example.py").write_text(source, encoding="utf-8")

@@ -21,7 +21,7 @@ import pytest
 from tests.support.documents import Page, commands, normalize_real, normalize_virtual, run, user_environment
 from tests.support.servers import CLONE, killable_server
 
-FAST_PAGES = {"README", "metrics", "policies"}
+FAST_PAGES = {"README"}
 PAGES = [
     pytest.param(path, id=path.stem, marks=() if path.stem in FAST_PAGES else pytest.mark.slow)
     for path in [CLONE / "README.md", *sorted(CLONE.glob("docs/**/*.md"))]

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+import pytest
+
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
 
@@ -14,6 +16,7 @@ ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
 BODY = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ClockAdvance", "spec": {"duration": "330s"}}
 
 
+@pytest.mark.slow
 def test_virtual_clock_can_be_read_and_advanced(
     start_server: Callable[..., AbstractContextManager[Server]], tmp_path: Path
 ) -> None:
@@ -33,6 +36,7 @@ def test_virtual_clock_can_be_read_and_advanced(
         ]
 
 
+@pytest.mark.slow
 def test_real_clock_is_read_only(kubectl: Kubectl) -> None:
     assert kubectl("get", "clock/cluster", "--no-headers").split()[:2] == ["cluster", "Real"]
     explained = kubectl("explain", "clock.status")

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from tests.support import objects
 from tests.support.text import rows
 
@@ -11,6 +13,7 @@ def daemonset(**pod):
     return json.dumps(objects.with_kind("DaemonSet", objects.workload("agent", template=template)))
 
 
+@pytest.mark.slow
 def test_rollout_restart_replaces_all_pods(kubectl):
     assert kubectl("apply", "-f", "-", stdin=daemonset()) == "daemonset.apps/agent created\n"
     done = 'daemon set "agent" successfully rolled out\n'

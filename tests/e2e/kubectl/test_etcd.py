@@ -59,6 +59,7 @@ def test_cluster_survives_etcd_outage_and_server_restart(own_etcd: Etcd, tmp_pat
         http.close()
 
 
+@pytest.mark.slow
 def test_server_exits_with_one_line_error_when_etcd_is_unreachable(tmp_path: Path) -> None:
     from tests.support.servers import clean_up_process, start_command
 

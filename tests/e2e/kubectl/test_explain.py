@@ -41,6 +41,7 @@ def test_explain_with_openapi_v2_works_for_every_group(kubectl: Kubectl) -> None
         assert "\n   metadata\t<Object>\n" in text
 
 
+@pytest.mark.slow
 def test_explain_lists_enum_values(kubectl: Kubectl) -> None:
     text = kubectl("explain", "pod.spec.restartPolicy")
     assert "FIELD: restartPolicy <string>\nENUM:\n    Always\n    Never\n    OnFailure\n" in text
@@ -65,6 +66,7 @@ def test_explain_honors_api_version_flag(kubectl: Kubectl) -> None:
     assert error == 'error: couldn\'t find resource for "autoscaling/v9, Resource=horizontalpodautoscalers"\n'
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("form", [(), OPENAPI_V2])
 @pytest.mark.parametrize(
     ("path", "message"),

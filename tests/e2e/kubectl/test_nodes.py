@@ -21,6 +21,7 @@ def deployment(replicas: int) -> str:
     return json.dumps(objects.with_kind("Deployment", objects.deployment("web", replicas, template=template)))
 
 
+@pytest.mark.slow
 def test_cordoned_node_receives_no_new_pods(kubectl, node):
     assert kubectl("cordon", node) == f"node/{node} cordoned\n"
     assert rows(kubectl("get", "node", node))[0]["STATUS"] == "Ready,SchedulingDisabled"
@@ -68,6 +69,7 @@ def budget(kubectl) -> tuple[int, int, int]:
     return status["expectedPods"], status["currentHealthy"], status["disruptionsAllowed"]
 
 
+@pytest.mark.slow
 def test_node_can_be_tainted_and_labeled(kubectl, node):
     assert kubectl("taint", "node", node, "test=yes:NoSchedule") == f"node/{node} tainted\n"
     assert "test=yes:NoSchedule" in section(kubectl("describe", "node", node), "Taints")

@@ -3,6 +3,8 @@
 import json
 import re
 
+import pytest
+
 from tests.support.kubectl import Kubectl
 from tests.support.manifests import POD, start_pod
 from tests.support.text import rows, section
@@ -78,6 +80,7 @@ def test_describe_pod_shows_spec_status_and_events(kubectl, namespace):
     assert f"Successfully assigned {namespace}/blinky to esp32-" in events
 
 
+@pytest.mark.slow
 def test_describe_node_shows_lease_capacity_and_pods(kubectl, namespace):
     start_pod(kubectl)
     node = kubectl.json("get", "pod/blinky")["spec"]["nodeName"]
@@ -113,6 +116,7 @@ def test_logs_prints_simulated_output(kubectl):
     assert 'previous terminated container "led" in pod "blinky" not found' in missing
 
 
+@pytest.mark.slow
 def test_logs_work_for_crash_looping_container(kubectl):
     annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "1", "sim.kube32.io/log": "brownout"}
     pod = {**POD, "metadata": {"name": "blinky", "annotations": annotations}}
@@ -125,6 +129,7 @@ def test_logs_work_for_crash_looping_container(kubectl):
     assert kubectl("logs", "blinky", "--since-time=2999-01-01T00:00:00Z") == ""
 
 
+@pytest.mark.slow
 def test_logs_all_containers_includes_init_containers(start_server, tmp_path):
     containers = [{"name": name, "image": f"{name}:1"} for name in ("led", "net")]
     pod = {**POD, "spec": {"containers": containers, "initContainers": [{"name": "setup", "image": "setup:1"}]}}
@@ -150,6 +155,7 @@ def test_port_forward_is_rejected(kubectl):
     assert "portforward is not supported: pod blinky is simulated" in kubectl.fails("port-forward", "pod/blinky", ":80")
 
 
+@pytest.mark.slow
 def test_get_events_lists_pod_lifecycle_events(kubectl):
     start_pod(kubectl)
     events = rows(kubectl("get", "events"))
@@ -159,6 +165,7 @@ def test_get_events_lists_pod_lifecycle_events(kubectl):
     assert "Scheduled" in kubectl("events", "--for", "pod/blinky")
 
 
+@pytest.mark.slow
 def test_describe_explains_unschedulable_pod(kubectl):
     pod = {**POD, "spec": {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"memory": "64Mi"}}}]}}
     kubectl("create", "-f", "-", stdin=json.dumps(pod))
@@ -178,6 +185,7 @@ def test_api_resources_lists_served_types(kubectl):
     assert {"v1", "apps/v1", "batch/v1", "coordination.k8s.io/v1"} <= set(kubectl("api-versions").split())
 
 
+@pytest.mark.slow
 def test_explain_prints_field_documentation(kubectl):
     text = kubectl("explain", "deployment.spec.replicas")
     assert section(text, "GROUP").strip() == "apps"
@@ -198,6 +206,7 @@ def test_apply_reports_unserved_api_version(kubectl):
     assert 'no matches for kind "PodDisruptionBudget" in version "policy/v1beta1"' in error
 
 
+@pytest.mark.slow
 def test_describe_quota_shows_usage(kubectl):
     kubectl("create", "quota", "few", "--hard=pods=2,count/configmaps=3")
     kubectl("run", "one", "--image=a:1")

@@ -26,6 +26,7 @@ def test_rollout_status_and_wait_succeed_once_deployment_is_available(kubectl):
     assert (row["NAME"], row["READY"], row["UP-TO-DATE"], row["AVAILABLE"]) == ("web", "3/3", "3", "3")
 
 
+@pytest.mark.slow
 def test_rollout_status_waits_for_new_pods(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1")
     with kubectl.streaming("rollout", "status", "deployment/web") as lines:
@@ -35,6 +36,7 @@ def test_rollout_status_waits_for_new_pods(kubectl):
     assert kubectl("get", "pods", "-l", "app=web", "-o", "jsonpath={.items[*].spec.containers[0].image}") == "web:2"
 
 
+@pytest.mark.slow
 def test_rollout_restart_replaces_the_pods(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1")
     kubectl("rollout", "status", "deployment/web")
@@ -77,6 +79,7 @@ def images(kubectl):
     return {pod["spec"]["containers"][0]["image"] for pod in pods if "deletionTimestamp" not in pod["metadata"]}
 
 
+@pytest.mark.slow
 def test_rollout_history_is_empty_and_undo_fails(kubectl):
     """The kube32 profile creates no ReplicaSets, so kubectl finds no history (see docs/reference/differences.md)."""
     kubectl("create", "deployment", "web", "--image=web:1")
@@ -135,6 +138,7 @@ def test_rollout_status_fails_after_progress_deadline(upstream_kubectl):
     )
 
 
+@pytest.mark.slow
 def test_scale_honors_preconditions(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
     kubectl("rollout", "status", "deployment/web")
@@ -154,6 +158,7 @@ def test_scale_honors_preconditions(kubectl):
             kubectl("wait", "--for=delete", "pods", "-l", "app=web")
 
 
+@pytest.mark.slow
 def test_delete_deployment_honors_cascade_option(kubectl):
     for name in ("web", "kept"):
         kubectl("create", "deployment", name, "--image=web:1")

@@ -2,10 +2,13 @@
 
 import json
 
+import pytest
+
 from tests.support.kubectl import Kubectl
 from tests.support.objects import deployment, with_kind
 
 
+@pytest.mark.slow
 def test_client_side_apply_works_and_server_side_apply_fails(start_server, tmp_path):
     with start_server("--strict", "--clock", "virtual") as server:
         kubectl = Kubectl(server.kubeconfig, tmp_path)

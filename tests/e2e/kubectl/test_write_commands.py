@@ -50,6 +50,7 @@ def test_create_subcommands_build_expected_objects(kubectl, arguments, kind, pat
     assert kubectl("get", kind, "it", "-o", f"jsonpath={path}") == value
 
 
+@pytest.mark.slow
 def test_delete_namespace_removes_its_contents(kubectl, namespace):
     name = f"{namespace}-more"
     assert kubectl("create", "namespace", name) == f"namespace/{name} created\n"
@@ -77,6 +78,7 @@ def test_create_rejects_duplicate_name_and_unknown_field(kubectl):
     )  # fmt: skip
 
 
+@pytest.mark.slow
 def test_exposed_pod_appears_in_service_endpoints(kubectl):
     assert kubectl("run", "blinky", "--image=blinky:1.0", "--port=80") == "pod/blinky created\n"
     kubectl("wait", "--for=condition=Ready", "pod/blinky")
@@ -95,6 +97,7 @@ def test_apply_creates_then_configures_then_changes_nothing(kubectl):
     assert kubectl.run("diff", "-f", "-", stdin=CONFIG_MAP % 20).returncode == 1
 
 
+@pytest.mark.slow
 def test_apply_merges_lists_of_containers_by_name(kubectl, web):
     """Apply updates its own fields and preserves those set by others."""
     applied = {
@@ -123,6 +126,7 @@ def test_scale_changes_pod_count(kubectl, web):
     assert kubectl("get", web, "-o", "jsonpath={.spec.replicas}") == "1"
 
 
+@pytest.mark.slow
 def test_label_adds_overwrites_and_removes_labels(kubectl, web):
     assert kubectl("label", web, "room=kitchen") == "deployment.apps/web labeled\n"
     assert rows(kubectl("get", "deployments", "-L", "room"))[0]["ROOM"] == "kitchen"
@@ -134,6 +138,7 @@ def test_label_adds_overwrites_and_removes_labels(kubectl, web):
     assert "a valid label must be" in kubectl.fails("label", web, "room=-")
 
 
+@pytest.mark.slow
 def test_annotate_adds_and_removes_annotations(kubectl, web):
     assert kubectl("annotate", web, "note=first floor") == "deployment.apps/web annotated\n"
     assert "first floor" in section(kubectl("describe", web), "Annotations")
@@ -141,6 +146,7 @@ def test_annotate_adds_and_removes_annotations(kubectl, web):
     assert "note" not in kubectl.json("get", web)["metadata"].get("annotations", {})
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("kind", "patch", "images", "keys"),
     [
@@ -178,6 +184,7 @@ def write_editor(tmp_path, sed: str) -> str:
     return str(script)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.name == "nt", reason="the editor is a shell script")
 def test_edit_saves_editor_changes(kubectl, web, tmp_path):
     output = kubectl("edit", web, EDITOR=write_editor(tmp_path, "s/replicas: 1/replicas: 2/"))
@@ -186,6 +193,7 @@ def test_edit_saves_editor_changes(kubectl, web, tmp_path):
     assert "Edit cancelled, no changes made" in kubectl.run("edit", web, EDITOR=write_editor(tmp_path, "s/x/x/")).stderr
 
 
+@pytest.mark.slow
 def test_set_image_and_replace_update_deployment(kubectl, web):
     kubectl("set", "image", web, "web=web:2")
     deployment = kubectl.json("get", web)
@@ -203,6 +211,7 @@ def test_server_dry_run_does_not_persist_object(kubectl):
     assert "NotFound" in kubectl.fails("get", "deployment", "dry")
 
 
+@pytest.mark.slow
 def test_delete_accepts_name_label_selector_and_all_flag(kubectl, namespace):
     for name in ("a", "b", "c", "d"):
         kubectl("create", "configmap", name)

@@ -11,7 +11,7 @@ from tests.support.operators import OPERATOR_SERVER_OPTIONS
 from tests.support.servers import Server, running_server
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def rbac_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """Run a shared server with two esp32-s3 nodes and one esp32-c3. Operators must use distinct names."""
     with running_server(tmp_path_factory.mktemp("rbac"), *OPERATOR_SERVER_OPTIONS) as server:

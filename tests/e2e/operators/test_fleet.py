@@ -81,6 +81,7 @@ def test_standby_takes_over_after_killed_leaders_lease_expires(admin: Kubectl, k
         until(lambda: not owned_names(admin, "configmaps,deployments,pods"), "owned objects are collected")
 
 
+@pytest.mark.slow
 def test_leader_election_fails_without_permission_to_create_lease(admin: Kubectl, kubeconfig: Path) -> None:
     rules = admin.json("get", "role", "fleet-controller")["rules"]
     reduced = [rule for rule in rules if rule["verbs"] != ["create"]]

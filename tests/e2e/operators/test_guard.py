@@ -37,6 +37,7 @@ def blinky(name: str, **spec: Any) -> str:
     return json.dumps({"apiVersion": "example.com/v1", "kind": "Blinky", "metadata": {"name": name}, "spec": spec})
 
 
+@pytest.mark.slow
 def test_standalone_webhooks_mutate_deny_and_warn(admin: Kubectl, guarded: Kubectl, kubeconfig: Path) -> None:
     with running_operator(kubeconfig, str(GUARD / "webhook.py")) as operator:
         operator.wait_for_log("guarding at https://127.0.0.1:")

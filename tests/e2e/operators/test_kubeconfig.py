@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.support.documents import user_environment
@@ -29,6 +30,7 @@ def run_script(admin: Path, home: Path, *arguments: str) -> tuple[int, str]:
     return result.returncode, result.stderr
 
 
+@pytest.mark.slow
 def test_kubeconfig_contains_only_the_service_account(admin: Kubectl) -> None:
     before = admin.kubeconfig.read_text()
     assert run_script(admin.kubeconfig, admin.home, "-n", "kube-public", "default", "it") == (0, "")

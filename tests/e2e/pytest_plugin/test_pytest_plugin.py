@@ -131,6 +131,7 @@ AUTO = ASYNC_SCENARIO + (
 )
 
 
+@pytest.mark.slow
 def test_fixture_works_with_asyncio_and_anyio_markers(suite: Suite) -> None:
     suite.write(test_strict=STRICT, test_anyio=ANYIO)
     suite.run("--asyncio-mode=strict").assert_outcomes(passed=2)
@@ -259,6 +260,7 @@ def test_unused_plugin_does_not_import_the_simulator(suite: Suite) -> None:
     suite.run().assert_outcomes(passed=1)
 
 
+@pytest.mark.slow
 def test_plugin_can_be_disabled(suite: Suite) -> None:
     suite.write(test_left_out="def test_it(kube32): ...")
     result = suite.run("-p", "no:kube32_sim")

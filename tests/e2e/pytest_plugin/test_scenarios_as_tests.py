@@ -25,6 +25,7 @@ spec: {cluster: {nodes: 0}, steps: [{advance: 1s}, {assert: {objects: pods, coun
 """
 
 
+@pytest.mark.slow
 def test_each_yaml_document_is_collected_as_a_test(suite: Suite) -> None:
     (suite.home / "some.scenario.yaml").write_text(
         f"{SCENARIO_TEMPLATE % ('good', 0)}---{SCENARIO_TEMPLATE % ('bad', 7)}", encoding="utf-8"

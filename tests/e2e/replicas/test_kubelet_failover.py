@@ -101,6 +101,7 @@ def _assert_failover(primary: Replica, other: Replica, log: Path, signum: signal
     assert log.read_text().count("WARNING") == 1
 
 
+@pytest.mark.slow
 def test_kubelet_skips_unavailable_server_among_tls_kubeconfigs(tmp_path: Path, etcd: Etcd) -> None:
     with running_replicas(tmp_path, etcd.url + fresh_prefix(), 2, "--nodes", "0", "--tls-self-signed") as replicas:
         first = replicas[0]

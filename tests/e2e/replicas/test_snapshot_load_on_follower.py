@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import pytest
+
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS, Resource
@@ -38,6 +40,7 @@ async def build_snapshot() -> Sequence[JsonObject]:
     return [header, *objects, *dependents, config_map("owner", uid=OWNER)]
 
 
+@pytest.mark.slow
 async def test_load_on_follower_neither_duplicates_pods_nor_collects_dependents(etcd: Etcd) -> None:
     header, *objects = await build_snapshot()
     pods = {obj["metadata"]["uid"] for obj in objects if obj["kind"] == "Pod"}

@@ -256,6 +256,7 @@ async def test_fault_scenario_can_be_created_patched_and_updated(client: Client)
     assert (await client.get(FAULTS, "", "cluster"))["spec"] == updated["spec"]
 
 
+@pytest.mark.sample(10)
 @pytest.mark.parametrize("failing", FAILURES.values(), ids=FAILURES)
 async def test_both_clients_return_the_same_errors(cluster: Cluster, failing: FailingRequest) -> None:
     await cluster.client.create(MAPS, "default", config_map("there"))

@@ -291,6 +291,7 @@ async def test_sync_api_works_with_tls_and_rbac() -> None:
                 await client.get(PODS, "default", "led")
 
 
+@pytest.mark.slow
 def test_unclosed_cluster_is_cleaned_up_at_interpreter_exit(tmp_path: Path) -> None:
     program = "from kube32_sim import Cluster\nprint(Cluster(clock='virtual').__enter__().kubeconfig)"
     command = [sys.executable, "-W", "error", "-c", program]

@@ -92,6 +92,7 @@ async def test_restart_recreates_deleted_objects_and_keeps_edits(tmp_path: Path)
         assert (await client.get(SERVICES, "default", "kubernetes"))["metadata"]["labels"]["mine"] == "yes"
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("lost_writes", range(1, 40, 6))
 async def test_interrupted_bootstrap_is_completed(tmp_path: Path, lost_writes: int) -> None:
     async with RestartableCluster(tmp_path, **BARE) as server:

@@ -28,6 +28,7 @@ async def exists(client: Client, resource: Resource, namespace: str, name: str) 
     return name in {item["metadata"]["name"] for item in items}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("crash_intervals", [(3,), (1, 2, 1, 1, 3, 2)])
 async def test_rollout_completes_across_crashes(tmp_path: Path, crash_intervals: tuple[int, ...]) -> None:
     async with RestartableCluster(tmp_path, nodes=3) as server:
@@ -47,6 +48,7 @@ async def test_rollout_completes_across_crashes(tmp_path: Path, crash_intervals:
         assert (status["updatedReplicas"], status["availableReplicas"], status["observedGeneration"]) == (5, 5, 2)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("crash_intervals", [(4,), (1, 1, 4, 1, 3, 2, 1, 1)])
 async def test_job_reaches_exact_completions_across_crashes(tmp_path: Path, crash_intervals: tuple[int, ...]) -> None:
     async with RestartableCluster(tmp_path) as server:
@@ -115,6 +117,7 @@ async def test_namespace_deletion_resumes_and_waits_for_finalizers(tmp_path: Pat
         assert not await exists(client, NAMESPACES, "", "held")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("policy", "remaining"), [("Foreground", 0), ("Orphan", 3), ("Background", 0)])
 async def test_cascading_deletion_resumes_after_restart(tmp_path: Path, policy: str, remaining: int) -> None:
     async with RestartableCluster(tmp_path) as server:
@@ -242,6 +245,7 @@ async def test_restarts_preserve_generations_and_managed_fields(tmp_path: Path) 
         assert {entry["manager"] for entry in node["metadata"]["managedFields"]} == {"kubelet"}
 
 
+@pytest.mark.slow
 async def test_restarts_are_deterministic_on_virtual_clock(tmp_path: Path) -> None:
     async def run_scenario(directory: Path, port: int) -> tuple[dict[tuple[str, str, str], bytes], int]:
         async with RestartableCluster(directory, nodes=4, port=port) as server:

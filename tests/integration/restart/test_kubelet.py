@@ -29,6 +29,7 @@ async def names(cluster: Cluster) -> set[str]:
     return {item["metadata"]["name"] for item in (await cluster.client.list(PODS, "default")).items}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", ["stop", "crash"])
 async def test_pod_status_is_unchanged_by_restart(tmp_path: Path, mode: RestartMode) -> None:
     async with RestartableCluster(tmp_path) as server:

@@ -112,6 +112,7 @@ async def test_unreachable_node_keeps_its_taints_across_restart(tmp_path: Path) 
         assert (await ready(cluster))["status"] == "Unknown", "only a kubelet restores Ready"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("downtime", [0, 100, 10_000])
 async def test_toleration_counts_from_taint_time_across_restart(tmp_path: Path, downtime: int) -> None:
     """Tolerations that expired during the downtime cause immediate eviction."""

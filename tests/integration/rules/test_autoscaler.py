@@ -34,6 +34,7 @@ async def replicas_after(env, seconds):
     return (await env.client.get(DEPLOYMENTS, "default", "web"))["spec"]["replicas"]
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     ("count", "usage", "options", "expected", "reason"),
     [

@@ -143,6 +143,7 @@ TOLERATE_ALL = {"operator": "Exists"}
 FOREVER = no_execute_toleration(UNREACHABLE, None)
 
 
+@pytest.mark.sample(6)
 @pytest.mark.rule("N15", "N16", "N17")
 @pytest.mark.parametrize(
     ("tolerations", "seconds"),

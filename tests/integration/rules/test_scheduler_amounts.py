@@ -42,6 +42,7 @@ async def empty_env(make_env: MakeEnv) -> ClusterEnv:
 # Quantities
 
 
+@pytest.mark.sample(4)
 @pytest.mark.rule("S13")
 @pytest.mark.parametrize(
     ("text", "value"),

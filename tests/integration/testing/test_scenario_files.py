@@ -110,6 +110,7 @@ async def test_example_scenarios_pass(path: Path) -> None:
         assert not (await run(scenario)).failed_steps
 
 
+@pytest.mark.sample(8)
 @pytest.mark.parametrize(
     ("check", "message"),
     [

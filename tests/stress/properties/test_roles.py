@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -64,6 +65,7 @@ users = st.builds(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(st.lists(changes, max_size=14), st.lists(st.tuples(users, request_attributes), min_size=1, max_size=8))
 def test_indexed_authorizer_matches_reference(

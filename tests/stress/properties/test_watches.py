@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from typing import NamedTuple
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -205,6 +206,7 @@ def test_watch_events_reproduce_list_in_process(history: list[Step]) -> None:
     asyncio.run(run_history(history, over_http=False))
 
 
+@pytest.mark.slow
 @property_settings(15)
 @given(histories)
 def test_watch_events_reproduce_list_over_http(history: list[Step]) -> None:

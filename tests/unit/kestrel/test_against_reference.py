@@ -37,6 +37,7 @@ def assert_matches_reference(preset: str, seed: int) -> None:
             pytest.fail(f"preset {preset!r}, seed {seed}, {mismatch}\nminimized:\n{lines}\n{difference(minimal)}")
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("preset", PRESETS)
 @pytest.mark.parametrize("offset", seeds(range(5)))
 def test_random_sequences_match_reference(preset, offset):
@@ -137,6 +138,7 @@ CHANGES = st.one_of(
 FINAL_QUERIES = [["pending"], ["events", 1000], *(["node_status", f"n{number}"] for number in range(12))]
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(st.lists(NODES, min_size=1, max_size=3), st.lists(SUBMITS, max_size=12), st.lists(CHANGES, max_size=12))
 def test_hypothesis_sequences_match_reference(nodes, submits, changes):

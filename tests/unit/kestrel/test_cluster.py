@@ -155,6 +155,7 @@ def test_preemption_prunes_candidates_despite_crowded_node(evaluated_nodes, monk
     assert len(evaluated_nodes) <= 2
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", seeds(range(40)))
 def test_small_cache_limits_do_not_change_results(seed, monkeypatch):
     rng = random.Random(seed)

@@ -24,6 +24,7 @@ def test_case_matches_golden_result(name):
     check_case(golden.load("cases", name), run)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", golden.names("bulk"))
 @pytest.mark.parametrize("threshold", [0, selection.NUMPY_IMPORT_THRESHOLD], ids=["vectorized", "default"])
 def test_bulk_case_matches_golden_result(name, threshold, monkeypatch):

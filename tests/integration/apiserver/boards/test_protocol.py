@@ -45,6 +45,7 @@ REQUESTS = {
 }
 
 
+@pytest.mark.sample(10)
 @pytest.mark.parametrize("purpose", REQUESTS)
 async def test_board_request_gets_the_kube32_response(send, purpose):
     method, path, body, part, code, _ = REQUESTS[purpose]

@@ -240,6 +240,7 @@ def test_status_cases_cover_kinds_with_status_subresource(cluster: Cluster) -> N
     assert {plural for _, plural in with_status - seen} <= others
 
 
+@pytest.mark.sample(8)
 @pytest.mark.parametrize(("version", "plural", "obj", "status"), KINDS, ids=[f"{kind[0]}-{kind[1]}" for kind in KINDS])
 async def test_status_and_spec_are_updated_independently(
     cluster: Cluster, version: str, plural: str, obj: JsonObject, status: JsonObject

@@ -155,6 +155,7 @@ async def test_loopback_server_logs_no_warning(caplog: pytest.LogCaptureFixture)
     assert caplog.messages == []
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(
     "path",
     [

@@ -31,6 +31,7 @@ async def send_request(cluster: Cluster, method: str = "GET", path: str = "/api"
         return await wire(method, path, **headers)
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     "host",
     [
@@ -43,6 +44,7 @@ async def test_local_and_allowed_hosts_are_accepted(aliased_cluster: Cluster, ho
     assert (await send_request(aliased_cluster, Host=host)).status == 200
 
 
+@pytest.mark.sample(8)
 @pytest.mark.parametrize(
     "host",
     [

@@ -64,6 +64,7 @@ async def test_duplicate_key_handling_follows_field_validation(wire: RawConnecti
     assert ignored.header("Warning") == ""
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     ("config", "code", "message"),
     [
@@ -341,6 +342,7 @@ KINDS_BY_PATH = {
 }
 
 
+@pytest.mark.sample(8)
 @pytest.mark.parametrize("path", KINDS_BY_PATH)
 @pytest.mark.parametrize("metadata", [None, {}, {"labels": None}])
 @pytest.mark.parametrize("empty", [None, {}])

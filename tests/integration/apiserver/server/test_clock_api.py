@@ -99,6 +99,7 @@ async def test_clock_appears_in_discovery_and_openapi(wire: RawConnection) -> No
     assert (await wire("GET", "/openapi/v2", Accept=handler.PROTOBUF)).status == 200
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("method", "path", "status"),
     [

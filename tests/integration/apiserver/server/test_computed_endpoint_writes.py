@@ -25,6 +25,7 @@ async def wire() -> AsyncIterator[RawConnection]:
         yield opened
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize("collection", COLLECTIONS)
 @pytest.mark.parametrize(
     ("method", "name", "body", "headers"),

@@ -24,6 +24,7 @@ async def advanced_cluster() -> AsyncIterator[Cluster]:
         yield cluster
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("method", "path", "body", "status"),
     [

@@ -25,6 +25,7 @@ PROTOBUF = "application/vnd.kubernetes.protobuf"
 PARTIAL = ";as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(
     "path",
     [
@@ -192,6 +193,7 @@ async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
             )
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("query", "headers", "indented"),
     [

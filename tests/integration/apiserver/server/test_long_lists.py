@@ -117,6 +117,7 @@ def decode_body(format_name: str, body: bytes) -> Any:
     return yaml.load(body, getattr(yaml, "CSafeLoader", yaml.SafeLoader)) if "yaml" in format_name else json.loads(body)
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("compressed", [False, True], ids=["plain", "gzip"])
 @pytest.mark.parametrize("format_name", FORMATS)
 async def test_streamed_list_matches_paginated_list(

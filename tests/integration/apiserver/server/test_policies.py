@@ -236,6 +236,7 @@ async def test_policy_status_reports_type_errors() -> None:
         assert status == {"observedGeneration": 2, "typeChecking": {}}
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     "operation",
     [

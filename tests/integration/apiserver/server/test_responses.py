@@ -116,6 +116,7 @@ def test_store_error_fails_health_checks() -> None:
     assert get("/readyz") == (200, b"ok")
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("path", "status"),
     [
@@ -129,6 +130,7 @@ async def test_head_returns_no_body(wire: RawConnection, path: str, status: int)
     assert (await wire("GET", "/healthz")).body == b"ok"
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(
     ("method", "path", "status"),
     [
@@ -323,6 +325,7 @@ async def test_absolute_form_request_target_is_accepted(bare: Cluster, wire: Raw
     assert (await wire.read_response()).json()["metadata"]["name"] == "m0"
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(
     "junk",
     [

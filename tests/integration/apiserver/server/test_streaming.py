@@ -106,6 +106,7 @@ async def read_slowly(wire: RawConnection, query: str, rng: random.Random) -> li
     return received
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("size", [10, 20_000])
 @pytest.mark.parametrize("selector", ["", "&labelSelector=app=x"])
 async def test_concurrent_writes_cause_no_lost_or_duplicate_events(bare: Cluster, size: int, selector: str) -> None:

@@ -17,6 +17,7 @@ FILES = sorted(path for path in ui.STATIC_DIR.iterdir() if path.is_file() and pa
 MAX_LINES = 400
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("path", sorted(ui.load_files()))
 async def test_assets_are_served_with_content_security_policy(wire: RawConnection, path: str) -> None:
     response = await wire("GET", path)
@@ -51,6 +52,7 @@ async def test_non_read_methods_return_405(wire: RawConnection, method: str) -> 
     assert (await wire(method, "/ui/", b"")).status == 405
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     "path",
     [

@@ -45,6 +45,7 @@ async def test_only_compact_api_objects_end_with_a_newline(wire: RawConnection) 
     assert (await wire("GET", CORE, Accept="text/html")).body.endswith(b"\n}")
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize(
     ("value", "post", "upsert"),
     [

@@ -70,6 +70,7 @@ async def test_generate_name_appends_sequence_number() -> None:
         assert names == ["try-1", "try-2"]
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("body", "code", "cause"),
     [

@@ -309,6 +309,7 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
 ]
 
 
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(("spec", "field", "message"), INVALID_SPECS)
 async def test_invalid_spec_is_rejected_with_field_path(
     cluster: Cluster, spec: JsonObject, field: str, message: str

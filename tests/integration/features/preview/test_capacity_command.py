@@ -180,6 +180,7 @@ def test_invalid_pod_or_count_exits_with_1(
     assert message in err
 
 
+@pytest.mark.slow
 def test_explain_and_how_many_work_against_running_server(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     write(tmp_path / "web.yaml", deployment("web", 1, "100Ki"))
     with running_server(tmp_path, "--nodes", "2", "--board", "esp32-c3", "--authorization-mode", "RBAC") as server:

@@ -308,6 +308,7 @@ def command(*arguments: str, directory: Path) -> subprocess.CompletedProcess[str
     )
 
 
+@pytest.mark.slow
 def test_preview_against_server_creates_no_pods(files: Path) -> None:
     with running_server(files, "--board", "esp32-s3") as server:
         http = server.http()

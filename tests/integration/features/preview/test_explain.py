@@ -29,6 +29,7 @@ def random_case(seed: int, profile: str) -> tuple[ClusterState, CandidatePod]:
     return state, draw.candidate(kestrel=kestrel)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", PROFILES)
 def test_every_suggested_change_makes_pod_fit(profile: str) -> None:
     kinds: Counter[str] = Counter()

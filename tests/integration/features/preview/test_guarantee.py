@@ -27,6 +27,7 @@ async def run_preview(cluster: Cluster, manifests: list[Manifest]) -> tuple[list
     return [placer.place(pod, details=False) for pod in candidates], state
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", seeds(range(30)))
 async def test_pods_are_scheduled_as_previewed(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:

@@ -187,6 +187,7 @@ def expected_outcomes(events):
 PRESETS = ("preemption", "affinity", "repelled", "stacks", "lonely", "static")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("preset", PRESETS)
 def test_random_sequences_match_kestrel(preset):
     placed = evicted = 0
@@ -201,6 +202,7 @@ def test_random_sequences_match_kestrel(preset):
     assert evicted or preset not in ("preemption", "stacks")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("preset", PRESETS)
 def test_preview_from_partially_filled_cluster_matches_kestrel(preset):
     evicted = 0

@@ -55,6 +55,7 @@ def random_cluster(preset: str, seed: int, pod_count: int = 14) -> tuple[list[Js
     return nodes, [with_priority_class(pod_object(f"p{number}", writer.pod_spec())) for number in range(pod_count)]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("preset", TESTED_PRESETS)
 async def test_placements_match_preview(preset: str) -> None:
     evicting = 0

@@ -76,6 +76,7 @@ def test_previewed_workload_update_respects_rollout_strategy(preview_files, prof
     assert (code, "would be stuck" in err) == (None in nodes, stuck)
 
 
+@pytest.mark.sample(5)
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 @pytest.mark.parametrize(
     ("old", "new", "limit"),

@@ -74,6 +74,7 @@ async def test_preview_scheduler_and_explanation_match_kubernetes(spec, nodes, r
             assert [node["reason"] for node in why["status"]["nodes"]] == [reason, reason]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("scheduler", ["kube32", "kestrel", "kubernetes"])
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 async def test_preview_uses_the_controllers_of_the_server_with_any_scheduler(profile, scheduler):

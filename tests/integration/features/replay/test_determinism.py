@@ -39,6 +39,7 @@ def path(tmp_path: Path) -> Path:
     return tmp_path / "recording.jsonl"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", [1, 2, 3])
 async def test_rollout_replays_with_same_pod_names_and_placements(seed: int, path: Path) -> None:
     """Generated names decide which of several identical pods is deleted first."""

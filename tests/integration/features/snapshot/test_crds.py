@@ -81,6 +81,7 @@ def corruptions(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[
             yield location, changed
 
 
+@pytest.mark.slow
 async def test_malformed_crd_fails_with_clean_error() -> None:
     errors: dict[str, str] = {}
     async with Cluster(nodes=0, port=0, clock="virtual") as cluster:

@@ -36,6 +36,7 @@ async def find_config_map(cluster: Cluster, name: str) -> JsonObject | None:
     return next((obj for obj in items if obj["metadata"]["name"] == name), None)
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("obj", "message"),
     [

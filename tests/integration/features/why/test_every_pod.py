@@ -44,6 +44,7 @@ async def collect_chains(seed: int) -> list[str]:
         return lines
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 3])
 async def test_every_pod_has_complete_and_deterministic_chain(seed: int) -> None:
     assert await collect_chains(seed) == await collect_chains(seed)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -141,6 +142,7 @@ def test_removing_all_fields_leaves_nothing(value):
 steps = st.lists(st.tuples(st.sampled_from("ABC"), st.booleans(), documents), min_size=1, max_size=6)
 
 
+@pytest.mark.slow
 @property_settings(150)
 @given(steps, documents)
 def test_apply_is_idempotent_and_respects_other_owners(history, last):

@@ -222,6 +222,7 @@ VALUES: st.SearchStrategy[Any] = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=400)
 @given(VALUES)
 def test_arbitrary_patch_never_crashes_or_modifies_inputs(patch: Any) -> None:

@@ -317,6 +317,7 @@ JSON = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(JSON, st.sampled_from([POD, DEPLOYMENT, SECRET, NODE, CRD, SERVICE]))
 def test_decoding_is_idempotent_or_raises_decode_error(value: Any, key: str) -> None:

@@ -96,6 +96,7 @@ def test_expanded_size_of_aliases_is_limited(anchor: str, use: str) -> None:
         loads(f"[{definition}{f', {use}' * 32}]".encode())
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("text", ["[{}]", "x: &x [1, 1, 1]\ny: [{}]"], ids=["nodes", "nodes behind aliases"])
 def test_parser_stops_at_node_limit(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
     item, size = ("*x", 4) if "&x" in text else ("1", 1)

@@ -221,6 +221,7 @@ def test_pods_are_split_into_slices_of_at_most_100():
     assert slices == compute_slices(make_service(), pods[::-1])
 
 
+@pytest.mark.slow
 def test_pods_stay_in_their_slices_during_churn():
     rng = random.Random(7)
     service, pods = make_service(), make_pods(0, 1000)

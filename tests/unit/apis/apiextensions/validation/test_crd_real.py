@@ -201,6 +201,7 @@ def _nested_schemas(inner: st.SearchStrategy[JsonObject]) -> st.SearchStrategy[J
     return st.builds(lambda leaf, extra: leaf | extra, LEAVES, st.fixed_dictionaries({}, optional=parts))
 
 
+@pytest.mark.slow
 @settings(max_examples=100)
 @given(schema=st.recursive(LEAVES, _nested_schemas, max_leaves=12), apart=st.booleans())
 def test_arbitrary_schema_accepted_on_create_is_accepted_on_update(schema: JsonObject, apart: bool) -> None:

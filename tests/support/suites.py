@@ -1,0 +1,60 @@
+"""Hooks that decide which tests run in the default suite, and in what order. tests/conftest.py imports them."""
+
+from __future__ import annotations
+
+import os
+import zlib
+from collections import defaultdict
+from collections.abc import Generator
+from pathlib import Path
+
+import pytest
+
+_SLOW_MODULE = b"\npytestmark = pytest.mark.slow\n"
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Do not import the modules that the default suite would deselect entirely. Their libraries take seconds."""
+    is_test_module = collection_path.name.startswith("test_") and collection_path.suffix == ".py"
+    if is_test_module and config.option.markexpr == "not slow" and _SLOW_MODULE in collection_path.read_bytes():
+        return True
+    return None  # False would override the other hooks.
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, None, None]:
+    mark_unsampled_cases(items)
+    yield  # Pytest deselects tests here.
+    _interleave_for_workers(items)
+
+
+def mark_unsampled_cases(items: list[pytest.Item]) -> None:
+    """For each test with the marker `sample(count)`, mark all but `count` of its cases as slow."""
+    cases: dict[str, list[pytest.Item]] = defaultdict(list)
+    for item in items:
+        if item.get_closest_marker("sample") and not item.get_closest_marker("slow"):
+            cases[item.nodeid.partition("[")[0]].append(item)
+    for group in cases.values():
+        [count] = next(group[0].iter_markers("sample")).args
+        # Taking every nth case could select only one value of a stacked parameter.
+        group.sort(key=lambda item: zlib.crc32(item.name.encode()))
+        for item in group[count:]:
+            item.add_marker(pytest.mark.slow)
+
+
+def _interleave_for_workers(items: list[pytest.Item]) -> None:
+    """Give each xdist worker a share of the stress tests, then of the end-to-end tests, and then of the short tests.
+
+    Workers start with equal, consecutive parts of the list, and an idle worker steals from the end of another's part.
+    A long test that started late would finish while the other workers are idle.
+    """
+    workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    groups: dict[str, list[pytest.Item]] = {"tests/stress/": [], "tests/e2e/": [], "": []}
+    for item in items:
+        groups[next(filter(item.nodeid.startswith, groups))].append(item)
+    items[:] = [
+        item
+        for worker in range(workers)
+        for group in groups.values()
+        for item in group[len(group) * worker // workers : len(group) * (worker + 1) // workers]
+    ]
