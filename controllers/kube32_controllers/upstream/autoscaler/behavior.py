@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 DOWNSCALE_STABILIZATION = 300  # seconds; the default of --horizontal-pod-autoscaler-downscale-stabilization
 MAX_POLICY_PERIOD = 1800  # the largest valid periodSeconds
+MAX_STABILIZATION_WINDOW = 3600  # the largest valid stabilizationWindowSeconds
 
 
 class ScalingHistory:
@@ -21,6 +22,11 @@ class ScalingHistory:
     def __init__(self) -> None:
         self.recommendations: list[tuple[float, int]] = []
         self.changes: list[tuple[float, int]] = []
+
+    def is_settled(self, now: float) -> bool:
+        """Return whether the history will have the same effect on all later recommendations equal to the last."""
+        recent = {count for at, count in self.recommendations if at > now - MAX_STABILIZATION_WINDOW}
+        return len(recent) <= 1 and all(at <= now - MAX_POLICY_PERIOD for at, _ in self.changes)
 
     def stabilize(self, spec: JsonObject, current: int, desired: int, now: float) -> int:
         """Record the recommendation `desired` and return the stabilized replica count.

@@ -10,6 +10,7 @@ from kube32_controllers.common.util.source import to_resource
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.upstream.autoscaler.behavior import ScalingHistory
 from kube32_controllers.upstream.autoscaler.replicas import (
+    CPU_INITIALIZATION_PERIOD,
     MetricError,
     PodUsage,
     ReplicaCalculator,
@@ -25,7 +26,7 @@ from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
-from kube32_sim.client import AUTOSCALERS, NODES, PODS, Resource
+from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, NODES, PODS, REPLICA_SETS, STATEFUL_SETS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
@@ -85,6 +86,17 @@ class AutoscalerEvaluation:
     status: JsonObject
     actions: list[Action] = field(default_factory=list)
     selector: LabelSelector | None = None
+    target: Resource | None = None
+    is_paused: bool = False
+
+    def resume(self, now: float) -> None:
+        """End a pause, as if this evaluation had been repeated every `SYNC_PERIOD` seconds until `now`."""
+        repeated_at = self.now + max(0, (now - self.now) // SYNC_PERIOD) * SYNC_PERIOD
+        recommendations = self.history.recommendations
+        if recommendations and recommendations[-1][0] == self.now:
+            recommendations.append((repeated_at, recommendations[-1][1]))
+        self.now = repeated_at
+        self.is_paused = False
 
     def set_condition(self, kind: str, value: bool, reason: str, detail: object = "") -> None:
         message = _MESSAGES.get(reason, _METRIC_ERROR_MSG).format(detail)
@@ -97,9 +109,12 @@ class AutoscalerEvaluation:
 
 
 class AutoscalerController(Controller):
-    """Evaluates each HorizontalPodAutoscaler when its spec changes, and every `SYNC_PERIOD` seconds."""
+    """Evaluates each HorizontalPodAutoscaler when its spec changes, and every `SYNC_PERIOD` seconds.
 
-    watches = (AUTOSCALERS,)
+    So that idle time can be skipped, an autoscaler whose result cannot change is paused until a watched object changes.
+    """
+
+    watches = (AUTOSCALERS, PODS, NODES, DEPLOYMENTS, REPLICA_SETS, STATEFUL_SETS)
 
     def __init__(
         self,
@@ -112,9 +127,17 @@ class AutoscalerController(Controller):
         self._read_usage = read_usage
         self._is_reporting = is_reporting
         self._latest: dict[str, AutoscalerEvaluation] = {}
+        self._paused: dict[str, None] = {}
+        self._has_seen_change = True
+        self._last_change = 0.0  # the first evaluation after the last change to a watched object
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (f"{obj['metadata']['namespace']}/{get_name(obj)}",)
+        self._has_seen_change = True
+        keys = list(self._paused)
+        self._paused.clear()
+        if resource == AUTOSCALERS:
+            keys.append(f"{obj['metadata']['namespace']}/{get_name(obj)}")
+        return keys
 
     def prepare(self, key: str, lister: Lister) -> Iterable[object]:
         namespace, name = key.split("/")
@@ -137,6 +160,8 @@ class AutoscalerController(Controller):
         history = ScalingHistory()
         status = autoscaler.get("status", {})
         if last is not None and last.autoscaler["metadata"]["uid"] == autoscaler["metadata"]["uid"]:
+            if last.is_paused:
+                last.resume(now)
             # The controller's own status write must not cause another evaluation.
             if last.autoscaler["spec"] == autoscaler["spec"] and last.now <= now < last.now + SYNC_PERIOD:
                 return ReconcileResult((), last.now + SYNC_PERIOD)
@@ -150,13 +175,26 @@ class AutoscalerController(Controller):
         except ScalingError as error:
             run.set_condition(error.condition_type, False, error.reason, error.detail)
             run.emit("Warning", error.reason, error.detail)
+        if self._has_seen_change:
+            self._has_seen_change = False
+            self._last_change = now
         status_patch = build_status_patch(AUTOSCALERS, autoscaler, **run.status)
+        if not run.actions and not status_patch.patch and self._can_pause(run):
+            run.is_paused = True
+            self._paused[key] = None
+            return ReconcileResult()
         return ReconcileResult((*run.actions, status_patch), requeue_at=now + SYNC_PERIOD)
+
+    def _can_pause(self, run: AutoscalerEvaluation) -> bool:
+        """Return whether the next evaluations will equal `run` until a watched object changes."""
+        are_pods_initialized = run.now > self._last_change + CPU_INITIALIZATION_PERIOD
+        return run.target in self.watches and are_pods_initialized and run.history.is_settled(run.now)
 
     def _evaluate(self, run: AutoscalerEvaluation, lister: Lister) -> None:
         spec = run.autoscaler["spec"]
         metadata = run.autoscaler["metadata"]
         resource, scale = self._get_scale(spec["scaleTargetRef"], metadata["namespace"], lister)
+        run.target = resource
         current = scale["spec"].get("replicas", 0)
         run.set_condition("AbleToScale", True, "SucceededGetScale")
         run.status |= {"currentReplicas": current or None, "currentMetrics": None}

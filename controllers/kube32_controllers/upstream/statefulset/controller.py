@@ -35,7 +35,7 @@ from kube32_controllers.upstream.statefulset.identity import (
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import PODS, STATEFUL_SETS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Create,
@@ -47,7 +47,6 @@ from kube32_sim.client.runtime.controller import (
     build_object_reference,
 )
 
-STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
 COMPONENT = "statefulset-controller"
 
 
