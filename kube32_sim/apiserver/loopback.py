@@ -49,11 +49,18 @@ class AdmissionAwareHeartbeatWriter:
         self._dynamic = dynamic
         self.revision = writer.revision
 
+    def _needs_admission(self) -> bool:
+        if not self._dynamic.is_active:
+            return False
+        subresource = "status" if self._resource_type.get_subresource("status") is not None else ""
+        return self._dynamic.handles(self._resource_type, subresource, UPDATE)
+
+    def can_beat(self) -> bool:
+        return not self._needs_admission() and self._writer.can_beat()
+
     def beat(self, timestamp: str) -> bool:
-        if self._dynamic.is_active:
-            subresource = "status" if self._resource_type.get_subresource("status") is not None else ""
-            if self._dynamic.handles(self._resource_type, subresource, UPDATE):
-                return False
+        if self._needs_admission():
+            return False
         written = self._writer.beat(timestamp)
         self.revision = self._writer.revision
         return written

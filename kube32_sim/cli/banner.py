@@ -31,9 +31,9 @@ def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) 
     ]
     if is_wildcard_address(options.host):
         lines.append(_format_remote_access_hint(options, scheme, port))
-    if options.clock == "virtual":
+    if options.clock != "real":
         program = os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim"
-        lines.append(f"The clock is virtual. To advance it, run:  {program} clock advance 10s")
+        lines.append(f"The clock is {options.clock}. To advance it, run:  {program} clock advance 10s")
     return lines
 
 

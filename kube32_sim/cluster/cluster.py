@@ -166,6 +166,9 @@ class Cluster:
         # disconnects the clients before it stops the controllers and kubelets.
         self._stop_stack += [self._server, *virtual_resources]
         await self._finish_startup()
+        # Start last, so that a slow startup does not use up simulated time.
+        self.clock.start()
+        self._stop_stack.append(self.clock)
 
     async def _open_dependencies(self) -> ClusterDependencies:
         return await build_dependencies(self.options)
@@ -362,7 +365,7 @@ class Cluster:
             ca=self._credentials.ca_text,
             key=self._credentials.key,
             cluster_metrics=self._metrics,
-            next_renewal_time=kubelets.get_next_renewal_time,
+            find_local_lease=kubelets.find_lease,
         )
         return manager, kubelets
 
@@ -447,7 +450,7 @@ class Cluster:
         await self.clock.settle()
 
     async def advance(self, duration: str | float | timedelta) -> None:
-        """Advance the virtual clock and run all work that becomes due.
+        """Advance a virtual or ticking clock and run all work that becomes due.
 
         Args:
             duration: A Go duration such as `"330s"`, a number of seconds, or a timedelta.
@@ -466,7 +469,7 @@ class Cluster:
     ) -> T:
         """Run until `condition` returns a truthy value, and return that value.
 
-        A virtual clock stops at the time when the condition is first met.
+        A virtual or ticking clock is advanced only up to the time when the condition is first met.
 
         Args:
             condition: A regular or async function without arguments.

@@ -6,13 +6,13 @@ import logging
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from kube32_controllers.common.node_monitor import NodeTimeouts
+from kube32_controllers.common.node_monitor import LocalLease, NodeTimeouts, find_no_lease
 from kube32_controllers.common.scheduler import COMPONENT as SCHEDULER_COMPONENT
 from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User, build_service_account_user
-from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, yield_to_loop
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetrics, SchedulingMetrics, stopwatch
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
@@ -76,11 +76,15 @@ def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
 
 
 def build_node_timeouts(
-    options: ServeOptions, next_renewal_time: Callable[[str], float | None] | None = None
+    options: ServeOptions, find_local_lease: Callable[[str], LocalLease | None] = find_no_lease
 ) -> NodeTimeouts:
     not_ready, eviction = options.node_timeouts
     return NodeTimeouts(
-        not_ready, max(0.0, eviction - not_ready), options.lease_check_interval, next_renewal_time=next_renewal_time
+        not_ready=not_ready,
+        eviction=max(0.0, eviction - not_ready),
+        interval=options.lease_check_interval,
+        find_local_lease=find_local_lease,
+        real_clock=RealClock() if options.clock == "ticking" else None,
     )
 
 
@@ -133,7 +137,7 @@ class ControllerManager:
         ca: str,
         key: SigningKey,
         cluster_metrics: ClusterMetrics | None = None,
-        next_renewal_time: Callable[[str], float | None] | None = None,
+        find_local_lease: Callable[[str], LocalLease | None] = find_no_lease,
     ) -> None:
         """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets."""
         profile = resolve_profile(options)
@@ -144,7 +148,7 @@ class ControllerManager:
             enabled=profile.controllers,
             scheduler=scheduler,
             reconcile_interval=options.reconcile_interval,
-            node_timeouts=build_node_timeouts(options, next_renewal_time),
+            node_timeouts=build_node_timeouts(options, find_local_lease),
             computed_resources=ComputedEndpoints.group_resources if profile.api.computed_endpoints else (),
             ca=ca,
             signing_key=key,

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, parse_time
 from kube32_sim.apimachinery.util.hosts import list_certificate_hosts
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
 from kube32_sim.apiserver.authentication.client_certificates import configure_tls
@@ -71,11 +72,23 @@ class _StoreCloser:
 
     async def stop(self) -> None:
         try:
-            if self._clock.mode == VirtualClock.mode:
+            if isinstance(self._clock, VirtualClock):
                 await self._store.persist_time(self._clock.now())
         except StoreUnavailableError as error:
             log.error("failed to persist the virtual time: %s", error)
         await self._store.close()
+
+
+def _build_clock(options: ServeOptions) -> Clock:
+    """Create the clock for a new cluster. An existing store then moves it to the stored time."""
+    if options.clock == "real":
+        return RealClock()
+    start = None if options.start_time in (None, "now") else parse_time(str(options.start_time))
+    if options.clock == "ticking":
+        return TickingClock(start, options.clock_speed)
+    if options.start_time == "now":
+        start = RealClock().now() // 1  # Keep timers on whole seconds, as with the default start time.
+    return VirtualClock() if start is None else VirtualClock(start)
 
 
 async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
@@ -83,8 +96,7 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
 
     Raises StoreError, StoreUnavailableError, OptionError or OSError. The store is closed if any step fails.
     """
-    virtual = options.clock == "virtual"
-    clock: Clock = VirtualClock() if virtual else RealClock()
+    clock = _build_clock(options)
     table = build_builtin_table()
     store = await open_store(
         options.store_config, table, clock, options.limits, partial(resolve_stored_profile, options)
@@ -93,7 +105,7 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
         profile = await ensure_profile(store, options)
         if options.store_config.kind == "sqlite":
             warn_if_world_readable("--store", options.store_config.path)
-        seed = 0 if virtual and options.seed is None else options.seed
+        seed = 0 if options.clock != "real" and options.seed is None else options.seed
         return ClusterDependencies(
             clock=clock,
             store=store,

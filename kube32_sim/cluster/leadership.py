@@ -26,6 +26,7 @@ from kube32_sim.client.runtime.leader_election import BORROWER_SUFFIX, LeaderEle
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
 from kube32_sim.cluster.profile import Profile
+from kube32_sim.kubelet.heartbeats import LeaseRenewer
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.resume import iter_running_nodes, list_local_nodes
@@ -92,10 +93,10 @@ class LocalKubelets:
         if self._kubelets is not None:
             await self._kubelets.stop()
 
-    def get_next_renewal_time(self, node_name: str) -> float | None:
-        """Return `Kubelet.get_next_renewal_time` for a node, or None if its kubelet does not run in this process."""
+    def find_lease(self, node_name: str) -> LeaseRenewer | None:
+        """Return what renews a node's Lease, or None if its kubelet does not run in this process."""
         kubelet = None if self._kubelets is None else self._kubelets.get(node_name)
-        return None if kubelet is None else kubelet.get_next_renewal_time()
+        return None if kubelet is None else kubelet.lease
 
     def _ensure_kubelet_group(self) -> KubeletGroup:
         if self._kubelets is None:

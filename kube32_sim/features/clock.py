@@ -49,7 +49,10 @@ class ClockResource:
         yield {"metadata": dict(self._metadata), "status": self._build_status(self._clock.now())}
 
     def _build_status(self, now: float) -> JsonObject:
-        return {"mode": self._clock.mode, "now": format_rfc3339_micro(now)}
+        status: JsonObject = {"mode": self._clock.mode, "now": format_rfc3339_micro(now)}
+        if self._clock.mode == "Ticking":
+            status["speed"] = f"{self._clock.speed:.12g}"
+        return status
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Advance the clock. Concurrent advances run in sequence, and cancelling the request stops its advance."""
@@ -57,7 +60,7 @@ class ClockResource:
         if metadata.get("name", NAME) != NAME:
             raise errors.bad_request("name in URL does not match name in ClockAdvance object")
         seconds = self._parse_duration(obj.get("spec") or {})
-        if self._clock.mode != "Virtual":
+        if self._clock.mode == "Real":
             raise errors.conflict(GROUP, CLOCKS.plural, NAME, str(ClockNotVirtualError()))
         now = self._clock.now() + seconds if request.dry_run else await self._advance(seconds)
         return {

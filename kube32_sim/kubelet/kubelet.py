@@ -8,7 +8,7 @@ goes through a `Client`, either in process or over HTTP.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from math import inf
 from typing import Any
 
@@ -16,22 +16,18 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
+from kube32_sim.apimachinery.util.timers import do_nothing
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.firmware import FirmwareUpdater
-from kube32_sim.kubelet.node_status import NodeStatusManager
+from kube32_sim.kubelet.heartbeats import LeaseRenewer, StatusReporter
+from kube32_sim.kubelet.node_status import LastHeartbeats, NodeStatusManager
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_manager import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry, PodManager
 from kube32_sim.kubelet.retry import list_and_watch, try_call
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
 
-USAGE_REPORT_DELAY = 1.5
-"""Seconds that a board waits before it reports newly used resources.
-
-The scheduler scores a board by its last status report. As on real boards, the delay lets pods that are created together
-be scored against the same report.
-"""
 YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may be due at once
 
 BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
@@ -81,11 +77,12 @@ class ResetSchedule:
 
 
 class Kubelet:
-    """A simulated kubelet. Routine heartbeats run in timer callbacks if the client supports that.
+    """A simulated kubelet.
 
     A shared `throttle` limits how many syncs the kubelets start per event loop iteration. Lease renewals are exempt.
 
     Attributes:
+        lease: Renews the node's Lease.
         registered: Set once the Node is registered.
         registration_attempted: Set once registration has succeeded or been rejected.
         registration_error: The reason for the last rejection, or "".
@@ -104,28 +101,27 @@ class Kubelet:
     ) -> None:
         self.name = name
         self._heartbeat = heartbeat_config or HeartbeatConfig()
-        self._renew_interval = self._heartbeat.renew_interval
         self._pod_selector = f"spec.nodeName={name}"
         self._recorder = EventRecorder(client, clock, host=name)
         self._client = client
         self._clock = clock
         self._ids = ids
         self._throttle = throttle or WriteThrottle()
-        self._wake, self._renewal = clock.new_signal(), clock.new_signal()
+        self._wake = clock.new_signal()
         self._node = NodeStatusManager(
             client, clock, self._recorder, name, node_type, self._wake.set, self._heartbeat.lease_seconds
         )
         self._pods = PodManager(client, clock, self._recorder, name, node_type, rules)
-        self._report_at, self._report_backoff = 0.0, INITIAL_RETRY_DELAY
-        self._report_succeeded = False  # the last report succeeded or was unnecessary
-        self._renew_at = 0.0
-        self._renewing_since = inf  # when the renewal that `_renew_loop` is working on became due
-        self._cancel_renewal: Callable[[], None] = lambda: None
-        self._cancel_timer: Callable[[], None] = lambda: None
+        self.lease = LeaseRenewer(self._node, clock, self._heartbeat.renew_interval)
+        self._status = StatusReporter(
+            self._node, clock, self._heartbeat.report_interval, wake=self._wake.set, is_work_due=self._is_work_due
+        )
+        self._work_due_at = inf  # the time of the next pod sync, reset or firmware step
         self._fault, self._fault_since = NO_FAULT, 0.0
         self._resets = ResetSchedule()
         self._firmware = FirmwareUpdater(client, clock, self._recorder, self._node, self._reboot)
         self._resuming = False
+        self._resumed_heartbeats: LastHeartbeats | None = None
         self.registered, self.registration_attempted = asyncio.Event(), asyncio.Event()
         self.registration_error = ""
         self._tasks: list[asyncio.Task[None]] = []
@@ -138,24 +134,12 @@ class Kubelet:
 
     async def stop(self) -> None:
         """Stop the kubelet, leaving its API objects in place."""
-        self._cancel_renewal()
+        self._status.stop()
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         self._tasks.clear()
         await self._recorder.stop()
-
-    def get_next_renewal_time(self) -> float | None:
-        """Return the time at which the next Lease renewal is expected. It is in the past if a renewal is overdue.
-
-        The result is infinity if a fault prevents renewals, and None if the node is unregistered, deleted or booting.
-        """
-        fault = self._node.fault
-        if fault.silences_node:
-            return inf
-        if not self.registered.is_set() or self._node.node is None or self._node.is_booting:
-            return None
-        return min(self._renewing_since, self._renew_at) + (fault.seconds if fault.kind == "slow" else 0)
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None], task_name: str) -> None:
         self._tasks.append(self._clock.spawn(coroutine, f"kubelet {self.name}: {task_name}"))
@@ -168,9 +152,7 @@ class Kubelet:
         self.registration_error = ""
         self.registered.set()
         self.registration_attempted.set()
-        if not self._resuming:
-            self._report_at = self._clock.now() + self._jitter(self._heartbeat.report_interval)
-        self._spawn(self._renew_loop(), "lease")
+        self._start_heartbeats()
         self._spawn(self._node.watch(self._register), "node")
         self._spawn(self._watch_pods(), "pods")
         while True:
@@ -189,7 +171,7 @@ class Kubelet:
                 await self._sync_pod(entry)
                 if number % YIELD_EVERY == 0:
                     await yield_to_loop()
-            await self._report_node_status()
+            await self._status.sync(self._pods.compute_allocatable())
 
     async def _try_to_register(self) -> None:
         try:
@@ -207,41 +189,33 @@ class Kubelet:
         self._pods.replace_all(pods.items)
         self._pods.resume_all()
         if self._resuming:
-            last_heartbeats = await self._node.resume(self._pods.compute_allocatable())
-            if last_heartbeats is not None:
-                reported, renewed = last_heartbeats
-                self._report_succeeded = reported > 0
-                self._report_at = reported + self._heartbeat.report_interval
-                self._renew_at = renewed + self._renew_interval
-                return
+            self._resumed_heartbeats = await self._node.resume(self._pods.compute_allocatable())
             self._resuming = False
+            if self._resumed_heartbeats is not None:
+                return
         await self._node.register(self._pods.compute_allocatable())
 
     def _jitter(self, interval: float) -> float:
         """Randomly shorten a first interval so that kubelets started together do not run in lockstep.
 
-        Only five lengths are used, because simultaneous timers are cheaper on a virtual clock.
+        Only five lengths are used, so that a process with many kubelets wakes up less often.
         """
         return interval * (5 + self._ids.generate_integer(5)) / 10
 
-    async def _renew_loop(self) -> None:
-        if not self._resuming or self._renew_at <= self._clock.now():
-            self._renew_at = self._clock.now() + self._jitter(self._renew_interval)
-        self._resuming = False
-        self._cancel_renewal = self._clock.call_at(self._renew_at, self._on_renew_timer)
-        while True:
-            await self._renewal.wait()
-            self._renewing_since = min(self._renewing_since, self._clock.now())
-            await try_call(self._node.renew, f"renewing the lease of {self.name}")
-            self._renewing_since = inf
-
-    def _on_renew_timer(self) -> None:
+    def _start_heartbeats(self) -> None:
+        """Continue the heartbeats of a resumed node on their previous schedule, or start new ones."""
         now = self._clock.now()
-        if not self._node.renew_nowait():
-            self._renewing_since = min(self._renewing_since, self._renew_at)
-            self._renewal.set()
-        self._renew_at = min(max(self._renew_at, now - self._renew_interval), now) + self._renew_interval
-        self._cancel_renewal = self._clock.call_at(self._renew_at, self._on_renew_timer)
+        config = self._heartbeat
+        last = self._resumed_heartbeats
+        if last is None:
+            self._status.start(now + self._jitter(config.report_interval))
+        else:
+            self._status.start(last.reported + config.report_interval, is_current=last.reported > 0)
+        if last is None or last.renewed + config.renew_interval <= now:
+            first_renewal = now + self._jitter(config.renew_interval)
+        else:
+            first_renewal = last.renewed + config.renew_interval
+        self._spawn(self.lease.run(first_renewal), "lease")
 
     async def _watch_pods(self) -> None:
         async def on_list(pods: list[JsonObject]) -> None:
@@ -249,6 +223,7 @@ class Kubelet:
             self._wake.set()
 
         def on_event(event: WatchEvent) -> None:
+            self._status.note_activity()
             if self._pods.on_event(event):
                 self._wake.set()
 
@@ -291,25 +266,15 @@ class Kubelet:
         for other in (self._pods.get_next_due_time(), self._firmware.due) if self._is_running else ():
             if due is None or (other is not None and other < due):
                 due = other
-        at = self._report_at if due is None else min(due, self._report_at)
-        self._cancel_timer = self._clock.call_at(at, lambda: self._on_sync_timer(due))
+        self._work_due_at = inf if due is None else due
+        cancel_timer = do_nothing if due is None else self._clock.call_at(due, self._wake.set)
         try:
             await self._wake.wait()
         finally:
-            self._cancel_timer()
+            cancel_timer()
 
-    def _on_sync_timer(self, due: float | None) -> None:
-        """Refresh the Node's heartbeat directly if that is possible and nothing else is due, or wake the sync loop.
-
-        `due` is the time of the next pod sync, reset or firmware step, if any.
-        """
-        now = self._clock.now()
-        if (due is not None and due <= now) or not (self._report_succeeded and self._node.report_nowait()):
-            self._wake.set()
-            return
-        self._report_at = now + self._heartbeat.report_interval
-        at = self._report_at if due is None else min(due, self._report_at)
-        self._cancel_timer = self._clock.call_at(at, lambda: self._on_sync_timer(due))
+    def _is_work_due(self) -> bool:
+        return self._work_due_at <= self._clock.now()
 
     async def _sync_pod(self, entry: PodEntry) -> None:
         await self._node.simulate_latency()
@@ -320,27 +285,3 @@ class Kubelet:
             entry.requeue(self._clock.now() + entry.backoff)
             entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)
         entry.cached.compact()
-
-    async def _report_node_status(self) -> None:
-        free, now = self._pods.compute_allocatable(), self._clock.now()
-        # The deadline is more than one interval away only if the clock was set back.
-        not_due = now < self._report_at <= now + self._heartbeat.report_interval
-        reported = self._node.reported
-        if not_due and free == reported:
-            return
-        if not_due and reported and all(amount <= reported.get(name, 0) for name, amount in free.items()):
-            if not self._node.report_deferred:
-                self._node.report_deferred, self._report_succeeded = True, False
-                self._report_at = now + min(USAGE_REPORT_DELAY, self._heartbeat.report_interval)
-            return
-        # Round down after a deferred report: a fork derives the next report time from a timestamp in whole seconds.
-        reported_at = now // 1 if self._node.report_deferred else now
-        self._node.report_deferred = False
-        self._report_succeeded = await try_call(
-            lambda: self._node.report(free), f"reporting the status of node {self.name}"
-        )
-        if self._report_succeeded:
-            self._report_at, self._report_backoff = reported_at + self._heartbeat.report_interval, INITIAL_RETRY_DELAY
-        else:
-            self._report_at = now + self._report_backoff
-            self._report_backoff = min(MAX_RETRY_DELAY, self._report_backoff * 2)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, already_exists
 from kube32_sim.apimachinery.meta import get_annotations, strip_managed_fields
@@ -39,6 +39,13 @@ COMPONENT = "kubelet"
 EPOCH = "1970-01-01T00:00:00Z"
 
 log = logging.getLogger(__name__)
+
+
+class LastHeartbeats(NamedTuple):
+    """The Unix times of a node's last status report and Lease renewal, each 0.0 if it is outdated or unknown."""
+
+    reported: float
+    renewed: float
 
 
 class NodeStatusManager:
@@ -106,12 +113,10 @@ class NodeStatusManager:
         self._warnings = []
         self._warn_invalid_annotations(node)
 
-    async def resume(self, free: Amounts) -> tuple[float, float] | None:
+    async def resume(self, free: Amounts) -> LastHeartbeats | None:
         """Adopt the existing Node and Lease without writing. A deleted Node is not recreated.
 
-        Returns:
-            The Unix times of the last status report and Lease renewal, each 0.0 if it is outdated or unknown. None if
-            the Lease cannot be read, in which case the caller must register the node.
+        Return None if the Lease cannot be read, in which case the caller must register the node.
         """
         try:
             node = await self._client.get(NODES, "", self.name)
@@ -119,21 +124,21 @@ class NodeStatusManager:
             if error.code != 404:
                 raise
             self._set_node(None)
-            return 0.0, 0.0
+            return LastHeartbeats(reported=0.0, renewed=0.0)
         self._warnings = validate_sim_annotations("Node", node["metadata"])
         self.fault = get_node_fault(node)
         reported_at = get_last_report_time(node, self.node_type, free)
         self.reported = free if reported_at else None
         self._set_node(node)
         if self.fault.kind:
-            return parse_time(reported_at or EPOCH), 0.0
+            return LastHeartbeats(reported=parse_time(reported_at or EPOCH), renewed=0.0)
         try:
             lease = await self._client.get(LEASES, LEASE_NAMESPACE, self.name)
             renewed = parse_time(lease["spec"]["renewTime"])
         except (ApiError, KeyError, TypeError, ValueError):
             return None
         self._set_lease(lease)
-        return parse_time(reported_at or EPOCH), renewed
+        return LastHeartbeats(reported=parse_time(reported_at or EPOCH), renewed=renewed)
 
     async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
         """Update the labels and status of an existing Node, which may have had another node type."""
@@ -152,24 +157,33 @@ class NodeStatusManager:
             return status
         return build_heartbeat_patch(self.node_type, free, node, now) | ({"nodeInfo": boot} if boot else {})
 
-    def renew_nowait(self) -> bool:
-        """Try to renew the Lease synchronously. Return False if the caller must call `renew` instead.
+    @property
+    def can_renew_nowait(self) -> bool:
+        return self.fault.kind != "slow" and self._lease_heartbeat is not None and self._lease_heartbeat.can_beat()
 
-        Return True without renewing if the Node is deleted, or if a boot or fault prevents writes.
-        """
-        if self.node is None or self.is_write_blocked:
-            return True
-        if self.fault.kind == "slow":
-            return False
+    def renew_nowait(self) -> bool:
+        """Try to renew the Lease of a node that is not silent. Return False if `renew` must be used instead."""
         writer = self._lease_heartbeat
-        return writer is not None and writer.beat(format_rfc3339_micro(self._clock.now()))
+        if writer is None or self.fault.kind == "slow":
+            return False
+        return writer.beat(format_rfc3339_micro(self._clock.now()))
+
+    @property
+    def can_report_nowait(self) -> bool:
+        writer = self._node_heartbeat
+        return self.fault.kind != "slow" and self.reported is not None and writer is not None and writer.can_beat()
 
     def report_nowait(self) -> bool:
-        """Try to refresh the Node's heartbeat times synchronously. Return False if `report` must be used instead."""
+        """Try to refresh the heartbeat times of a node that is not silent. Return False if `report` must be used."""
         writer = self._node_heartbeat
-        if writer is None or self.is_write_blocked or self.fault.kind == "slow" or self.reported is None:
+        if writer is None or self.fault.kind == "slow" or self.reported is None:
             return False
         return writer.beat(format_rfc3339(self._clock.now()))
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether the kubelet sends no heartbeats, because the Node is deleted or writes are blocked."""
+        return self.node is None or self.is_write_blocked
 
     @property
     def is_write_blocked(self) -> bool:
@@ -183,7 +197,8 @@ class NodeStatusManager:
 
     async def on_boot(self) -> None:
         """Finish a reboot: generate a boot ID, force a full status report and renew the Lease."""
-        self.is_booting, self.reported = False, None
+        self.is_booting = False
+        self.reported = None
         self._boot_id = derive_boot_id(self.name, self._clock.now())
         await self.renew()
 
@@ -193,7 +208,7 @@ class NodeStatusManager:
         Nothing is written if the Node is deleted, or if a boot or fault prevents writes.
         """
         await self.simulate_latency()
-        if self.node is None or self.is_write_blocked:
+        if self.is_silent:
             return
         if self._lease is not None:
             with suppress(ApiError):  # A deleted or changed Lease is handled below.
@@ -218,7 +233,8 @@ class NodeStatusManager:
 
     def _set_lease(self, lease: JsonObject | None) -> None:
         """Cache the Lease and prepare its heartbeat writer."""
-        self._lease, self._lease_heartbeat = lease and strip_managed_fields(lease), None
+        self._lease = lease and strip_managed_fields(lease)
+        self._lease_heartbeat = None
         if lease is not None and self._heartbeats:
             heartbeat = Heartbeat("renewTime", lease["spec"]["renewTime"])
             version = lease["metadata"]["resourceVersion"]
@@ -233,7 +249,7 @@ class NodeStatusManager:
         boot or fault prevents writes.
         """
         await self.simulate_latency()
-        if self.node is None or self.is_write_blocked:
+        if self.is_silent:
             return
         now = self._clock.now()
         status = (
@@ -254,7 +270,8 @@ class NodeStatusManager:
             self._set_node(None)
         else:
             if changes is self._capacity_changes:  # Otherwise, the capacity changed again during the request.
-                self.reported, self._capacity_changes = free, {}
+                self.reported = free
+                self._capacity_changes = {}
             self._observe(node)
             self._record_reboot(node)
 
@@ -264,7 +281,8 @@ class NodeStatusManager:
 
     def _record_reboot(self, node: JsonObject) -> None:
         """Emit the events for a reboot, if a new boot ID was just reported."""
-        boot, self._boot_id = self._boot_id, ""
+        boot = self._boot_id
+        self._boot_id = ""
         if boot:
             reference = build_object_reference("v1", "Node", node)
             self._recorder.record(Emit(reference, "Normal", "Starting", "Starting kubelet.", COMPONENT))
@@ -288,7 +306,8 @@ class NodeStatusManager:
 
     def _on_event(self, event: WatchEvent) -> None:
         """Handle a Node event. As with a real kubelet, a deleted Node is not recreated."""
-        before, self._last_revision = self._last_revision, _get_revision(event.object)
+        before = self._last_revision
+        self._last_revision = _get_revision(event.object)
         if event.type == "DELETED":
             self._set_node(None)
         else:
@@ -308,7 +327,8 @@ class NodeStatusManager:
         if not self.node_type.reports_free_resources and (
             changes := find_extended_capacity_changes(self.node or node, node)
         ):
-            self.reported, self._capacity_changes = None, self._capacity_changes | changes
+            self.reported = None
+            self._capacity_changes = self._capacity_changes | changes  # a new dict, so that `report` notices
             self._on_change()
         fault = self.fault
         if get_annotations(node).get(FIRMWARE_TARGET) != get_annotations(self.node or node).get(FIRMWARE_TARGET):

@@ -7,7 +7,7 @@ import math
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias, TypedDict, Unpack
 
@@ -57,8 +57,10 @@ from kube32_sim.options.values import (
     Integer,
     IntegerOrText,
     Kube32Duration,
+    PositiveNumber,
     Text,
     TextList,
+    Time,
 )
 
 SCHEDULER_PROFILES = ("kube32", "kestrel", "kubernetes")
@@ -185,17 +187,31 @@ class ServeOptions(OptionSet):
         recorded=True,
     ).field()
     clock: str = Option(
-        Choice(("real", "virtual"), "MODE"),
-        help="Clock mode: real or virtual. Virtual time passes only when it is advanced, for example by `clock "
-        "advance`.",
+        Choice(("real", "virtual", "ticking"), "MODE"),
+        help="Clock mode: real, virtual or ticking. A virtual clock moves only when it is advanced, for example by "
+        "`clock advance`. A ticking clock moves by itself and can also be advanced.",
         default="real",
         section=Section.SIMULATION,
         common=True,
     ).field()
+    clock_speed: float = Option(
+        PositiveNumber(maximum=1_000_000),
+        help="Simulated seconds per real second. Requires --clock ticking.",
+        default=1.0,
+        section=Section.SIMULATION,
+        inherited=False,
+    ).field()
+    start_time: str | None = Option(
+        Time(),
+        help="Time at which the virtual or ticking clock of a new cluster starts: an RFC 3339 time or `now`.",
+        default_text="2026-01-01T00:00:00Z, or now with a ticking clock",
+        section=Section.SIMULATION,
+        inherited=False,
+    ).field()
     seed: int | None = Option(
         Integer(),
         help="Seed that makes generated names and UIDs reproducible.",
-        default_text="random, or 0 with a virtual clock",
+        default_text="random, or 0 with a virtual or ticking clock",
         section=Section.SIMULATION,
         inherited=False,
     ).field()
@@ -352,6 +368,7 @@ class ServeOptions(OptionSet):
     def _check_combinations(self) -> None:
         _check_nodes(self)
         _check_profiles(self)
+        _check_clock(self)
         _check_access_options(self)
         _check_replica_options(self)
 
@@ -457,6 +474,8 @@ class OptionKeywords(TypedDict, total=False):
     profile: str | None
     strict: bool
     clock: str
+    clock_speed: float
+    start_time: str | datetime | None
     seed: int | None
     faults: PathLike | None
     controllers: str
@@ -516,6 +535,13 @@ def _check_profiles(options: ServeOptions) -> None:
         raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
 
 
+def _check_clock(options: ServeOptions) -> None:
+    if options.clock_speed != 1 and options.clock != "ticking":
+        raise OptionError(f"--clock-speed requires --clock ticking, not {options.clock}")
+    if options.start_time is not None and options.clock == "real":
+        raise OptionError("--start-time requires --clock virtual or --clock ticking, not real")
+
+
 def _check_replica_options(options: ServeOptions) -> None:
     if options.store_config.kind != "etcd":
         if options.etcd.enabled:
@@ -523,8 +549,8 @@ def _check_replica_options(options: ServeOptions) -> None:
         if options.leader_election_enabled:
             raise OptionError(f"--leader-elect requires --store etcd://HOST:PORT, not {options.store}")
         return
-    if options.clock == "virtual":
-        raise OptionError("--clock virtual cannot be used with etcd; use --store memory or sqlite:PATH")
+    if options.clock != "real":
+        raise OptionError(f"--clock {options.clock} cannot be used with etcd; use --store memory or sqlite:PATH")
     if options.seed is not None:
         raise OptionError("--seed cannot be used with etcd: all replicas would generate the same names and UIDs")
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import re
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from numbers import Integral
+from datetime import UTC, datetime
+from numbers import Integral, Real
 from pathlib import Path
 from typing import Any
 
@@ -214,6 +216,60 @@ def _convert_duration(value: Any, bare_unit: str) -> float:
     except ValueError:
         reason = f"must be a non-negative duration such as 500ms, 15s or 1m30s, or a number of {bare_unit}"
         raise ValueError(reason) from None
+
+
+class PositiveNumber(ValueType):
+    """A number above 0 and up to `maximum`, stored as a float."""
+
+    metavar = "X"
+
+    def __init__(self, maximum: int) -> None:
+        self._maximum = maximum
+
+    def parse(self, text: str) -> float:
+        try:
+            return float(text)
+        except ValueError:
+            raise ValueError("must be a number") from None
+
+    def convert(self, value: object) -> float:
+        if not isinstance(value, Real) or isinstance(value, bool):
+            raise ValueError("must be a number")
+        return float(value)
+
+    def validate(self, value: float) -> None:
+        if not 0 < value <= self._maximum:  # also true for NaN
+            raise ValueError(f"must be above 0 and at most {self._maximum}")
+
+    def format(self, value: Any) -> str:
+        return f"{value:g}"
+
+
+class Time(ValueType):
+    """An RFC 3339 timestamp or `now`, stored as a string. Also accepts a datetime that has a time zone."""
+
+    metavar = "TIME"
+    _REASON = "must be `now` or an RFC 3339 time with a time zone, such as 2026-01-01T00:00:00Z"
+    _PATTERN = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)"
+
+    def convert(self, value: object) -> str:
+        if isinstance(value, datetime):
+            return value.isoformat()
+        if not isinstance(value, str):
+            raise ValueError(self._REASON)
+        return value
+
+    def validate(self, value: str) -> None:
+        if value == "now":
+            return
+        if not re.fullmatch(self._PATTERN, value):
+            raise ValueError(self._REASON)
+        try:
+            time = datetime.fromisoformat(value)
+        except ValueError as error:
+            raise ValueError(f"must be a valid time: {error}") from None
+        if not datetime(1970, 1, 1, tzinfo=UTC) <= time < datetime(9999, 1, 1, tzinfo=UTC):
+            raise ValueError("must be in one of the years 1970 to 9998")
 
 
 class Group(ValueType):

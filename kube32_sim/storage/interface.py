@@ -64,6 +64,9 @@ class HeartbeatWriter(Protocol):
 
     revision: int
 
+    def can_beat(self) -> bool:
+        """Return whether `beat` would succeed now."""
+
     def beat(self, timestamp: str) -> bool:
         """Set the object's heartbeat timestamp, and return whether that succeeded.
 

@@ -34,7 +34,6 @@ from kube32_sim.storage.interface import (
 from kube32_sim.storage.listeners import Listener, ListenerRegistry
 from kube32_sim.storage.objects import DecodeCache, EncodedObject, Event, EventType, Heartbeat, StoredObject
 
-TRIM_EVERY = 16  # revisions between history trims on the heartbeat path
 _SORT_KEYS = orjson.OPT_SORT_KEYS
 _NULL_ASYNC_CONTEXT: AbstractAsyncContextManager[None] = nullcontext()
 _NULL_CONTEXT: AbstractContextManager[None] = nullcontext()
@@ -437,7 +436,7 @@ class MemoryStore:
 
     def write_heartbeat(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, timestamp: str) -> Event:
         """Store a revision that differs from the previous one only in its heartbeat timestamp."""
-        self.revision = self.last_revision = revision = stored.revision
+        self.revision = self.last_revision = stored.revision
         bucket.replace(stored)
         self._uids[stored.uid] = stored
         for uid in stored.owners:
@@ -446,8 +445,7 @@ class MemoryStore:
         bucket.events.append(event)
         self._log.append(event)
         self._log_bytes += previous.size
-        if revision % TRIM_EVERY == 0:
-            self._trim(event.time)
+        self._trim(event.time)
         if bucket.group_resource in self._listeners.heartbeat_listeners:
             self._listeners.notify_heartbeat(event)
         return event
@@ -566,9 +564,12 @@ class MemoryHeartbeatWriter:
         self._base = self._current = base
         self.revision = base.revision
 
+    def can_beat(self) -> bool:
+        return self._bucket.objects.get(self._current.key) is self._current
+
     def beat(self, timestamp: str) -> bool:
         current = self._current
-        if self._bucket.objects.get(current.key) is not current or len(timestamp) != len(self._heartbeat.text):
+        if not self.can_beat() or len(timestamp) != len(self._heartbeat.text):
             return False
         if timestamp == getattr(current, "text", self._heartbeat.text):
             return True  # same timestamp, so there is nothing to write

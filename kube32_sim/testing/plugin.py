@@ -89,7 +89,7 @@ def kube32(
 ) -> Iterator[BlockingCluster]:
     """Start a cluster for this test and point $KUBECONFIG at it.
 
-    The clock is virtual by default. Set options with `@pytest.mark.kube32(...)`.
+    The clock is ticking by default. Set options with `@pytest.mark.kube32(...)`.
     """
     cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig")
     try:

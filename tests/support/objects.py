@@ -82,6 +82,11 @@ def pod(
     return body if status is None else body | {"status": status}
 
 
+def restarting_pod() -> JsonObject:
+    """Build a pod in a crash loop. It keeps the cluster from being idle, so that a long advance takes real time."""
+    return pod("restarting", annotations={"sim.kube32.io/run-seconds": "1"})
+
+
 def pod_manifest(container_fields: JsonObject | None = None, /, **spec: Any) -> JsonObject:
     """Build the manifest of a Pod named `p`, for tests of defaulting and validation."""
     return manifest("Pod", "p", spec={"containers": [container(**(container_fields or {}))], **spec})

@@ -38,6 +38,10 @@ ALLOWED = {
     "kube32_sim/apimachinery/util/metrics.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/metrics/collector.py": {"kube32_sim.apimachinery.util.clock.RealClock", "os.times"},
     "kube32_sim/apimachinery/util/clock.py": {"time.time", "time.monotonic", "asyncio.sleep", "call_later"},
+    "kube32_sim/apimachinery/util/ticking_clock.py": {
+        "kube32_sim.apimachinery.util.clock.RealClock",
+        "asyncio.timeout",
+    },
     "kube32_sim/apimachinery/util/ids.py": {"random.Random"},
     # The compile time decides which process matches a pattern, and does not affect the result.
     "kube32_sim/apis/apiextensions/structural/re2_program.py": {"time.process_time"},
@@ -46,6 +50,7 @@ ALLOWED = {
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},
     "kube32_sim/apiserver/server/certificate_authority.py": {"cryptography.x509.random_serial_number"},
     # These modules interact with external programs, which run in real time.
+    "kube32_sim/cluster/controller_manager.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/sync/wait.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/authentication/client_certificates.py": {"kube32_sim.apimachinery.util.clock.RealClock"},

@@ -1,7 +1,7 @@
 """Track the Lease renewals of nodes, for the node lifecycle controllers of both profiles.
 
 Expiry counts from when the controller observed a renewal, because the node's clock may be wrong. A healthy node is
-checked once per lease duration.
+checked once per lease duration, or not at all while its in-process kubelet renews the Lease routinely.
 """
 
 from __future__ import annotations
@@ -9,13 +9,14 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from math import inf
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
+from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, parse_optional_time
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -34,6 +35,23 @@ STALL_THRESHOLD = 5.0
 """If a check is late by two intervals plus this many seconds, the controller stalled (for example, the host slept)."""
 
 
+class LocalLease(Protocol):
+    """The Lease renewals of an in-process kubelet. See `kube32_sim.kubelet.heartbeats.LeaseRenewer`."""
+
+    interval: float
+
+    @property
+    def is_routine(self) -> bool: ...
+
+    def get_next_renewal_time(self) -> float | None: ...
+
+    def call_when_irregular(self, callback: Callable[[], None]) -> Callable[[], None]: ...
+
+
+def find_no_lease(name: str) -> None:
+    """Stand in for `NodeTimeouts.find_local_lease` in a process without kubelets."""
+
+
 @dataclass(frozen=True, slots=True)
 class NodeTimeouts:
     """Timing settings of the node lifecycle controller, in seconds.
@@ -43,14 +61,16 @@ class NodeTimeouts:
             duration takes precedence.
         eviction: Delay before an Unknown node gets the NoExecute taint.
         interval: Time between controller passes.
-        next_renewal_time: Maps a node name to the time at which its in-process kubelet is due to renew the Lease. The
-            time is infinity if the node has failed, and None if it is unknown.
+        find_local_lease: Maps a node name to its Lease renewals, or to None if its kubelet is not in this process.
+        real_clock: Set if the cluster's clock is ticking. External kubelets run in real time, so their Leases must then
+            expire on this clock as well.
     """
 
     not_ready: float = 15.0
     eviction: float = 15.0
     interval: float = 0.5
-    next_renewal_time: Callable[[str], float | None] | None = None
+    find_local_lease: Callable[[str], LocalLease | None] = find_no_lease
+    real_clock: Clock | None = None
 
 
 class LeaseRenewal(NamedTuple):
@@ -168,6 +188,7 @@ class NodeMonitorBase(Controller):
         self._has_reconciled = False
         self._renewals: dict[str, LeaseRenewal] = {}
         self._nodes: dict[str, _NodeHealth] = {}
+        self._last_seen: dict[str, float] = {}  # by node name, on the monotonic real clock
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name: str = obj["metadata"]["name"]
@@ -194,6 +215,8 @@ class NodeMonitorBase(Controller):
         if old is not None and time in ("", old.time):
             self._renewals[name] = old._replace(duration=duration)
         else:
+            if self._has_reconciled:
+                self._note_sign_of_life(name)
             self._renewals[name] = LeaseRenewal(
                 time, duration, self._get_renewal_time(parse_optional_time(time)), self._has_reconciled
             )
@@ -234,26 +257,12 @@ class NodeMonitorBase(Controller):
         health = self._nodes.get(name)
         return health is None or health.watched
 
-    def get_postponed_time(self, key: str, now: float) -> float | None:
-        """Return the Lease expiry time until which a healthy node's reconciliation can be postponed.
-
-        Return None if the node must be reconciled now.
-        """
-        health, renewal = self._nodes.get(key), self._renewals.get(key)
-        if health is None or health.watched or renewal is None or not renewal.time:
-            return None
-        if not health.deadline <= now <= health.deadline + 2 * self._timeouts.interval or renewal.at > now:
-            return None
-        due = renewal.at + self._get_lease_duration(renewal)
-        if due > now:
-            health.deadline = due
-        return due
-
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         self._has_reconciled = True
         node = lister.get(NODES, "", key)
         if node is None:
             self._nodes.pop(key, None)
+            self._last_seen.pop(key, None)
             if lister.get(LEASES, LEASE_NAMESPACE, key) is None:
                 self._renewals.pop(key, None)
             return ReconcileResult()
@@ -261,17 +270,13 @@ class NodeMonitorBase(Controller):
         health = self._nodes.get(key)
         if health is None or health.uid != uid:
             health = self._nodes[key] = _NodeHealth(uid, self._started)
+            if not is_marked_unknown(node):
+                self._note_sign_of_life(key)
         down = self._is_down(node)
-        expires = self._get_last_heartbeat(health, node, is_marked_unknown(node), now) + self._get_lease_duration(
-            self._renewals.get(key)
-        )
-        if (
-            now >= expires
-            and not is_marked_unknown(node)
-            and (due := self._get_next_renewal_time(key)) is not None
-            and due < expires
-        ):
-            expires = now + self._timeouts.interval  # This process stalled and delayed the renewal.
+        expires = self._compute_expiry(health, node, now)
+        real_time_left = self._get_real_time_left(key) if now >= expires else 0.0
+        if real_time_left > 0:
+            expires = inf
         lost = now >= expires
         if not lost:
             health.lost_at = None
@@ -284,12 +289,55 @@ class NodeMonitorBase(Controller):
             since = parse_optional_time(get_ready_condition(node).get("lastTransitionTime"))
         pods = lister.list_by_field(PODS, "spec.nodeName", key) if lost or down else ()
         result = self._reconcile_node(NodeObservation(node, expires, since, pods), now)
-        health.watched, health.deadline = down or lost, inf if result.requeue_at is None else result.requeue_at
+        health.watched = down or lost
+        if real_time_left > 0:
+            result = ReconcileResult(result.actions, requeue_on=partial(self._call_after_real_time, real_time_left))
+        elif not health.watched and (lease := self._find_routine_lease(key, expires)):
+            result = ReconcileResult(result.actions, requeue_on=lease.call_when_irregular)
+        health.deadline = inf if result.requeue_at is None else result.requeue_at
         return result
 
+    def _compute_expiry(self, health: _NodeHealth, node: JsonObject, now: float) -> float:
+        """Return the Unix time at which the node's lease expires on the cluster's clock."""
+        name = node["metadata"]["name"]
+        unknown = is_marked_unknown(node)
+        last_heartbeat = self._get_last_heartbeat(health, node, unknown, now)
+        expires = last_heartbeat + self._get_lease_duration(self._renewals.get(name))
+        if now >= expires and not unknown:
+            due = self._get_next_renewal_time(name)
+            if due is not None and due < expires:
+                return now + self._timeouts.interval  # This process stalled and delayed the renewal.
+        return expires
+
     def _get_next_renewal_time(self, name: str) -> float | None:
-        lookup = self._timeouts.next_renewal_time
-        return None if lookup is None else lookup(name)
+        lease = self._timeouts.find_local_lease(name)
+        return None if lease is None else lease.get_next_renewal_time()
+
+    def _find_routine_lease(self, name: str, expires: float) -> LocalLease | None:
+        """Return a node's in-process Lease if it cannot expire without an irregular renewal, or else None."""
+        lease = self._timeouts.find_local_lease(name)
+        if lease is None or not lease.is_routine:
+            return None
+        due = lease.get_next_renewal_time()
+        duration = self._get_lease_duration(self._renewals.get(name))
+        return lease if due is not None and due < expires and lease.interval < duration else None
+
+    def _note_sign_of_life(self, name: str) -> None:
+        if self._timeouts.real_clock is not None:
+            self._last_seen[name] = self._timeouts.real_clock.monotonic()
+
+    def _get_real_time_left(self, name: str) -> float:
+        """Return the real seconds for which an external kubelet still counts as alive on a ticking clock, or 0."""
+        real_clock = self._timeouts.real_clock
+        if real_clock is None or name not in self._last_seen or self._timeouts.find_local_lease(name) is not None:
+            return 0.0
+        duration = self._get_lease_duration(self._renewals.get(name))
+        return max(0.0, self._last_seen[name] + duration - real_clock.monotonic())
+
+    def _call_after_real_time(self, seconds: float, callback: Callable[[], None]) -> Callable[[], None]:
+        real_clock = self._timeouts.real_clock
+        assert real_clock is not None
+        return real_clock.call_at(real_clock.now() + seconds, callback)
 
     @abstractmethod
     def _is_down(self, node: JsonObject) -> bool:

@@ -102,6 +102,7 @@ class NodeMonitor(NodeMonitorBase):
                 "lastHeartbeatTime"
             ):
                 self._reported_at[name] = self._now()
+                self._note_sign_of_life(name)
         return super().map_to_keys(resource, obj, lister)
 
     def _get_lease_duration(self, renewal: LeaseRenewal | None) -> float:

@@ -1,7 +1,8 @@
 """Real and virtual clocks. No other module reads the system time or sleeps.
 
 A `VirtualClock` moves only when advanced. It fires timers in order of deadline and then of registration, and lets the
-work that each one triggers finish before firing the next.
+work that each one triggers finish before firing the next. While only routine periodic timers are due, it skips to their
+last occurrence, so that idle time costs nothing. `ticking_clock.py` defines a variant that also moves by itself.
 
 To detect when that work has finished, a clock counts busy tasks. A task started with `spawn` is busy unless it is
 waiting in `sleep` or on a `Signal`, as work queues and in-process watches do.
@@ -10,82 +11,18 @@ waiting in `sleep` or on a `Signal`, as work queues and in-process watches do.
 from __future__ import annotations
 
 import asyncio
-import heapq
 import math
 import time
 from abc import ABC, abstractmethod
-from collections import deque
 from collections.abc import Callable, Coroutine, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractAsyncContextManager, contextmanager
 from contextvars import ContextVar, copy_context
 from datetime import UTC, datetime
-from functools import lru_cache, partial
+from functools import lru_cache
 from typing import Any
 
 from kube32_sim.apimachinery.util.crashes import CrashMonitor
-
-SWEEP_THRESHOLD = 256  # cancelled timers to tolerate before compacting the queue
-
-Callback = Callable[[], None]
-Entry = list[Callback]  # holds one callback, or none once it has fired or been cancelled
-
-
-class TimerQueue:
-    """Callbacks ordered by deadline, then by registration."""
-
-    def __init__(self) -> None:
-        self._deadlines: list[float] = []  # heap of distinct deadlines
-        self._due: dict[float, deque[tuple[float, Entry]]] = {}  # deadline -> (exact time, entry)
-        self._size, self._cancelled = 0, 0
-
-    def __len__(self) -> int:
-        """Return the number of entries, including cancelled ones that have not been removed yet."""
-        return self._size
-
-    def add(self, deadline: float, when: float, callback: Callback) -> Callback:
-        """Schedule a callback for the time `when`, and return a function that cancels it.
-
-        `deadline` is `when` after rounding. Callbacks with the same deadline fire in the order of registration.
-        """
-        due = self._due.get(deadline)
-        if due is None:
-            due = self._due[deadline] = deque()
-            heapq.heappush(self._deadlines, deadline)
-        entry = [callback]
-        due.append((when, entry))
-        self._size += 1
-        return partial(self._cancel, entry)
-
-    def pop_due(self, until: float) -> tuple[float, Callback] | None:
-        """Remove and return the next (time, callback) that is due by `until`, if any."""
-        while self._deadlines and self._deadlines[0] <= until:
-            deadline = self._deadlines[0]
-            due = self._due[deadline]
-            while due:
-                when, entry = due.popleft()
-                self._size -= 1
-                if entry:
-                    return max(deadline, when), entry.pop()
-                self._cancelled -= 1
-            heapq.heappop(self._deadlines)
-            del self._due[deadline]
-        return None
-
-    def _cancel(self, entry: Entry) -> None:
-        if not entry:
-            return
-        entry.clear()
-        self._cancelled += 1
-        if self._cancelled > max(SWEEP_THRESHOLD, self._size // 2):
-            self._sweep()
-
-    def _sweep(self) -> None:
-        """Remove cancelled entries, whose deadlines may be far in the future."""
-        remaining = {deadline: deque(timer for timer in due if timer[1]) for deadline, due in self._due.items()}
-        self._due = {deadline: due for deadline, due in remaining.items() if due}
-        self._deadlines = sorted(self._due)  # a sorted list is a valid heap
-        self._size, self._cancelled = sum(map(len, self._due.values())), 0
-
+from kube32_sim.apimachinery.util.timers import Callback, PeriodicTimerQueue, TimerQueue, do_nothing
 
 EPOCH = 1_767_225_600.0  # 2026-01-01T00:00:00Z, the default start of a virtual clock
 MAX_TIME = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the latest time that RFC 3339 can represent
@@ -177,6 +114,11 @@ class ActiveTaskCounter:
     def is_busy(self) -> bool:
         return self._busy > 0
 
+    @property
+    def is_computing(self) -> bool:
+        """Whether any task is busy with something other than waiting for an external program."""
+        return self._busy > self._external
+
     async def wait_until_settled(self) -> None:
         """Wait until every task is idle. Unlike `wait_until_idle`, also wait for calls to external programs."""
         while self._busy > 0:
@@ -258,10 +200,17 @@ class Clock(ABC):
     """
 
     mode: str
+    speed = 1.0  # simulated seconds per real second
 
     def __init__(self) -> None:
         self.task_counter = ActiveTaskCounter()
         self.crashes = CrashMonitor()
+
+    def start(self) -> None:  # noqa: B027
+        """Let a ticking clock begin to move. Other clocks need not be started or stopped."""
+
+    async def stop(self) -> None:  # noqa: B027
+        """Stop a ticking clock."""
 
     @abstractmethod
     def now(self) -> float:
@@ -281,6 +230,17 @@ class Clock(ABC):
     @abstractmethod
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
         """Schedule a callback and return a function that cancels it. A time in the past is due immediately."""
+
+    @abstractmethod
+    def call_periodically(
+        self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]
+    ) -> Callback:
+        """Schedule a callback for the time `first` and every `period` seconds; return a function that cancels it.
+
+        A virtual clock fires periodic timers before other timers of the same time. Between two other timers, it fires
+        only the last occurrence if `can_skip` returns True. Return True only if an occurrence would cause no other
+        work, and the next occurrence would overwrite all its effects.
+        """
 
     @abstractmethod
     async def wait_until_idle(self) -> None:
@@ -364,6 +324,25 @@ class RealClock(Clock):
         delay = max(0.0, when - time.time())
         return asyncio.get_running_loop().call_later(delay, self.crashes.run_timer, callback).cancel
 
+    def call_periodically(
+        self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]
+    ) -> Callback:
+        due = first
+
+        def fire() -> None:
+            nonlocal due, cancel
+            now = self.now()
+            # Keep the phase, unless the process was suspended or the system clock was changed.
+            due = due + period if abs(now - due) < period else now + period
+            cancel = self.call_at(due, fire)
+            callback()
+
+        def cancel_next() -> None:
+            cancel()
+
+        cancel = self.call_at(due, fire)
+        return cancel_next
+
     async def wait_until_idle(self) -> None:
         return
 
@@ -382,23 +361,26 @@ class RealClock(Clock):
         return True
 
 
-def _do_nothing() -> None: ...
-
-
 class VirtualClock(Clock):
     """A deterministic clock that moves only when it is advanced."""
 
     mode = "Virtual"
+    speed = 0.0
 
     def __init__(self, start: float = EPOCH) -> None:
         super().__init__()
         self._now = start
         self._due = TimerQueue()
+        self._periodic = PeriodicTimerQueue()
         self._advance_lock = asyncio.Lock()
-        self._woken = 0
+        self._woken = 0  # timers fired since the last yield to the event loop
 
     def now(self) -> float:
         return self._now
+
+    def restore(self, stored: float) -> None:
+        """Continue from the time that a store has recorded. Call this before any timer is scheduled."""
+        self._now = round_to_micros(stored)
 
     def jump_forward(self, now: float) -> None:
         """Move the clock forward to `now` without firing timers. Do nothing if `now` is in the past.
@@ -409,12 +391,33 @@ class VirtualClock(Clock):
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
         if when > MAX_TIME:
-            return _do_nothing  # the clock never reaches this time
-        return self._due.add(max(round_to_micros(when), self._now), when, callback)
+            return do_nothing  # the clock never reaches this time
+        deadline = max(round_to_micros(when), self.now())
+        self._on_timer_added(deadline)
+        return self._due.add(deadline, when, callback)
+
+    def call_periodically(
+        self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]
+    ) -> Callback:
+        if first > MAX_TIME:
+            return do_nothing
+        deadline = max(round_to_micros(first), self.now())
+        self._on_timer_added(deadline)
+        return self._periodic.add(deadline, period, callback, can_skip)
+
+    def _on_timer_added(self, when: float) -> None:
+        """Let a subclass learn the time of a new timer."""
+
+    def _get_next_timer_time(self) -> float:
+        return min(self._due.get_next_deadline(), self._periodic.get_next_deadline())
+
+    def _take_control(self) -> AbstractAsyncContextManager[None]:
+        """Return a context in which only the caller moves the clock."""
+        return self._advance_lock
 
     async def sleep(self, seconds: float) -> None:
         signal = self.new_signal()
-        cancel = self.call_at(self._now + max(0.0, seconds), signal.set)
+        cancel = self.call_at(self.now() + max(0.0, seconds), signal.set)
         try:
             await signal.wait()
         finally:
@@ -431,13 +434,13 @@ class VirtualClock(Clock):
             raise ValueError(
                 f"cannot advance the clock by {seconds} seconds: the duration must be finite and non-negative"
             )
-        async with self._advance_lock:
+        async with self._take_control():
             until = round_to_micros(self._now + seconds)
             if until > MAX_TIME:
                 raise ValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
             await self.task_counter.wait_until_settled()
-            while self._fire_next_timer(until):
-                if self.task_counter.is_busy or self._woken % WAKEUPS_PER_YIELD == 0:
+            while self._fire_next_timers(until):
+                if self.task_counter.is_busy or self._woken >= WAKEUPS_PER_YIELD:
                     await self._drain()
             self._now = max(self._now, until)
             self.crashes.raise_if_crashed()
@@ -445,7 +448,7 @@ class VirtualClock(Clock):
 
     async def step(self, until: float) -> bool:
         until = round_to_micros(min(until, MAX_TIME))
-        async with self._advance_lock:
+        async with self._take_control():
             await self.task_counter.wait_until_settled()
             self.crashes.raise_if_crashed()
             if self._fire_next_timer(until):
@@ -454,11 +457,25 @@ class VirtualClock(Clock):
             self._now = max(self._now, until)
             return False
 
+    def _fire_next_timers(self, until: float) -> bool:
+        """Skip idle time if possible, or else fire the next timer. Return False if none is due by `until`."""
+        horizon = min(until, self._due.get_next_deadline())
+        idle_timers = self._periodic.skip_idle_occurrences(self._now, horizon)
+        if not idle_timers:
+            return self._fire_next_timer(until)
+        # Do not yield in between: no request may see the new time with heartbeats from before the skip.
+        for _ in range(idle_timers):
+            self._fire_next_timer(horizon)
+        return True
+
     def _fire_next_timer(self, until: float) -> bool:
-        timer = self._due.pop_due(until)
-        if timer is None:
+        when = self._periodic.get_next_deadline()
+        if when <= until and when <= self._due.get_next_deadline():
+            callback = self._periodic.pop(self._now)
+        elif timer := self._due.pop_due(until):
+            when, callback = timer
+        else:
             return False
-        when, callback = timer
         self._now = max(self._now, when)  # never fire early, or the waiter would reschedule itself
         self._woken += 1
         self.crashes.run_timer(callback)
@@ -466,6 +483,7 @@ class VirtualClock(Clock):
 
     async def _drain(self) -> None:
         """Wait for the work that a timer triggered, or yield to the event loop if there is none."""
+        self._woken = 0
         if self.task_counter.is_busy:
             await self.task_counter.wait_until_settled()
         else:

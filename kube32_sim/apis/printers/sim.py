@@ -49,7 +49,7 @@ COLUMNS = {
     (sim.GROUP, "Clock"): build_columns(
         _build_clock_cells,
         NAME,
-        build_string_column("Mode", "Real or Virtual. A virtual clock moves only when it is advanced."),
+        build_string_column("Mode", "Real, Virtual or Ticking. A virtual clock moves only when it is advanced."),
         build_string_column("Now", "The current time of the clock."),
     ),
     (sim.GROUP, "Fork"): build_columns(

@@ -13,14 +13,23 @@ from kube32_sim.apis.sim.schema_helpers import (
     describe_string,
 )
 
-_MODE = "Real follows the wall clock. Virtual moves only when it is advanced."
+_MODE = (
+    "Real follows the wall clock. "
+    "Virtual moves only when it is advanced. Ticking moves by itself and can also be advanced."
+)
 _NOW = "The current time on this clock."
 
 
 def build_definitions() -> dict[str, JsonObject]:
     status = describe_object(
         "The mode and current time of a clock.",
-        {"mode": describe_string(_MODE), "now": describe_ref(f"{META}.MicroTime", _NOW)},
+        {
+            "mode": describe_string(_MODE),
+            "now": describe_ref(f"{META}.MicroTime", _NOW),
+            "speed": describe_string(
+                "Simulated seconds per real second, as a decimal number. Set only in Ticking mode."
+            ),
+        },
     )
     spec = describe_object(
         "The amount by which to advance the clock.",
@@ -34,7 +43,7 @@ def build_definitions() -> dict[str, JsonObject]:
     clocks = build_list_schema("Clock")
     advance = build_kind_schema(
         "ClockAdvance",
-        "Advances a virtual clock. The request returns once all work due by the new time has run.",
+        "Advances a virtual or ticking clock. The request returns once all work due by the new time has run.",
         spec=describe_sim_ref("ClockAdvanceSpec", "The amount by which to advance the clock."),
         status=describe_sim_ref("ClockStatus", "The state of the clock after advancing."),
     )

@@ -1,4 +1,4 @@
-// Display the cluster's time and advance a virtual clock.
+// Display the cluster's time and advance a virtual or ticking clock.
 
 import { $, setText } from "./dom.js";
 
@@ -10,6 +10,7 @@ export class Clock {
     this.api = api;
     this.showError = showError;
     this.mode = "";
+    this.speed = 1; // simulated seconds per real second
     this.clusterTime = 0; // cluster time at the last sync, in Unix milliseconds
     this.syncedAt = 0; // performance.now() at the last sync
     this.polledAt = 0;
@@ -25,7 +26,11 @@ export class Clock {
   /** Return the cluster time in Unix milliseconds, or 0 before the first sync. */
   now() {
     if (!this.clusterTime) return 0;
-    return this.mode === "Virtual" ? this.clusterTime : this.clusterTime + (performance.now() - this.syncedAt);
+    return this.clusterTime + this.speed * (performance.now() - this.syncedAt);
+  }
+
+  get canAdvance() {
+    return this.mode === "Virtual" || this.mode === "Ticking";
   }
 
   async refresh() {
@@ -43,16 +48,17 @@ export class Clock {
 
   /** Refresh a virtual clock after a watch event, which may mean that it was advanced. */
   refreshIfVirtual() {
-    if (this.mode === "Virtual" && performance.now() - this.polledAt > 100) this.refresh();
+    if (this.canAdvance && performance.now() - this.polledAt > 100) this.refresh();
   }
 
   tick() {
-    if (this.mode === "Virtual" && performance.now() - this.polledAt > POLL_INTERVAL_MS) this.refresh();
+    if (this.canAdvance && performance.now() - this.polledAt > POLL_INTERVAL_MS) this.refresh();
     this.draw();
   }
 
   applyStatus(status) {
     this.mode = status.mode;
+    this.speed = status.mode === "Virtual" ? 0 : Number(status.speed ?? 1);
     this.clusterTime = Date.parse(status.now);
     this.syncedAt = performance.now();
     this.draw();
@@ -63,8 +69,9 @@ export class Clock {
     const time = new Date(this.now()).toISOString();
     setText($("now"), `${time.slice(0, 10)} ${time.slice(11, 19)} UTC`);
     $("now").dateTime = time;
-    setText($("mode"), this.mode === "Virtual" ? "virtual clock" : "real clock");
-    $("advance").hidden = this.mode !== "Virtual";
+    const speed = this.mode === "Ticking" && this.speed !== 1 ? ` at ${this.speed}x speed` : "";
+    setText($("mode"), `${this.mode.toLowerCase()} clock${speed}`);
+    $("advance").hidden = !this.canAdvance;
   }
 
   async advance(duration) {

@@ -18,7 +18,7 @@ def add_parser(commands: Commands) -> None:
         "clock",
         "Show or advance the clock of a running simulator",
         usage="ACTION [OPTION]...",
-        details=["Only a virtual clock (`serve --clock virtual`) can be advanced."],
+        details=["Only a virtual or ticking clock (see `serve --clock`) can be advanced."],
         examples={"Show the current time": "show", "Skip five minutes": "advance 5m"},
     )
     actions = add_action_subparsers(parser)
@@ -26,7 +26,7 @@ def add_parser(commands: Commands) -> None:
         add_action(
             actions,
             "show",
-            "Show the clock mode (real or virtual) and the current time",
+            "Show the clock mode (real, virtual or ticking) and the current time",
             usage="[OPTION]...",
             examples={"Show the current time": "", "Print the Clock object": "-o yaml"},
         )
@@ -34,7 +34,7 @@ def add_parser(commands: Commands) -> None:
     advance = add_action(
         actions,
         "advance",
-        "Advance a virtual clock and wait for all work that becomes due",
+        "Advance a virtual or ticking clock and wait for all work that becomes due",
         usage="DURATION [OPTION]...",
         examples={"Skip five minutes": "5m", "Skip 330 seconds and print the result as JSON": "330 -o json"},
     )

@@ -35,7 +35,7 @@ def run(parsed: argparse.Namespace) -> int:
 
 def _explain_error(server: str, error: ApiError) -> str:
     if error.code == 409:
-        return f"cannot advance the real clock of {server}; start the simulator with `serve --clock virtual`"
+        return f"cannot advance the real clock of {server}; start the simulator with `serve --clock virtual` or ticking"
     if error.code == 404:
         return f"{server} does not serve the Clock API: it is not kube32-sim, or its version is too old"
     return ""
@@ -83,4 +83,5 @@ def _render(obj: JsonObject, output: str) -> str:
         return format_document(obj, output)
     status = obj["status"]
     later = f", {obj['spec']['duration']} later" if obj["kind"] == "ClockAdvance" else ""
-    return f"{status['mode'].lower()} clock, {status['now']}{later}\n"
+    speed = f" at {status['speed']}x speed" if status.get("speed", "1") != "1" else ""
+    return f"{status['mode'].lower()} clock{speed}, {status['now']}{later}\n"

@@ -29,7 +29,8 @@ class ClusterWatcher:
         self._real_clock = RealClock()
         self._revisions: dict[str, str] = {}
         self._clock_offset: float | None = None  # cluster time minus real time in seconds, if known
-        self._virtual_time: float | None = None
+        self._virtual_time: float | None = None  # of a virtual or ticking clock, which is read before each redraw
+        self._mode = "real"
         self.errors: dict[str, str] = {}
         self.changed = asyncio.Event()
 
@@ -51,7 +52,8 @@ class ClusterWatcher:
             now = parse_time(status["now"])
         except (ApiError, UnreachableError, KeyError, TypeError, ValueError):
             return
-        self._virtual_time = now if status["mode"] == "Virtual" else None
+        self._virtual_time = now if status["mode"] != "Real" else None
+        self._mode = status["mode"].lower()
         self._clock_offset = now - self._real_clock.now()
 
     @property
@@ -65,8 +67,8 @@ class ClusterWatcher:
         return "" if self._clock_offset is None else format_rfc3339(self._real_clock.now() + self._clock_offset)
 
     def format_time(self) -> str:
-        """Return the cluster's time for display, marked if the clock is virtual."""
-        return self.get_timestamp() + (" (virtual)" if self._virtual_time is not None else "")
+        """Return the cluster's time for display, marked if the clock is not real."""
+        return self.get_timestamp() + (f" ({self._mode})" if self._virtual_time is not None else "")
 
     async def run(self) -> None:
         """Watch nodes and pods until cancelled."""

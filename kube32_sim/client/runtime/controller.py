@@ -126,13 +126,22 @@ class Emit:
 
 Action = Create | Delete | Update | Patch | Emit
 
+Trigger = Callable[[Callable[[], None]], Callable[[], None]]
+"""Subscribes a callback to something that happens outside the watched objects, and returns a function to cancel it."""
+
 
 @dataclass(frozen=True, slots=True)
 class ReconcileResult:
-    """The actions for one key, and optionally the Unix time at which to reconcile it again."""
+    """The actions for one key, and optionally when to reconcile it again.
+
+    Attributes:
+        requeue_at: A Unix time. Every requeue limits how much time a virtual clock can skip, so do not use it to poll.
+        requeue_on: A trigger, which stays active until the key's next reconciliation.
+    """
 
     actions: tuple[Action, ...] = ()
     requeue_at: float | None = None
+    requeue_on: Trigger | None = field(default=None, compare=False)
 
 
 class Lister(Protocol):
@@ -211,10 +220,6 @@ class Controller(Protocol):
     def handle_heartbeat(self, event: Event) -> bool:
         """Handle a heartbeat and return whether it requires reconciliation."""
         return False
-
-    def get_postponed_time(self, key: str, now: float) -> float | None:
-        """Return the Unix time until which reconciling `key` can be postponed, or None to reconcile it now."""
-        return None
 
 
 class SweepingController(Controller):

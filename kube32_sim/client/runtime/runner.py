@@ -12,6 +12,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from heapq import heapify, heappop, heappush
 from math import ceil, floor
 from typing import Any
@@ -29,6 +30,7 @@ from kube32_sim.client.runtime.controller import (
     Informer,
     ReconcileResult,
     SweepingController,
+    Trigger,
 )
 from kube32_sim.client.runtime.lister import DECODE_BATCH_SIZE, MAX_DECODE_ROUNDS, Event, to_group_resource
 from kube32_sim.storage.gc_pause import pause_gc
@@ -75,15 +77,6 @@ class DelayingQueue:
             if when > now:
                 self.set(key, now)
 
-    def postpone(self, now: float, until: Callable[[str, float], float | None]) -> None:
-        """Postpone due keys to the times that `until` returns, stopping at the first key that cannot wait."""
-        while (when := self.get_next_due_time()) is not None and when <= now:
-            key = self._heap[0][1]
-            later = until(key, now)
-            if later is None or later <= now:
-                return
-            self.set(key, later)
-
     def pop_due(self, now: float) -> Iterator[str]:
         """Remove and yield the keys that are due, earliest first."""
         while (when := self.get_next_due_time()) is not None and when <= now:
@@ -124,6 +117,7 @@ class ControllerRunner:
         self._initial_objects: list[tuple[Resource, Any]] = []
         self._dirty_since: float | None = None
         self._queue = DelayingQueue()
+        self._cancel_triggers: dict[str, Callable[[], None]] = {}  # by key; see `ReconcileResult.requeue_on`
         self._failures: dict[str, int] = {}
         self._logged_errors: dict[str, str] = {}
         self._signal = clock.new_signal()
@@ -158,6 +152,8 @@ class ControllerRunner:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
             self._task = None
+        while self._cancel_triggers:
+            self._cancel_triggers.popitem()[1]()
 
     def _mark_keys_dirty(self, event: Event) -> None:
         """Mark the keys that a store event affects as dirty, and request a reconciliation pass.
@@ -176,6 +172,19 @@ class ControllerRunner:
                 return
             self._dirty.update(dict.fromkeys(keys))
             self._metrics.depth = len(self._dirty)
+        self._request_pass()
+
+    def _on_trigger(self, key: str) -> None:
+        self._dirty[key] = None
+        self._request_pass()
+
+    def _set_trigger(self, key: str, trigger: Trigger | None) -> None:
+        if cancel := self._cancel_triggers.pop(key, None):
+            cancel()
+        if trigger is not None:
+            self._cancel_triggers[key] = trigger(partial(self._on_trigger, key))
+
+    def _request_pass(self) -> None:
         if self._dirty_since is None:
             self._dirty_since = self._clock.now()
             self._signal.set()
@@ -206,22 +215,11 @@ class ControllerRunner:
     async def _wait_until_due(self) -> None:
         while (when := self._compute_next_pass_time()) is None or when > self._clock.now():
             if when is not None:
-                self._cancel_timer = self._clock.call_at(when, self._on_timer)
+                self._cancel_timer = self._clock.call_at(when, self._signal.set)
             try:
                 await self._signal.wait()
             finally:
                 self._cancel_timer()
-
-    def _on_timer(self) -> None:
-        """Postpone the due keys that can wait, then wake the runner, or reset the timer if the next pass is later."""
-        now = self._clock.now()
-        if self._dirty_since is None:
-            self._queue.postpone(now, self._controller.get_postponed_time)
-        when = self._compute_next_pass_time()
-        if when is None or when <= now:
-            self._signal.set()
-        else:
-            self._cancel_timer = self._clock.call_at(when, self._on_timer)
 
     def _compute_next_pass_time(self) -> float | None:
         """Return the Unix time of the next pass, or None if no change is pending and no key is queued."""
@@ -265,11 +263,7 @@ class ControllerRunner:
         for key in await self._pop_dirty_keys():
             await self._reconcile(key)
         for key in self._queue.pop_due(now):
-            later = self._controller.get_postponed_time(key, now)
-            if later is not None and later > now:
-                self._queue.set(key, later)
-            else:
-                await self._reconcile(key)
+            await self._reconcile(key)
 
     async def _run_sweep(self, keys: Iterator[str | None]) -> None:
         try:
@@ -300,6 +294,7 @@ class ControllerRunner:
                 now, before = self._clock.now(), self._clock.monotonic()
                 result = self._controller.reconcile(key, lister, now)
                 del lister
+            self._set_trigger(key, result.requeue_on)  # before any other task can run
             if (duration := self._clock.monotonic() - before) > SLOW_RECONCILE_SECONDS:
                 self._paused_until = before + duration + min(duration * SLOW_RECONCILE_PAUSE_FACTOR, MAX_PAUSE_SECONDS)
             # Lazy, so that each creation sees the objects that the earlier ones added.

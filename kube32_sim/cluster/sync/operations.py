@@ -90,7 +90,7 @@ class ClusterOperations:
         await self.cluster.settle()
 
     async def advance(self, duration: str | float | timedelta) -> None:
-        """Advance the virtual clock by `"330s"`, a number of seconds or a timedelta, and run all due work."""
+        """Advance the clock by `"330s"`, a number of seconds or a timedelta, and run all due work."""
         await self.cluster.advance(duration)
 
     async def get(self, reference: str, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:

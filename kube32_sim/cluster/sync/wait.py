@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, Clock, RealClock, VirtualClock, format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
+from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
@@ -227,6 +228,7 @@ def format_section(title: str, lines: Sequence[str], last: bool = False) -> Iter
 
 VIRTUAL_TIMEOUT, REAL_TIMEOUT = 600.0, 30.0  # default timeouts in seconds
 MAX_SPEEDUP = 20.0  # virtual seconds per real second while external clients watch; they react in about 50 ms
+UNHURRIED_SECONDS = 5.0  # real time for which a ticking clock is left to run by itself before a wait times out
 
 
 class RunningCluster(Protocol):
@@ -274,7 +276,20 @@ class ClockDriver:
 
     async def step(self, until: float) -> bool:
         """Step the clock toward the Unix time `until`, and return False when there is nothing left to wait for."""
-        if self._clock.mode != VirtualClock.mode or not self._cluster.watchers():
+        if not isinstance(self._clock, TickingClock):
+            return await self._hurry(until)
+        # The condition may depend on code that runs in real time and has no watch open, such as a polling thread.
+        hurry_until = until - UNHURRIED_SECONDS * self._clock.speed
+        if self._clock.now() < hurry_until:
+            await self._hurry(hurry_until)
+            return True
+        remaining = (until - self._clock.now()) / self._clock.speed
+        await self._real.step(self._real.now() + min(remaining, IDLE_POLL_SECONDS))
+        await self._clock.settle()
+        return self._clock.now() < until
+
+    async def _hurry(self, until: float) -> bool:
+        if not isinstance(self._clock, VirtualClock) or not self._cluster.watchers():
             self._throttle_start = None
             return await self._clock.step(until)
         virtual_start, real_start = self._throttle_start = self._throttle_start or (
@@ -304,7 +319,7 @@ class ConditionWaiter:
 
     async def wait(self, timeout: str | float | timedelta | None) -> list[JsonObject]:
         clock = self._cluster.clock
-        default = VIRTUAL_TIMEOUT if clock.mode == VirtualClock.mode else REAL_TIMEOUT
+        default = VIRTUAL_TIMEOUT if isinstance(clock, VirtualClock) else REAL_TIMEOUT
         seconds = default if timeout is None else to_seconds(timeout)
         until = clock.now() + seconds
         await self._cluster.settle()
@@ -337,7 +352,7 @@ class ConditionWaiter:
 
     async def _format_timeout_message(self, objects: list[JsonObject], seconds: float) -> str:
         clock = self._cluster.clock
-        virtual = clock.mode == VirtualClock.mode
+        virtual = isinstance(clock, VirtualClock)
         time = f"virtual time, now {format_rfc3339(clock.now())}" if virtual else "real time"
         lines = [
             f"{self._target.display_name}: {self._condition.text} was not met "

@@ -11,7 +11,7 @@ from urllib.parse import parse_qsl, quote, unquote
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, RealClock
+from kube32_sim.apimachinery.util.clock import EPOCH, Clock, RealClock, format_rfc3339
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client.http import HttpClient
@@ -119,6 +119,8 @@ def build_replay_options(recording: Recording, **overrides: Any) -> ServeOptions
             values[name] = SERVE_OPTIONS[name].type.parse(text)
         except ValueError as error:
             raise OptionError(format_invalid_value(f"the recording's option {name}", text, str(error))) from None
+    if not recording.is_audit_log and 0 < recording.start < EPOCH:  # Loading the state only moves the clock forward.
+        values["start_time"] = format_rfc3339(recording.start)
     if "eviction_timeout" in values and "lease_interval" not in values:
         _migrate_legacy_timeouts(values)
     recorded = recording.state.profile if recording.is_audit_log else values.get("profile", DEFAULT_PROFILE)

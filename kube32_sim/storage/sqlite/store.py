@@ -60,12 +60,12 @@ class SqliteHeartbeatWriter(MemoryHeartbeatWriter):
     __slots__ = ()
     _store: SqliteStore
 
-    def beat(self, timestamp: str) -> bool:
+    def can_beat(self) -> bool:
         try:
             self._store.journal.ensure_writable()
         except StoreUnavailableError:
             return False
-        return super().beat(timestamp)
+        return super().can_beat()
 
 
 class SqliteStore(MemoryStore):
@@ -83,7 +83,7 @@ class SqliteStore(MemoryStore):
         state = _load(self, table, file, ledger)
         self.journal = Journal(file, ledger, state, self, clock)
         if isinstance(clock, VirtualClock):
-            clock.jump_forward(state["time"])
+            clock.restore(state["time"])
         elif state["time"] > clock.now() + _MAX_CLOCK_SKEW:
             log.warning(
                 "the time in %s is %s, but the system time is %s: object ages and pod run times do not advance until "

@@ -23,7 +23,7 @@ from kube32_sim.testing.scenarios import steps
 from kube32_sim.testing.scenarios.steps import Action, Check, Scenario, Step
 
 KIND = "Scenario"
-RESERVED_OPTIONS = frozenset(("host", "port", "kubeconfig", "clock", "store", "allowed_hosts", "webhook_routes"))
+RESERVED_OPTIONS = frozenset(("host", "port", "kubeconfig", "store", "allowed_hosts", "webhook_routes"))
 """The `ServeOptions` fields that a scenario cannot set, in addition to groups such as `limits`."""
 
 
@@ -114,7 +114,10 @@ def _parse_options(cluster: Mapping[str, Any], directory: Path) -> dict[str, Any
         options[name] = directory / converted.expanduser() if isinstance(converted, Path) else converted
     try:
         load_node_types(options.get("board_file"))
-        resolve_profile(ServeOptions(port=0, clock="virtual", **options))
+        serve_options = ServeOptions(port=0, **{"clock": "virtual", **options})
+        resolve_profile(serve_options)
+        if serve_options.clock == "real":
+            raise OptionError("a scenario cannot advance the real clock; use virtual or ticking")
     except OptionError as error:
         raise ScenarioValidationError(f"spec.cluster: {error}") from None
     return options

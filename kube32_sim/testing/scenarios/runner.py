@@ -1,4 +1,4 @@
-"""Run a scenario in its own cluster on a virtual clock."""
+"""Run a scenario in its own cluster on a virtual clock unless it asks for a ticking one."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ async def _run_step(step: Step, operations: ScenarioOperations, start: float) ->
     clock = operations.cluster.clock
     if step.at is not None:
         delay = start + step.at - clock.now()
-        if delay < -1e-6:
+        if delay < -1e-6 and not clock.speed:  # A ticking clock passes the time by itself.
             elapsed = format_duration(round(clock.now() - start, 3))
             return f"at: {format_duration(step.at)} is in the past: the scenario is already at {elapsed}"
         if delay > 0:

@@ -20,6 +20,7 @@ import yaml
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.options import ServeOptions
+from tests.support.objects import restarting_pod
 from tests.support.servers import Server, command_environment, running_server
 from tests.support.waiting import WAIT_TIMEOUT, until
 
@@ -160,6 +161,9 @@ def test_server_without_clock_api_is_reported(clock: Callable[..., CommandResult
 @contextmanager
 def advancing(server: Server, stderr: int) -> Iterator[subprocess.Popen[str]]:
     """Run a very long `kube32-sim clock advance` in a subprocess."""
+    http = server.http()
+    http("POST", "/api/v1/namespaces/default/pods", restarting_pod())  # An earlier test may have created it.
+    http.close()
     command = [sys.executable, "-m", "kube32_sim", "clock", "advance", TEN_YEARS, "--server", server.url]
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=stderr, text=True, env=command_environment()

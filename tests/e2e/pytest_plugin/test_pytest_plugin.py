@@ -114,7 +114,7 @@ async def scenario(kube32):
     await kube32.aio.assert_object("pod/led", {"status": {"phase": "Running"}})
     await kube32.aio.advance("10m")
     with pytest.raises(TimeoutError, match="condition=Blue was not met"):
-        await kube32.aio.wait_for("pod/led", "condition=Blue")
+        await kube32.aio.wait_for("pod/led", "condition=Blue", timeout="200ms")
     beating.cancel()
     assert beats > 5
     kube32.assert_object("pod/led", {"status": {"phase": "Running"}})

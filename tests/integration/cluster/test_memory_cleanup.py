@@ -7,7 +7,8 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.apimachinery.resources import MAX_REMOVED_TYPES
-from kube32_sim.apimachinery.util.clock import EPOCH, SWEEP_THRESHOLD, TimerQueue, VirtualClock
+from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
+from kube32_sim.apimachinery.util.timers import SWEEP_THRESHOLD, TimerQueue
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client.runtime.recorder import TTL, EventRecorder
 from kube32_sim.storage.interface import CompactedError

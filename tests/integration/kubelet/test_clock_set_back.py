@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 import pytest
 
@@ -24,6 +25,9 @@ class AdjustableClock(VirtualClock):
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
         return super().call_at(when + self.behind, callback)
+
+    def call_periodically(self, first: float, *arguments: Any) -> Callable[[], None]:
+        return super().call_periodically(first + self.behind, *arguments)
 
     async def sleep(self, seconds: float) -> None:
         signal = self.new_signal()

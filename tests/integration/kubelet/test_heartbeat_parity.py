@@ -77,6 +77,12 @@ class Scenario:
     def random_node(self) -> str:
         return f"esp32-node-{self.rng.randrange(NODE_COUNT) + 1:02}"
 
+    async def advance(self, seconds: float) -> None:
+        """Advance timer by timer, so that no heartbeat is skipped."""
+        until = self.cluster.clock.now() + seconds
+        while await self.cluster.clock.step(until):
+            pass
+
     async def change_labels(self) -> None:
         patch = {"metadata": {"labels": {"colour": self.rng.choice(("red", "blue", None))}}}
         await self.client.patch(NODES, "", self.random_node(), patch)
@@ -122,7 +128,7 @@ class Scenario:
         name = self.random_node()
         await self.client.delete(NODES, "", name)
         if self.rng.random() < 0.7:
-            await self.cluster.advance(self.rng.choice((0.0, 0.3, 20.0)))
+            await self.advance(self.rng.choice((0.0, 0.3, 20.0)))
             await self.client.create(NODES, "", node(name))
 
     async def create_pod(self) -> None:
@@ -175,7 +181,7 @@ class Scenario:
                 self.transcript.append(f"{number} at {self.cluster.clock.now()}: {action.__name__}")
                 with suppress(ApiError):  # the target object may not exist
                     await action()
-                await self.cluster.advance(round(self.rng.choice((0, 0.4, 3, 11, 45)) * self.rng.random(), 3))
+                await self.advance(round(self.rng.choice((0, 0.4, 3, 11, 45)) * self.rng.random(), 3))
                 await self.observe(http)
         self.record_final_state()
         for lines in self.watched:

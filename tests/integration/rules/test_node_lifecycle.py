@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from itertools import pairwise
 
 import pytest
@@ -129,7 +130,8 @@ async def test_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) -> 
         await env.unplug("esp32-node-01")
         for _ in range(steps):
             await env.wait(400 / steps)
-        outcomes.append([(await env.client.list(kind)).items for kind in (NODES, PODS, EVENTS, LEASES)])
+        objects = [(await env.client.list(kind)).items for kind in (NODES, PODS, EVENTS, LEASES)]
+        outcomes.append(re.sub(r"'resourceVersion': '\d+'", "", repr(objects)))  # Skipped heartbeats use no revisions.
     assert outcomes[0] == outcomes[1]
 
 

@@ -280,7 +280,7 @@ class SnapshotResource:
         return _build_response(request.name, "Loaded", result)
 
     async def _set_clock(self, time: float | None) -> list[str]:
-        """Move a virtual clock forward to the snapshot's time, so that ages and timeouts carry over.
+        """Move a virtual or ticking clock forward to the snapshot's time, so that ages and timeouts carry over.
 
         Return a note for the user, or an empty list if the clock was not changed.
         """
@@ -289,7 +289,7 @@ class SnapshotResource:
             return []
         clock.jump_forward(ceil(time))  # Keep timers on whole seconds, as on a new clock.
         await self._registry.store.persist_time(clock.now())
-        return [f"the virtual clock was set to {clock.now_rfc3339()}, the time of the snapshot"]
+        return [f"the {clock.mode.lower()} clock was set to {clock.now_rfc3339()}, the time of the snapshot"]
 
 
 def _estimate_size(encoded: EncodedObject) -> int:

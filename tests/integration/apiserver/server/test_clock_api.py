@@ -14,10 +14,10 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
 from kube32_sim.apiserver.endpoints.openapi import handler
-from kube32_sim.client import CLOCKS, LEASES
+from kube32_sim.client import CLOCKS, LEASES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.loop_time import skip_time
-from tests.support.objects import pod
+from tests.support.objects import pod, restarting_pod
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import RawConnection, RawResponse, connected
@@ -257,6 +257,7 @@ async def test_long_advance_allows_other_requests_and_stops_on_disconnect(
 
 async def start_long_advance(cluster: Cluster) -> RawConnection:
     """Start a years-long advance and return the connection that awaits it."""
+    await cluster.client.create(PODS, "default", restarting_pod())
     reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
     wire = RawConnection(reader, writer)
     await wire.send_request("POST", ADVANCE, advance(TEN_YEARS))
@@ -314,6 +315,7 @@ async def test_shutdown_during_advance_reports_clock_time() -> None:
 def test_sigterm_during_advance_exits_cleanly(start_server: Callable[..., AbstractContextManager[Server]]) -> None:
     with start_server("--clock", "virtual") as server:
         http, other = server.http(), server.http()
+        other.post("/api/v1/namespaces/default/pods", restarting_pod())
         body = json.dumps(advance(TEN_YEARS))
         http._connection.request("POST", ADVANCE, body, {"Content-Type": "application/json"})
         while other.get(CLOCK)["status"]["now"] < "2026-01-01T00:01":

@@ -12,6 +12,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.endpoints import watch
 from kube32_sim.apiserver.filters.inflight import ConcurrencyLimiter, parse_timeout
+from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.integration.apiserver.server.helpers import (
@@ -24,7 +25,7 @@ from tests.integration.apiserver.server.helpers import (
 )
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS as MAPS_TYPE
-from tests.support.objects import config_map
+from tests.support.objects import config_map, restarting_pod
 from tests.support.waiting import eventually
 from tests.support.wire import RawConnection, connected, encode_head
 
@@ -150,6 +151,7 @@ async def test_watches_are_exempt_from_request_timeout() -> None:
 async def test_clock_advance_is_exempt_from_request_timeout() -> None:
     pace_event_loop()
     async with Cluster(port=0, nodes=1, clock="virtual", limits=Limits(request_timeout=0.1)) as cluster:
+        await cluster.client.create(PODS, "default", restarting_pod())
         start = cluster.clock.now()
         async with connected(cluster.port) as wire:
             advance = {"spec": {"duration": "8760000h"}}

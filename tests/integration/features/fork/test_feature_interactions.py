@@ -15,6 +15,7 @@ from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.fork.resource import MAX_FORKS
 from tests.support.faults import SCENARIOS, rule, scenario
+from tests.support.objects import restarting_pod
 from tests.support.scenario import template, workload
 from tests.support.waiting import eventually
 from tests.support.wire import connected
@@ -64,6 +65,7 @@ async def test_deleting_fork_fails_pending_advance() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster, HttpClient(cluster.access) as client:
         created = await client.create(FORKS, "", {"metadata": {"name": "one"}})
         async with HttpClient(access_of(cluster, created)) as fork_client:
+            await fork_client.create(PODS, "default", restarting_pod())
             advance = {"spec": {"duration": "8760h"}}
             task = asyncio.create_task(fork_client.create(CLOCKS, "", advance, name="cluster", subresource="advance"))
             handle = cluster._forks._forks.get_handle("one")

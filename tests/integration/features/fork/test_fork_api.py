@@ -17,7 +17,7 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.fork.resource import MAX_FORKS
-from tests.support.objects import MAPS, config_map, pod
+from tests.support.objects import MAPS, config_map, restarting_pod
 from tests.support.waiting import eventually
 
 
@@ -190,7 +190,7 @@ async def test_fork_can_be_deleted_during_advance() -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster, HttpClient(cluster.access) as client:
         created = await client.create(FORKS, "", fork_manifest("one"))
         async with HttpClient(access_of(cluster, created)) as fork_client:
-            await fork_client.create(PODS, "default", pod("p"))
+            await fork_client.create(PODS, "default", restarting_pod())
             body = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ClockAdvance", "spec": {"duration": "87600h"}}
             path = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
             advance = asyncio.ensure_future(fork_client.request("POST", path, body=body))

@@ -1,0 +1,72 @@
+"""Test that programs that wait in real time work with the fixture's default clock."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support import programs
+from tests.support.plugin import Suite
+
+pytest_plugins = ["pytester"]
+
+TESTS = """
+import json
+import os
+import subprocess
+import threading
+import time
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from kubernetes import client, config
+
+SPEC = {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}
+METADATA = {"annotations": {"sim.kube32.io/run-seconds": "0.2"}}
+JOB = {
+    "apiVersion": "batch/v1",
+    "kind": "Job",
+    "metadata": {"name": "work"},
+    "spec": {"template": {"metadata": METADATA, "spec": SPEC}},
+}
+
+
+def test_polling_code_sees_a_job_finish(kube32):
+    started = datetime.now(UTC) - timedelta(seconds=1)
+    api = client.BatchV1Api(config.new_client_from_config())
+    assert started <= api.create_namespaced_job("default", JOB).metadata.creation_timestamp <= datetime.now(UTC)
+    for _ in range(1200):
+        if api.read_namespaced_job("work", "default").status.succeeded:
+            return
+        time.sleep(0.05)
+    pytest.fail("the Job did not finish")
+
+
+def test_kubectl_wait(kube32):
+    kube32.apply(JOB)
+    subprocess.run(["kubectl", "wait", "--for=condition=Complete", "job/work", "--timeout=60s"], check=True)
+
+
+@pytest.mark.kube32(profile="kubernetes")
+def test_helm_install_waits(kube32, tmp_path):
+    chart = tmp_path / "chart"
+    (chart / "templates").mkdir(parents=True)
+    (chart / "Chart.yaml").write_text("{apiVersion: v2, name: chart, version: 1.0.0}")
+    (chart / "templates" / "job.yaml").write_text(json.dumps(JOB))
+    command = [os.environ["TEST_HELM"], "install", "r", chart, "--wait", "--wait-for-jobs", "--timeout=60s"]
+    subprocess.run(command, check=True, env=os.environ | {"HOME": str(tmp_path)})
+    assert kube32.get("job/work")["status"]["succeeded"] == 1
+
+
+def test_wait_for_gives_other_threads_real_time(kube32):
+    timer = threading.Timer(0.2, kube32.apply, [JOB])
+    timer.start()
+    kube32.wait_for("job/work", "create")
+    timer.join()
+"""
+
+
+@pytest.mark.slow
+def test_unmodified_clients_can_wait(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TEST_HELM", str(programs.HELM[max(programs.HELM)].path()))
+    suite.write(test_clients=TESTS)
+    suite.run().assert_outcomes(passed=4)

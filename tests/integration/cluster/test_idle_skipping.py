@@ -1,0 +1,247 @@
+"""Test that an advance skips idle time, and that the result equals that of firing every timer."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from random import Random
+
+import pytest
+from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apis.sim.annotations import CPU_USAGE, FAULT
+from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, LEASES, NODES, PODS, Resource
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.storage.objects import Event
+from tests.support.objects import container, deployment, pod, pod_spec
+from tests.support.policies import binding, policy
+from tests.support.seeds import seeds
+
+PROFILES = ("kube32", "kubernetes")
+MONTH = 30 * 86400
+STEPS = 16
+LEASE_NAMESPACE = "kube-node-lease"
+CRON_JOBS = Resource("batch", "v1", "cronjobs")
+POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
+BINDINGS = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
+FAULTS = ("stopped", "partitioned", "brownout:90s", "slow:2s", "slow:9s")
+REVISION = re.compile(r'"resourceVersion":"\d*",?')
+
+
+def build_web(replicas: int) -> JsonObject:
+    web = deployment("web", replicas)
+    web["spec"]["template"]["spec"]["containers"] = [container(resources={"requests": {"cpu": "100m"}})]
+    return web
+
+
+def build_autoscaler() -> JsonObject:
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    return {"metadata": {"name": "web"}, "spec": {"scaleTargetRef": target, "maxReplicas": 6}}
+
+
+async def list_node_names(cluster: Cluster) -> list[str]:
+    return [node["metadata"]["name"] for node in (await cluster.client.list(NODES)).items]
+
+
+class Scenario:
+    """Random changes and advances, with a transcript of every write other than heartbeats and of the states between."""
+
+    def __init__(self, cluster: Cluster, seed: int, nodes: list[str], *, skips: bool) -> None:
+        self.cluster = cluster
+        self.client = cluster.client
+        self.rng = Random(seed)
+        self.nodes = nodes
+        self.skips = skips
+        self.transcript: list[str] = []
+        self.pods = 0
+
+    async def set_fault(self) -> None:
+        await self._annotate_node(self.rng.choice(self.nodes), self.rng.choice(FAULTS))
+
+    async def heal(self) -> None:
+        for name in self.nodes:
+            with suppress(ApiError):
+                await self._annotate_node(name, None)
+
+    async def set_fault_during_advance(self) -> None:
+        name = self.rng.choice(self.nodes)
+        fault = self.rng.choice((*FAULTS, None))
+        delay = self.rng.randrange(1, 600) / 2
+
+        async def inject() -> None:
+            await self.cluster.clock.sleep(delay)
+            self.record_state()
+            with suppress(ApiError):
+                await self._annotate_node(name, fault)
+
+        self.cluster.clock.spawn(inject(), "delayed fault")
+
+    async def _annotate_node(self, name: str, fault: str | None) -> None:
+        await self.client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: fault}}})
+
+    async def change_lease(self) -> None:
+        name = self.rng.choice(self.nodes)
+        if self.rng.random() < 0.5:
+            await self.client.delete(LEASES, LEASE_NAMESPACE, name)
+        else:
+            await self.client.patch(LEASES, LEASE_NAMESPACE, name, {"spec": {"leaseDurationSeconds": 2}})
+
+    async def reject_leases_for_a_while(self) -> None:
+        await self.client.create(BINDINGS, "", binding())
+        await self.advance(self.rng.choice((7, 22)))
+        await self.client.delete(BINDINGS, "", "b")
+
+    async def delete_node(self) -> None:
+        await self.client.delete(NODES, "", self.nodes[-1])
+
+    async def create_pod(self) -> None:
+        self.pods += 1
+        annotations = {"sim.kube32.io/run-seconds": str(self.rng.randrange(1, 400))}
+        memory = self.rng.choice(("0", "16Ki", "200Ki"))
+        spec = {
+            "restartPolicy": self.rng.choice(("Never", "Always")),
+            "containers": [container(resources={"requests": {"memory": memory}})],
+        }
+        await self.client.create(PODS, "default", pod(f"p-{self.pods}", spec=spec, annotations=annotations))
+
+    async def delete_pod(self) -> None:
+        await self.client.delete(PODS, "default", f"p-{self.rng.randrange(self.pods + 1)}")
+
+    async def change_load(self) -> None:
+        patch = {"metadata": {"annotations": {CPU_USAGE: self.rng.choice(("10m", "80m", "150m"))}}}
+        for item in (await self.client.list(PODS, "default", label_selector="app=web")).items:
+            await self.client.patch(PODS, "default", item["metadata"]["name"], patch)
+
+    async def scale(self) -> None:
+        await self.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": self.rng.randrange(6)}})
+
+    async def advance(self, seconds: float) -> None:
+        if self.skips:
+            await self.cluster.advance(seconds)
+            return
+        until = self.cluster.clock.now() + seconds
+        while await self.cluster.clock.step(until):
+            pass
+
+    def record_write(self, event: Event) -> None:
+        self.transcript.append(f"{event.time:.6f} {event.type} {event.stored.key} {event.stored.raw.decode()}")
+
+    def record_state(self) -> None:
+        for resource in (NODES, LEASES):
+            self.transcript += [item.raw.decode() for item in self.cluster.store.list(resource[::2])]
+
+    async def create_objects(self) -> None:
+        await self.client.create(DEPLOYMENTS, "default", build_web(3))
+        rules = [{"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"], "resources": ["leases"]}]
+        await self.client.create(POLICIES, "", policy("false", rules=rules))
+        if self.cluster.options.profile == "kubernetes":
+            job = {"spec": {"template": {"spec": pod_spec(restartPolicy="Never")}}}
+            cron_job = {"metadata": {"name": "cron"}, "spec": {"schedule": "*/7 * * * *", "jobTemplate": job}}
+            await self.client.create(CRON_JOBS, "default", cron_job)
+            await self.client.create(AUTOSCALERS, "default", build_autoscaler())
+
+    async def run(self) -> None:
+        weights: dict[Callable[[], Awaitable[None]], int] = {
+            self.set_fault: 4,
+            self.set_fault_during_advance: 4,
+            self.heal: 6,
+            self.change_lease: 3,
+            self.reject_leases_for_a_while: 1,
+            self.delete_node: 1,
+            self.create_pod: 4,
+            self.delete_pod: 2,
+            self.change_load: 4,
+            self.scale: 2,
+        }
+        await self.create_objects()
+        self.cluster.store.subscribe(self.record_write)
+        for _ in range(STEPS):
+            (action,) = self.rng.choices(list(weights), list(weights.values()))
+            self.transcript.append(action.__name__)
+            with suppress(ApiError):  # The object may not exist.
+                await action()
+            await self.advance(self.rng.choice((0, 0.3, 5, 12.25, 60, 170.5, 400)))
+            self.record_state()
+
+
+async def run_scenario(profile: str, seed: int, *, skips: bool) -> tuple[list[str], int]:
+    """Return the transcript and the number of writes."""
+    report_interval = Random(seed).choice((10, 10, 3, 45))
+    options = {"profile": profile, "seed": seed, "node_status_update_frequency": report_interval}
+    async with Cluster(nodes=4, clock="virtual", **options) as cluster:
+        scenario = Scenario(cluster, seed, await list_node_names(cluster), skips=skips)
+        await scenario.run()
+        return [REVISION.sub("", line) for line in scenario.transcript], cluster.store.revision
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+@pytest.mark.parametrize("seed", seeds(range(8)))
+async def test_skipping_gives_the_same_result_as_firing_every_timer(profile: str, seed: int) -> None:
+    skipped, skipped_writes = await run_scenario(profile, seed, skips=True)
+    stepped, stepped_writes = await run_scenario(profile, seed, skips=False)
+    for skipped_line, stepped_line in zip(skipped, stepped, strict=True):
+        assert skipped_line == stepped_line
+    assert skipped_writes < stepped_writes
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+@pytest.mark.parametrize("clock", ["virtual", "ticking"])
+async def test_idle_month_writes_only_the_last_heartbeats(profile: str, clock: str) -> None:
+    async with Cluster(profile=profile, clock=clock, nodes=3) as cluster:
+        await cluster.client.create(DEPLOYMENTS, "default", build_web(3))
+        await cluster.advance("2h")  # Events expire.
+        before = cluster.store.revision
+        start = cluster.clock.now()
+        await cluster.advance(MONTH)
+        assert cluster.store.revision - before <= 3 * 2 * (1 if clock == "virtual" else 3)
+        for lease in (await cluster.client.list(LEASES, LEASE_NAMESPACE)).items:
+            assert parse_time(lease["spec"]["renewTime"]) > start + MONTH - cluster.options.heartbeat.renew_interval
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+@pytest.mark.parametrize("fault", [None, "stopped", "partitioned"])
+async def test_idle_cluster_has_no_timers_other_than_heartbeats(profile: str, fault: str | None) -> None:
+    async with Cluster(profile=profile, clock="virtual", nodes=3) as cluster:
+        await cluster.client.create(DEPLOYMENTS, "default", build_web(3))
+        if profile == "kubernetes":
+            await cluster.client.create(AUTOSCALERS, "default", build_autoscaler())
+        await cluster.advance("1m")
+        name = (await list_node_names(cluster))[-1]
+        await cluster.client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: fault}}})
+        await cluster.advance("3h")
+        fired = []
+        run_timer = cluster.clock.crashes.run_timer
+        cluster.clock.crashes.run_timer = lambda callback: (fired.append(callback), run_timer(callback))
+        await cluster.advance("24h")
+        assert len(fired) <= 10, fired[:10]
+
+
+async def record_autoscaling() -> list[tuple[float, int]]:
+    """Change the load after long idle periods, and return the times and values of the Deployment's replica counts."""
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        replicas: list[tuple[float, int]] = []
+
+        def record(event: Event) -> None:
+            replicas.append((event.time, event.stored.get_object()["spec"]["replicas"]))
+
+        cluster.store.subscribe(record, [("apps", "deployments")])
+        await cluster.client.create(DEPLOYMENTS, "default", build_web(2))
+        await cluster.client.create(AUTOSCALERS, "default", build_autoscaler())
+        for usage in ("10m", "300m"):
+            await cluster.advance(3007)
+            for item in (await cluster.client.list(PODS, "default")).items:
+                patch = {"metadata": {"annotations": {CPU_USAGE: usage}}}
+                await cluster.client.patch(PODS, "default", item["metadata"]["name"], patch)
+        await cluster.advance(100)
+        return replicas
+
+
+async def test_paused_autoscaler_scales_at_the_same_times_as_a_polling_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    paused = await record_autoscaling()
+    monkeypatch.setattr(AutoscalerController, "_can_pause", lambda *_: False)
+    assert paused == await record_autoscaling()
+    assert {1, 2, 6} <= {count for _, count in paused}

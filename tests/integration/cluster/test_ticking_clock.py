@@ -1,0 +1,171 @@
+"""Test the ticking clock and the options that set a clock's speed and start time."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from math import inf, nan
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim.apimachinery.util.clock import EPOCH, RealClock, VirtualClock, format_rfc3339_micro, parse_time
+from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.client import CLOCKS, JOBS, LEASES, NODES
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.kubelet.node_status import is_ready
+from kube32_sim.options import OptionError, ServeOptions
+from tests.support.objects import job, node, pod_template
+from tests.support.waiting import eventually
+
+PROFILES = ("kube32", "kubernetes")
+START = "2020-05-06T07:08:09Z"
+CRAWL = 1e-9  # a speed at which the clock does not noticeably move by itself
+
+
+def record_nodes_not_ready(cluster: Cluster) -> set[str]:
+    names: set[str] = set()
+    cluster.store.subscribe(
+        lambda event: is_ready(event.stored.get_object()) or names.add(event.stored.name), [("", "nodes")]
+    )
+    return names
+
+
+async def test_starts_at_the_system_time_and_advances_add_to_it() -> None:
+    before = RealClock().now()
+    async with Cluster(clock="ticking") as cluster:
+        assert before <= cluster.clock.now() <= RealClock().now() + 0.001
+        await cluster.advance("1h")
+        advanced = cluster.clock.now()
+        assert before + 3600 <= advanced <= RealClock().now() + 3600.001
+        await eventually(lambda: cluster.clock.now() > advanced, "the clock keeps moving")
+        status = (await cluster.client.get(CLOCKS, "", "cluster"))["status"]
+        assert (status["mode"], status["speed"]) == ("Ticking", "1")
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_long_job_finishes_at_high_speed_and_nodes_stay_ready(profile: str) -> None:
+    async with Cluster(profile=profile, clock="ticking", clock_speed=1_000_000) as cluster:
+        not_ready = record_nodes_not_ready(cluster)
+        template = pod_template("j", restartPolicy="Never")
+        template["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "7200"}
+        await cluster.client.create(JOBS, "default", job("j", template))
+
+        async def has_succeeded() -> object:
+            return (await cluster.client.get(JOBS, "default", "j"))["status"].get("succeeded")
+
+        await eventually(has_succeeded, "the Job succeeds")
+        assert not not_ready
+
+
+async def test_timers_fire_in_order_at_their_exact_times() -> None:
+    async with Cluster(clock="ticking", clock_speed=100_000, nodes=0, controllers="none") as cluster:
+        clock = cluster.clock
+        times: list[float] = []
+
+        async def sleep_repeatedly() -> None:
+            for _ in range(20):
+                await clock.sleep(0.5)
+                times.append(clock.now())
+
+        await clock.spawn(sleep_repeatedly(), "sleeper")
+        assert times == pytest.approx([times[0] + 0.5 * number for number in range(20)], abs=1e-4, rel=0)
+
+
+async def test_task_that_is_never_idle_does_not_stop_the_clock(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kube32_sim.apimachinery.util.ticking_clock.MAX_WAIT_FOR_IDLE", 0.01)
+    async with Cluster(clock="ticking", clock_speed=1000) as cluster:
+        start = cluster.clock.now()
+        cluster.clock.task_counter.increment()
+        await eventually(lambda: cluster.clock.now() > start + 60, "a minute passes")
+        cluster.clock.task_counter.decrement()
+
+
+@pytest.mark.parametrize("clock", [{"clock": "virtual"}, {"clock": "ticking", "clock_speed": CRAWL}])
+async def test_start_time_applies_only_to_a_new_store(clock: dict[str, Any], tmp_path: Path) -> None:
+    store = f"sqlite:{tmp_path / 'db'}"
+    async with Cluster(store=store, start_time=START, **clock) as cluster:
+        assert (await cluster.client.list(NODES)).items[0]["metadata"]["creationTimestamp"] == START
+        await cluster.advance("1h")
+    async with Cluster(store=store, start_time="2030-01-01T00:00:00Z", **clock) as cluster:
+        assert cluster.clock.now_rfc3339() == "2020-05-06T08:08:09Z"
+
+
+async def test_restart_resumes_from_the_later_of_the_stored_and_the_system_time(tmp_path: Path) -> None:
+    store = f"sqlite:{tmp_path / 'db'}"
+    async with Cluster(store=store, clock="virtual", start_time=START):
+        pass
+    before = RealClock().now()
+    async with Cluster(store=store, clock="ticking") as cluster:
+        assert cluster.clock.now() >= before
+        await cluster.advance("24h")
+    async with Cluster(store=store, clock="ticking") as cluster:
+        assert cluster.clock.now() >= before + 86400
+
+
+async def test_virtual_clock_can_start_now_or_at_a_datetime() -> None:
+    before = RealClock().now()
+    async with Cluster(clock="virtual", start_time="now", nodes=0) as cluster:
+        assert before - 1 <= cluster.clock.now() <= RealClock().now()
+    async with Cluster(clock="virtual", start_time=datetime(2026, 1, 2, tzinfo=UTC), nodes=0) as cluster:
+        assert cluster.clock.now() == EPOCH + 86400
+
+
+async def test_fork_continues_on_a_virtual_clock() -> None:
+    async with Cluster(clock="ticking", clock_speed=100, start_time=START) as cluster, cluster.fork() as fork:
+        forked_at = fork.clock.now()
+        assert parse_time(START) <= forked_at <= cluster.clock.now()
+        await eventually(lambda: cluster.clock.now() > forked_at + 1, "the original moves on")
+        await fork.advance("10m")
+        assert fork.clock.now() == pytest.approx(forked_at + 600, abs=1e-5, rel=0)
+        assert all(map(is_ready, (await fork.client.list(NODES)).items))
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        *(({"clock": "ticking", "clock_speed": speed}, "must be above 0") for speed in (0, -1, nan, inf, 1e7)),
+        ({"clock": "ticking", "clock_speed": True}, "must be a number"),
+        ({"clock": "virtual", "clock_speed": 2}, "requires --clock ticking"),
+        ({"clock_speed": 2}, "requires --clock ticking"),
+        ({"start_time": "now"}, "requires --clock virtual"),
+        *(({"clock": "virtual", "start_time": time}, "RFC 3339") for time in ("", "2026-01-01", START[:-1], 5)),
+        ({"clock": "virtual", "start_time": "2026-02-30T00:00:00Z"}, "must be a valid time"),
+        ({"clock": "virtual", "start_time": "1969-12-31T23:59:59Z"}, "1970 to 9998"),
+        ({"clock": "ticking", "store": "etcd://127.0.0.1:1"}, "cannot be used with etcd"),
+    ],
+)
+def test_meaningless_clock_options_are_rejected(options: dict[str, Any], message: str) -> None:
+    with pytest.raises(OptionError, match=message):
+        ServeOptions(**options)
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_external_kubelet_fails_only_when_its_lease_expires_in_real_time_too(
+    profile: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    real_time = VirtualClock()
+    monkeypatch.setattr("kube32_sim.cluster.controller_manager.RealClock", lambda: real_time)
+    async with Cluster(profile=profile, clock="ticking", clock_speed=CRAWL, not_ready_timeout=20) as cluster:
+        client = cluster.client
+        local = (await client.list(NODES)).items[0]["metadata"]["name"]
+        not_ready = record_nodes_not_ready(cluster)
+        await client.create(NODES, "", node("external"))
+        await cluster.advance("1h")  # before the first renewal
+        lease = {"metadata": {"name": "external"}, "spec": {"leaseDurationSeconds": 20}}
+        await client.create(LEASES, "kube-node-lease", lease)
+        for _ in range(3):
+            renewal = {"spec": {"renewTime": format_rfc3339_micro(real_time.now())}}
+            await client.patch(LEASES, "kube-node-lease", "external", renewal)
+            await cluster.advance("720h")
+            await real_time.advance(19)
+            await cluster.advance("1m")
+        assert not not_ready
+
+        await client.patch(NODES, "", local, {"metadata": {"annotations": {FAULT: "stopped"}}})
+        await cluster.advance("1m")
+        assert not_ready == {local}
+
+        await real_time.advance(1.5)
+        await cluster.advance("1s")
+        assert not_ready == {local, "external"}
