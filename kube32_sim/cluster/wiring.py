@@ -91,6 +91,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
 def get_placement_options(options: ServeOptions) -> dict[str, str]:
     """Return the options that affect pod placement and timing, by field name. Unset options are omitted."""
     values = {name: getattr(options, name) for name, option in SERVE_OPTIONS.items() if option.recorded}
+    # Record the effective values, so that a replay does not depend on this version's defaults.
     values["not_ready_timeout"], values["eviction_timeout"] = options.node_timeouts
     values["lease_interval"] = options.heartbeat.renew_interval  # Always set: only old recordings lack this key.
     return {name: str(value) for name, value in values.items() if value is not None and value is not False}
@@ -129,7 +130,8 @@ class RecordingSink:
     """An `AuditSink` that adds write requests to the active recordings."""
 
     def __init__(self, buffer: RecordingBuffer, registry: Registry) -> None:
-        self._buffer, self._registry = buffer, registry
+        self._buffer = buffer
+        self._registry = registry
 
     @property
     def is_enabled(self) -> bool:
@@ -170,7 +172,9 @@ class LazyForkResource:
     """A proxy that imports `ForkResource` on first use. `quota` is the parent's quota in a fork, and otherwise None."""
 
     def __init__(self, factory: ForkFactory, registry: Registry, quota: ForkQuota | None) -> None:
-        self._factory, self._registry, self._quota = factory, registry, quota
+        self._factory = factory
+        self._registry = registry
+        self._quota = quota
         self._resource: ForkResource[Fork[Any]] | None = None
 
     @property
@@ -212,16 +216,15 @@ class LazyForkResource:
         assert resource_type is not None
         metadata = {"name": name} if name else {"generateName": "fork-"}
         manifest = {"metadata": metadata, "spec": {"port": port}}
-        created = (await self._registry.virtual.create(WriteRequest(resource_type, name=name), manifest)).get_object()[
-            "metadata"
-        ]
+        result = await self._registry.virtual.create(WriteRequest(resource_type, name=name), manifest)
+        created = result.get_object()["metadata"]
         try:
             yield self._forks.get_handle(created["name"])
         finally:
+            request = WriteRequest(resource_type, name=created["name"])
             with suppress(ApiError):  # already deleted by a client
-                await self._registry.virtual.delete(
-                    WriteRequest(resource_type, name=created["name"]), DeleteOptions(uid=created["uid"])
-                )
+                # The UID protects another fork that a client has created under the same name since.
+                await self._registry.virtual.delete(request, DeleteOptions(uid=created["uid"]))
 
     async def stop(self) -> None:
         if self._resource is not None:
@@ -237,18 +240,15 @@ class _LazySnapshotResource:
         if self._snapshots is None:
             from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 
-            options, deps = self._dependencies.options, self._dependencies
-            computed = COMPUTED_RESOURCES if resolve_profile(options).api.computed_endpoints else ()
-            names = [name for name, _ in list_local_nodes(options, deps.registry.store)]
-            max_bytes = options.limits.max_object_bytes
-            profile = resolve_profile(options)
+            deps = self._dependencies
+            profile = resolve_profile(deps.options)
             self._snapshots = SnapshotResource(
                 deps.registry,
                 deps.run_exclusive,
-                computed,
-                names,
-                max_bytes,
-                profile.name,
+                computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
+                simulated_nodes=[name for name, _ in list_local_nodes(deps.options, deps.registry.store)],
+                max_bytes=deps.options.limits.max_object_bytes,
+                profile=profile.name,
                 keep_replica_sets=profile.replica_sets,
             )
         return await self._snapshots.post(request, obj)
@@ -274,6 +274,7 @@ class _LazyPreviewResource:
         if self._previews is None:
             from kube32_sim.features.preview.resource import PreviewResource
 
-            deps, profile = self._dependencies, resolve_profile(self._dependencies.options)
+            deps = self._dependencies
+            profile = resolve_profile(deps.options)
             self._previews = PreviewResource(deps.registry, deps.scheduler, profile.name, profile.scheduler)
         return await self._previews.preview(request, obj)

@@ -35,7 +35,8 @@ from kube32_sim.scheduler.interface import BOUND_BY_CONTROLLER, SELECTED_NODE, D
 
 COMPONENT = "default-scheduler"
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
-FAST_RETRIES, MAX_BACKOFF = 30, 10.0
+FAST_RETRIES = 30
+MAX_BACKOFF = 10.0
 """After `FAST_RETRIES` failed attempts, the periodic retries of a pod are at least `MAX_BACKOFF` seconds apart."""
 IDLE_RETRY_PERIOD = 300.0  # seconds until an event-driven scheduler retries a pod although nothing has changed
 RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing changes
@@ -98,23 +99,27 @@ def build_bind_actions(
     `placement` holds the scoring details that the `why` command reports. If `reset` is true, the pod's existing
     conditions are cleared too, so that only PodScheduled remains after the binding.
     """
-    metadata, status = pod["metadata"], pod.get("status") or {}
-    namespace, name = metadata["namespace"], metadata["name"]
+    metadata = pod["metadata"]
+    status = pod.get("status") or {}
+    namespace = metadata["namespace"]
+    name = metadata["name"]
     binding = {
         "apiVersion": "v1",
         "kind": "Binding",
         "metadata": {"namespace": namespace, "name": name, "uid": metadata["uid"]},
         "target": {"apiVersion": "v1", "kind": "Node", "name": node},
     }
-    event, cause = (
-        build_scheduled_event(pod, node),
-        Cause(COMPONENT, "Scheduled", placement=placement or Placement(node)),
-    )
+    event = build_scheduled_event(pod, node)
+    cause = Cause(COMPONENT, "Scheduled", placement=placement or Placement(node))
     bind = Create(PODS, namespace, binding, success_event=event, subresource="binding", name=name, cause=cause)
-    cleared = dict.fromkeys(("reason", "message") if status.get("reason") or status.get("message") else ())
+    cleared: JsonObject = {}
+    if status.get("reason") or status.get("message"):
+        cleared = {"reason": None, "message": None}
     if reset and any(condition.get("type") != "PodScheduled" for condition in status.get("conditions") or ()):
         cleared["conditions"] = None
-    return (Patch(PODS, namespace, name, {"status": cleared}, "status"), bind) if cleared else (bind,)
+    if not cleared:
+        return (bind,)
+    return Patch(PODS, namespace, name, {"status": cleared}, "status"), bind
 
 
 def build_unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
@@ -131,7 +136,8 @@ def build_unschedulable_actions(pod: JsonObject, message: str, now: str) -> tupl
     # Record only the first failure for `why`, even if the message changes.
     repeated = old.get("reason") == "Unschedulable"
     cause = None if repeated else Cause(COMPONENT, "FailedScheduling", placement=Placement("", message=message))
-    return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status", cause), event
+    update = Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, subresource="status", cause=cause)
+    return update, event
 
 
 def get_retry_period(tries: int, waiting: int, interval: float) -> float:
@@ -224,23 +230,26 @@ class Scheduler(SweepingController):
         to yield to the event loop.
         """
         waiting = sorted(self.cache.waiting.values(), key=lambda pod: pod.order)
+        # Forget the pods that have been bound, deleted or changed.
         self._attempt_counts = {
             pod.attempt_key: self._attempt_counts[pod.attempt_key]
             for pod in waiting
             if pod.attempt_key in self._attempt_counts
         }
-        unchanged, self._last_sweep_position = self.cache.position == self._last_sweep_position, self.cache.position
+        unchanged = self.cache.position == self._last_sweep_position
+        self._last_sweep_position = self.cache.position
         rejected = []
         for count, pod in enumerate(waiting, 1):
             if count % BATCH_SIZE == 0:
                 yield None
+            # The last answer stands only if the cache has changed neither before nor during this pass.
             if (
                 unchanged
                 and pod.attempt_key in self._attempt_counts
                 and self.cache.position == self._last_sweep_position
             ):
                 continue
-            if self.cache.waiting.get(pod.key) is not pod:
+            if self.cache.waiting.get(pod.key) is not pod:  # It changed while this pass was suspended.
                 continue
             decision = self.algorithm.schedule(pod)
             if decision.node is not None or decision.nominated:
@@ -256,7 +265,8 @@ class Scheduler(SweepingController):
 
         The previous pass's nodes are checked too, because the cache omits finished pods.
         """
-        previous, self._known_nodes = self._known_nodes, self.cache.collect_referenced_nodes()
+        previous = self._known_nodes
+        self._known_nodes = self.cache.collect_referenced_nodes()
         missing = sorted((previous | self._known_nodes).difference(self.cache.table.nodes))
         return [get_pod_key(pod) for node in missing for pod in lister.list_by_field(PODS, "spec.nodeName", node)]
 
@@ -269,14 +279,14 @@ class Scheduler(SweepingController):
         if node in self.cache.table.nodes or is_terminating(pod) or is_daemon_pod(pod):
             return ()
         spec = self.cache.read_pod(pod).requirements.spec
-        message = self.algorithm.decide(replace(spec, request=spec.request._replace(node_name=node))).message
+        pinned = replace(spec, request=spec.request._replace(node_name=node))
+        message = self.algorithm.decide(pinned).message
         unbound = build_unbound_pod(pod)
         condition = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
         unbound["status"] = with_condition(unbound["status"], condition)
         cause = Cause(COMPONENT, "NodeGone", f"its node {node} does not exist", ObjectRef("Node", "", node))
-        return Update(PODS, pod["metadata"]["namespace"], unbound, UNBIND, cause), build_failed_scheduling_event(
-            pod, message
-        )
+        update = Update(PODS, pod["metadata"]["namespace"], unbound, subresource=UNBIND, cause=cause)
+        return update, build_failed_scheduling_event(pod, message)
 
     def _select_next_rejected_batch(self, rejected: list[PodInfo]) -> list[str]:
         """Return the keys of up to `MAX_FAILURES_PER_PASS` unschedulable pods, continuing where the last pass stopped.
@@ -284,8 +294,8 @@ class Scheduler(SweepingController):
         If pods are left over, `reconcile` requeues the last returned pod to guarantee another pass.
         """
         self._has_backlog = len(rejected) > MAX_FAILURES_PER_PASS
-        if len(rejected) > MAX_FAILURES_PER_PASS:
-            self._last_sweep_position = -1
+        if self._has_backlog:
+            self._last_sweep_position = -1  # The next pass must not skip the pods that are left over.
             later = [pod for pod in rejected if pod.order > self._last_reported]
             rejected = [*later, *rejected][:MAX_FAILURES_PER_PASS]
             self._last_reported = rejected[-1].order
@@ -301,11 +311,12 @@ class Scheduler(SweepingController):
             return ReconcileResult()
         decision = self.algorithm.schedule(record)
         if decision.node is not None:
-            bind = build_bind_actions(
-                pod, decision.node, self.algorithm.describe(decision), self.algorithm.reclaims_pods
-            )
+            placement = self.algorithm.describe(decision)
+            bind = build_bind_actions(pod, decision.node, placement, reset=self.algorithm.reclaims_pods)
+            # Reserve the volumes first: a bound pod could not move if its volumes went elsewhere.
             return ReconcileResult((*self._reserve_volumes(namespace, decision), *bind))
-        tries = self._attempt_counts[record.attempt_key] = self._attempt_counts.get(record.attempt_key, 0) + 1
+        tries = self._attempt_counts.get(record.attempt_key, 0) + 1
+        self._attempt_counts[record.attempt_key] = tries
         requeue_at = now + get_retry_period(tries, len(self.cache.waiting), self._retry_interval)
         if self._has_backlog and record.order == self._last_reported:
             requeue_at = now + self._interval
@@ -358,7 +369,8 @@ def _plan_preemption(victim: JsonObject, preemptor: JsonObject, node: str, now: 
 
     If the victim is not bound to a node, the actions only clear its `status.nominatedNodeName`.
     """
-    metadata, status = victim["metadata"], victim.get("status") or {}
+    metadata = victim["metadata"]
+    status = victim.get("status") or {}
     if not victim["spec"].get("nodeName"):
         return (_build_status_update(victim, _with_nomination(status, "")),)
     target = build_disruption_condition("PreemptionByScheduler", PREEMPTING, now)

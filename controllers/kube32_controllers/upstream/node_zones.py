@@ -8,8 +8,11 @@ from math import inf
 from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.types import JsonObject
 
-UNHEALTHY_FRACTION, UNHEALTHY_MIN_NODES = 0.55, 3
-LARGE_ZONE_SIZE, LARGE_ZONE_SLOWDOWN = 50, 10
+# kube-controller-manager's defaults.
+UNHEALTHY_FRACTION = 0.55
+UNHEALTHY_MIN_NODES = 3
+LARGE_ZONE_SIZE = 50
+LARGE_ZONE_SLOWDOWN = 10
 
 
 class ZoneRateLimiter:
@@ -28,7 +31,7 @@ class ZoneRateLimiter:
     @property
     def has_ready_node(self) -> bool:
         """Whether the cluster has a ready node."""
-        return any(ready for _, ready in +self._counts)
+        return any(ready and count > 0 for (_, ready), count in self._counts.items())
 
     def observe(self, name: str, node: JsonObject | None, *, ready: bool) -> None:
         """Record a node's zone and readiness. `node` is None if it was deleted."""
@@ -41,14 +44,17 @@ class ZoneRateLimiter:
 
     def acquire(self, name: str, now: float) -> float | None:
         """Request permission to taint a node NoExecute. Return None if granted, or else the time at which to retry."""
-        zone, interval = self._nodes.get(name, ("", False))[0], self._interval
-        ready, failed = self._counts[zone, True], self._counts[zone, False]
+        zone, _ = self._nodes.get(name, ("", False))
+        interval = self._interval
+        ready = self._counts[zone, True]
+        failed = self._counts[zone, False]
         if ready and failed >= UNHEALTHY_MIN_NODES and failed / (ready + failed) >= UNHEALTHY_FRACTION:
             if ready + failed <= LARGE_ZONE_SIZE:
                 return now + interval
             interval *= LARGE_ZONE_SLOWDOWN
         last_node, at = self._last_tainted.get(zone, ("", -inf))
         if last_node != name and at <= now < at + interval:  # The retry of a conflicting write is not delayed.
+            # Check again after the normal interval, in case the zone has recovered.
             return min(at + interval, now + self._interval)
         self._last_tainted[zone] = name, now
         return None

@@ -77,7 +77,8 @@ def acquire_loop() -> BackgroundLoop:
     global _shared_loop, _ref_count  # noqa: PLW0603
     with _lock:
         if _shared_loop is None or _shared_loop.pid != os.getpid():  # threads do not survive os.fork()
-            _shared_loop, _ref_count = BackgroundLoop(), 0
+            _shared_loop = BackgroundLoop()
+            _ref_count = 0
             atexit.register(_shared_loop.stop)
         _ref_count += 1
         return _shared_loop

@@ -68,7 +68,7 @@ def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Dif
         yield from _diff_lists(expected, actual, path)
     elif isinstance(expected, Matching):
         yield from find_differences(expected.expected, actual, path)
-    elif expected != actual or isinstance(expected, bool) != isinstance(actual, bool):
+    elif expected != actual or isinstance(expected, bool) != isinstance(actual, bool):  # In Python, True == 1.
         yield Difference(path or ".", _format_value(expected), _format_value(actual))
 
 
@@ -76,10 +76,15 @@ def _is_list(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, str | bytes)
 
 
+def _find_list_key(expected: Sequence[Any]) -> str:
+    """Return the first of `LIST_KEYS` that every expected item has, or ""."""
+    if not expected or not all(isinstance(entry, Mapping) for entry in expected):
+        return ""
+    return next((key for key in LIST_KEYS if all(key in entry for entry in expected)), "")
+
+
 def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> Iterator[Difference]:
-    all_mappings = bool(expected) and all(isinstance(entry, Mapping) for entry in expected)
-    key = next((key for key in LIST_KEYS if all_mappings and all(key in entry for entry in expected)), "")
-    if key:
+    if key := _find_list_key(expected):
         by_key = {
             entry[key]: entry for entry in actual if isinstance(entry, Mapping) and isinstance(entry.get(key), str)
         }
