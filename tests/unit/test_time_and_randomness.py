@@ -44,7 +44,6 @@ ALLOWED = {
     },
     "kube32_sim/apimachinery/util/ids.py": {"random.Random"},
     # The compile time decides which process matches a pattern, and does not affect the result.
-    "kube32_sim/apis/apiextensions/structural/re2_program.py": {"time.process_time"},
     # Secrets must be unpredictable.
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},

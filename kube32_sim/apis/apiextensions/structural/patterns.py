@@ -1,7 +1,8 @@
 """Match regular expressions in linear time with RE2, and report syntax errors as Go does.
 
 Go's regexp package and RE2 share one syntax. Compiled patterns are cached. Only a few large programs stay in the
-cache; the others are recompiled on demand. A program that is slow to compile runs in a child process.
+cache; the others are recompiled on demand. RE2 holds the GIL while it compiles, so a pattern that would take much more
+than a second is rejected, even if Go accepts it.
 """
 
 from __future__ import annotations
@@ -11,9 +12,7 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
 from typing import Any
 
-from kube32_sim.apimachinery.util.offload import report_work
-from kube32_sim.apis.apiextensions.structural.re2_process import RE2Process
-from kube32_sim.apis.apiextensions.structural.re2_program import Span, compile_program
+from kube32_sim.apimachinery.util.offload import MAX_INLINE_WORK, report_work
 
 # Error messages and limits follow Go's regexp/syntax package.
 
@@ -37,6 +36,10 @@ _CODES = {
 """RE2 error codes that Go words differently."""
 _LOOKBEHIND = ("(?<=", "(?<!")
 
+# These two limits are the simulator's own. Each allows about half a second of compile time.
+MAX_LENGTH = 100_000
+MAX_BRANCHES = 10_000
+
 _MAX_REPEATS = 1000
 _MAX_DEPTH = 1000
 _MAX_WEIGHT = (128 << 20) // 40  # Go's limit: 128 MB of instructions
@@ -53,6 +56,15 @@ _TOKEN_RE = re.compile(
     re.DOTALL,
 )
 """Matches constructs that only Go may reject, and skips quoted text, escapes and character classes."""
+
+_BRANCH_TOKEN_RE = re.compile(
+    r"(?P<flags>(?:\(\?[imsU-]*+\)|\\Q\\E)++)|\\Q(?:(?!\\E).)*+(?:\\E)?|\\[pPx]\{[^{}]*+\}|\\."
+    r"|\[\^?\]?(?:\[:\^?\w++:\]|\\.|[^\]\\])*+\]?"
+    r"|\{(?P<minimum>[0-9]{1,4})(?:,(?P<maximum>[0-9]{0,4}))?\}"
+    r"|\(\??|\w++|.",
+    re.DOTALL,
+)
+"""Splits a pattern into operators and operands. A repeat count after `flags` applies to the operand before them."""
 
 
 class PatternError(ValueError):
@@ -107,6 +119,45 @@ def _check_limits(pattern: str) -> None:
     """Raise `PatternError` for an oversized pattern, before RE2 spends time and memory on it."""
     if _estimate_length(pattern) + _CLASS_WEIGHT * sum(1 for _ in _CLASSES.finditer(pattern)) > _MAX_WEIGHT:
         raise PatternError(TOO_LARGE, pattern)
+    if len(pattern) > MAX_LENGTH:
+        raise _build_limit_error(f"{MAX_LENGTH:,} characters", pattern)
+    if _count_branches(pattern) > MAX_BRANCHES:
+        raise _build_limit_error(f"{MAX_BRANCHES:,} alternatives and optional repetitions", pattern)
+
+
+def _count_branches(pattern: str) -> int:
+    """Count the alternatives and optional repetitions of a pattern with its repeat counts written out.
+
+    RE2's compile time can be quadratic in this number. Invalid syntax is ignored, because RE2 reports it.
+    """
+    groups = [0]  # the branches so far in each open group
+    operand = 0  # the branches in the group that has just been closed, to which a repeat count would apply
+    for match in _BRANCH_TOKEN_RE.finditer(pattern):
+        token = match[0]
+        closed = 0
+        if token in ("(", "(?"):
+            groups.append(0)
+        elif token == ")" and len(groups) > 1:
+            closed = groups.pop()
+            groups[-1] += closed
+        elif token in ("|", "?", "*", "+"):
+            groups[-1] += 1
+            closed = 0 if token == "|" else operand + 1
+        elif match["minimum"]:
+            minimum = int(match["minimum"])
+            maximum = int(match["maximum"] or minimum)
+            if not _is_invalid_repeat(minimum, maximum):
+                added = (maximum - minimum) + operand * max(maximum - 1, 0)
+                groups[-1] += added
+                closed = operand + added
+        elif match["flags"]:
+            closed = operand
+        operand = closed
+    return sum(groups)
+
+
+def _build_limit_error(limit: str, pattern: str) -> PatternError:
+    return PatternError(f"{TOO_LARGE} to compile quickly (kube32-sim allows {limit}; simplify it)", pattern)
 
 
 def _is_invalid_repeat(minimum: int, maximum: int) -> bool:
@@ -119,12 +170,13 @@ def _get_group_name_prefix(text: str) -> str:
     return head + angle
 
 
-_SMALL_MEMORY_LIMIT, _LARGE_MEMORY_LIMIT = 1 << 20, 1 << 26  # bytes per program; Go allows 128 MB
+_SMALL_MEMORY_LIMIT = 1 << 20  # bytes per program
+_LARGE_MEMORY_LIMIT = 24 << 20  # enough for 1,000 repetitions of any Unicode class, which compile in about a second
 _MAX_SMALL_LENGTH = 4096  # RE2's compile time can be quadratic in the length, even within the memory limit.
-_MAX_COMPILE_TIME = 0.4  # seconds for which a large pattern may hold this process's GIL
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
-_Program = Callable[[bytes], Iterator[Span]]
+_Span = tuple[int, int]  # the start and end offsets of a match
+_Program = Callable[[bytes], Iterator[_Span]]
 
 
 @lru_cache(maxsize=4096)
@@ -143,7 +195,8 @@ def find_all(pattern: str, text: str) -> Iterator[str]:
     As in Go, an empty match directly after the previous match is ignored.
     """
     program = _compile_small_pattern(pattern) or _compile_large_pattern(pattern)
-    data, previous_end = _encode(text), -1
+    data = _encode(text)
+    previous_end = -1
     for start, end in program(data):
         inside_character = start < len(data) and data[start] & 0xC0 == 0x80
         if not (start == end == previous_end or inside_character):
@@ -162,11 +215,11 @@ def _encode(text: str) -> bytes:
 
 @lru_cache(maxsize=4096)
 def _compile_small_pattern(pattern: str) -> _Program | None:
-    """Compile a pattern in this process, or return None if it is too large for that."""
+    """Compile a pattern that is cheap to keep, or return None if it is too large for that."""
     if _estimate_length(pattern) > _MAX_SMALL_LENGTH:
         return None
     _check_limits(pattern)
-    compiled, message = compile_program(_encode(pattern), _SMALL_MEMORY_LIMIT)
+    compiled, message = _compile(pattern, _SMALL_MEMORY_LIMIT)
     error = translate_re2_error(message, pattern) if message else find_go_only_error(pattern)
     if error is None:
         report_work(100 + compiled.programsize)
@@ -176,7 +229,7 @@ def _compile_small_pattern(pattern: str) -> _Program | None:
     raise error
 
 
-def _iter_spans(compiled: Any, instructions: int, text: bytes) -> Iterator[Span]:
+def _iter_spans(compiled: Any, instructions: int, text: bytes) -> Iterator[_Span]:
     work = 5 + instructions * len(text) // 100  # Each search may run every instruction on every byte.
     report_work(work)
     for match in compiled.finditer(text):
@@ -186,13 +239,28 @@ def _iter_spans(compiled: Any, instructions: int, text: bytes) -> Iterator[Span]
 
 @lru_cache(maxsize=32)
 def _compile_large_pattern(pattern: str) -> _Program:
-    """Compile a pattern in a child process. If that was quick, compile it here too, to avoid a round trip per match."""
     _check_limits(pattern)
-    process = RE2Process(_encode(pattern), _LARGE_MEMORY_LIMIT)
-    message, seconds = process.compile()
-    if error := translate_re2_error(message, pattern) if message else find_go_only_error(pattern):
-        raise error
-    if seconds > _MAX_COMPILE_TIME:
-        return process.iter_spans
-    compiled, _ = compile_program(_encode(pattern), _LARGE_MEMORY_LIMIT)
-    return partial(_iter_spans, compiled, compiled.programsize)
+    report_work(MAX_INLINE_WORK + 1)  # In a worker thread, the event loop can run between two such patterns.
+    compiled, message = _compile(pattern, _LARGE_MEMORY_LIMIT)
+    error = translate_re2_error(message, pattern) if message else find_go_only_error(pattern)
+    if error is None:
+        return partial(_iter_spans, compiled, compiled.programsize)
+    if error.code == TOO_LARGE:
+        raise _build_limit_error(f"{_LARGE_MEMORY_LIMIT >> 20} MiB for the compiled program", pattern)
+    raise error
+
+
+def _compile(pattern: str, max_memory: int) -> tuple[Any, str]:
+    """Return the compiled pattern and "", or None and RE2's error message."""
+    import re2  # imported lazily, because many clusters use no patterns
+
+    options = re2.Options()
+    options.log_errors = False
+    options.never_capture = True
+    options.max_mem = max_memory
+    try:
+        return re2.compile(_encode(pattern), options), ""
+    except re2.error as error:
+        return None, error.args[0].decode()
+    finally:
+        re2.purge()  # This module has its own caches.

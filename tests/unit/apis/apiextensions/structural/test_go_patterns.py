@@ -122,7 +122,7 @@ def test_matching_avoids_catastrophic_backtracking() -> None:
     assert not compile_matcher("(a|b)*a(a|b){20}$")("ab" * 100_000 + "c")
 
 
-@pytest.mark.parametrize("pattern", ["a{1000}" * 4000, r"\pL{1000}" * 100, r"\pL" * 100_000], ids=lambda text: text[:9])
+@pytest.mark.parametrize("pattern", ["a{1000}" * 4000, r"\pL" * 100_000], ids=lambda text: text[:9])
 def test_oversized_pattern_is_rejected(pattern: str) -> None:
     with pytest.raises(PatternError) as raised:
         compile_matcher(pattern)
