@@ -226,7 +226,7 @@ def run_pip(pip: list[str], arguments: list[str], *, step: str, python_path: str
     ) as process:
         for line in process.stdout or ():
             output.append(line)
-            if line.startswith("Collecting "):
+            if line.startswith(("Collecting ", "Processing ")):  # Packages from an index or from a local file.
                 collected += 1
                 if collected % 25 == 0:
                     log(f"downloaded {collected} packages")
