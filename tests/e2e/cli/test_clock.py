@@ -182,6 +182,7 @@ def is_clock_stopped(now: Callable[[], str]) -> bool:
     return len({now() for _ in range(20)}) == 1
 
 
+@pytest.mark.slow
 def test_ctrl_c_cancels_advance_and_stops_clock(virtual_server: Server, now: Callable[[], str]) -> None:
     before = now()
     with advancing(virtual_server, subprocess.PIPE) as process:

@@ -112,6 +112,7 @@ def test_top_prints_single_table_without_terminal(virtual_server: Server) -> Non
     ]
 
 
+@pytest.mark.slow
 def test_json_output_lists_boards_and_time(virtual_server: Server) -> None:
     report = json.loads(run_top("--server", virtual_server.url, "-o", "json"))
     assert [board["name"] for board in report["boards"]] == ["esp32-node-01", "esp32-node-02"]

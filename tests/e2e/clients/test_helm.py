@@ -119,6 +119,7 @@ def test_failed_atomic_install_leaves_no_objects(helm, kubectl):
     assert kubectl("get", "deploy,ds,cm,secret", "-o", "name") == "configmap/kube-root-ca.crt\n"
 
 
+@pytest.mark.slow
 def test_server_dry_run_creates_nothing(helm, kubectl):
     output = helm.run_without_warnings("install", "lamp", CHART, "--dry-run=server")
     assert 'nodes: "2"' in output

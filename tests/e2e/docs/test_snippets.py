@@ -46,7 +46,7 @@ def test_command_lines_in_guides_parse() -> None:
         parser.parse_args(shlex.split(line, comments=True))
 
 
-@pytest.mark.sample(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["docs/reference/kestrel.md", "docs/how-to/library.md"])
 def test_python_example_prints_documented_output(path: str, tmp_path: Path) -> None:
     page = Page(path)

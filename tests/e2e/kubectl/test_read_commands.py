@@ -23,6 +23,7 @@ def test_get_nodes_wide_shows_node_details(kubectl):
         assert node["CONTAINER-RUNTIME"].startswith("wasm3://")
 
 
+@pytest.mark.slow
 def test_get_all_lists_workloads_in_all_namespaces(kubectl, namespace):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
     kubectl("rollout", "status", "deployment/web")
@@ -141,6 +142,7 @@ def test_logs_all_containers_includes_init_containers(start_server, tmp_path):
     assert sorted(lines) == [f"[pod/blinky/{name}] LED off" for name in ("led", "net", "setup")]
 
 
+@pytest.mark.slow
 def test_logs_follow_ends_when_pod_is_deleted(kubectl):
     start_pod(kubectl)
     with kubectl.streaming("logs", "-f", "blinky") as lines:

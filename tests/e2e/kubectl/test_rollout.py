@@ -170,6 +170,7 @@ def test_delete_deployment_honors_cascade_option(kubectl):
     assert [("ownerReferences" in pod["metadata"], pod["status"]["phase"]) for pod in pods] == [(False, "Running")]
 
 
+@pytest.mark.slow
 def test_wait_returns_when_job_completes(kubectl):
     template = {
         "metadata": {"annotations": {"sim.kube32.io/run-seconds": "0"}},

@@ -116,6 +116,7 @@ def test_apply_merges_lists_of_containers_by_name(kubectl, web):
     assert containers[1]["env"] == [{"name": "KEY", "value": "value"}]
 
 
+@pytest.mark.slow
 def test_scale_changes_pod_count(kubectl, web):
     assert kubectl("scale", web, "--replicas=3") == "deployment.apps/web scaled\n"
     kubectl("wait", web, "--for=jsonpath={.status.readyReplicas}=3")
@@ -170,6 +171,7 @@ def test_patch_supports_strategic_merge_and_json_types(kubectl, web, kind, patch
     )
 
 
+@pytest.mark.slow
 def test_patch_updates_scale_subresource_and_rejects_invalid_value(kubectl, web):
     kubectl("patch", web, "--subresource=scale", "--type=merge", "-p", '{"spec": {"replicas": 0}}')
     assert kubectl("get", web, "-o", "jsonpath={.spec.replicas}") == "0"
@@ -224,6 +226,7 @@ def test_delete_accepts_name_label_selector_and_all_flag(kubectl, namespace):
     assert kubectl("delete", "configmap", "d", "--ignore-not-found") == ""
 
 
+@pytest.mark.slow
 def test_delete_deployment_deletes_its_pods(kubectl, web):
     kubectl("rollout", "status", web)
     kubectl("delete", web)

@@ -221,6 +221,7 @@ def test_exactly_one_replica_reports_leadership(clients: list[Http]) -> None:
     assert [match and match[1] for match in matches] == ["0", "0", "1"]
 
 
+@pytest.mark.slow
 def test_kubectl_works_with_any_replica(replicas: Replicas, tmp_path: Path) -> None:
     tools = [Kubectl(replica.kubeconfig, tmp_path) for replica in replicas]
     tools[0]("create", "deployment", "web", "--image=i", "--replicas=3")

@@ -86,6 +86,7 @@ def test_rollout_and_job_complete_exactly_once_after_leader_is_killed(tmp_path: 
         assert {len(nodes) for nodes in recorder.nodes().values()} == {1}
 
 
+@pytest.mark.slow
 def test_stopped_leader_releases_lease_immediately(tmp_path: Path, etcd: Etcd) -> None:
     with running_replicas(tmp_path, f"{etcd.url}/stopped", 2, *STABLE, "--nodes", "0") as replicas:
         first = replicas.leader()

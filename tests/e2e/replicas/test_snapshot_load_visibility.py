@@ -28,6 +28,7 @@ SERVICE: dict[str, Any] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("obj", [POD, SERVICE], ids=lambda obj: obj["kind"])
 async def test_load_invalidates_guard_held_by_other_replica(etcd: Etcd, obj: dict[str, Any]) -> None:
     common = {"nodes": 0, "store": f"{etcd.url}/heeded-{obj['kind']}"}
@@ -38,6 +39,7 @@ async def test_load_invalidates_guard_held_by_other_replica(etcd: Etcd, obj: dic
             await other.store.create(("", "configmaps"), "default/late", config_map("late"))
 
 
+@pytest.mark.slow
 async def test_load_with_concurrent_service_creates_allocates_unique_ips(etcd: Etcd) -> None:
     common = {"nodes": 0, "store": f"{etcd.url}/outrun"}
     names = [f"s{number}" for number in range(40)]

@@ -149,6 +149,7 @@ def test_plugin_failure_on_a_terminal_is_reported(plugin: FakePlugin, monkeypatc
         read_access([plugin.write_config(command="false")])
 
 
+@pytest.mark.slow
 def test_plugin_does_not_consume_piped_input(plugin: FakePlugin) -> None:
     plugin.set_status(token="t")
     config = plugin.write_config(command="sh", args=["-c", 'cat >/dev/null; cat "$DIR/response"'])

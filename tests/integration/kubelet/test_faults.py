@@ -27,6 +27,7 @@ async def running_pods(cluster: Cluster) -> dict[str, str]:
     return {pod["metadata"]["uid"]: pod["spec"]["nodeName"] for pod in alive}
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(("resource", "kind", "spec"), WORKLOADS, ids=[kind for _, kind, _ in WORKLOADS])
 @pytest.mark.parametrize("downtime", [5, 60])
 async def test_containers_restart_after_node_power_cycle(

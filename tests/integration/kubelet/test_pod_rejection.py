@@ -110,6 +110,7 @@ async def count_creations_after(cluster: Cluster, seconds: int) -> int:
     return sum(event["count"] for event in events if event["reason"] == "SuccessfulCreate")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("resource", "spec", "first_minute", "later"),
     [

@@ -80,6 +80,7 @@ async def test_job_failure_count_survives_restarts(tmp_path: Path) -> None:
         assert {item["reason"] for item in status["conditions"]} == {"BackoffLimitExceeded"}
 
 
+@pytest.mark.slow
 async def test_daemonset_keeps_one_pod_per_node_across_restarts(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path, nodes=4) as server:
         await server.cluster.client.create(DAEMONSETS, "default", workload("agent", template("agent")))

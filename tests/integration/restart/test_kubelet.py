@@ -29,7 +29,7 @@ async def names(cluster: Cluster) -> set[str]:
     return {item["metadata"]["name"] for item in (await cluster.client.list(PODS, "default")).items}
 
 
-@pytest.mark.sample(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["stop", "crash"])
 async def test_pod_status_is_unchanged_by_restart(tmp_path: Path, mode: RestartMode) -> None:
     async with RestartableCluster(tmp_path) as server:
@@ -169,6 +169,7 @@ async def ready(cluster: Cluster, name: str) -> str:
     return status
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("fault", ["stopped", "partitioned"])
 async def test_node_fault_persists_across_restart(tmp_path: Path, fault: str) -> None:
     async with RestartableCluster(tmp_path) as server:

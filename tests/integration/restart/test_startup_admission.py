@@ -118,6 +118,7 @@ async def test_registration_warning_names_the_rejected_node(
     assert line.endswith('will retry: esp32-node-02: nodes "esp32-node-02" is forbidden: not now')
 
 
+@pytest.mark.slow
 async def test_rejected_registration_does_not_block_leadership(etcd: Etcd, caplog: pytest.LogCaptureFixture) -> None:
     options: dict[str, Any] = {"port": 0, "clock": "real", "store": f"{etcd.url}/refused"}
     caplog.set_level(logging.INFO)

@@ -18,6 +18,7 @@ from tests.support.waiting import WAIT_TIMEOUT
 BARE: JsonObject = {"nodes": 0, "controllers": "none"}
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("mode", ["stop", "crash"])
 @pytest.mark.parametrize("via", ["library", "http"])
 async def test_virtual_clock_resumes_from_last_advance(tmp_path: Path, mode: RestartMode, via: str) -> None:

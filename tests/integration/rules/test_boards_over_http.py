@@ -108,6 +108,7 @@ async def test_resumed_kubelet_does_not_update_pod_that_was_moved(env: ProcessEn
     assert (now["spec"], now["status"]) == (moved["spec"], moved["status"])
 
 
+@pytest.mark.slow
 @in_processes
 async def test_gracefully_restarted_kubelet_keeps_its_node_and_pods(env: ProcessEnv) -> None:
     before = await run(env, "a")

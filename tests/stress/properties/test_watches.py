@@ -200,6 +200,7 @@ async def finish(client: Client, reflector: Reflector, task: asyncio.Task[None])
     assert reflector.cache == await reflector.list_objects()
 
 
+@pytest.mark.slow
 @property_settings(40)
 @given(histories)
 def test_watch_events_reproduce_list_in_process(history: list[Step]) -> None:

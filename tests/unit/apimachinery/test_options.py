@@ -250,6 +250,7 @@ FIELDS = st.sampled_from(
 )
 
 
+@pytest.mark.slow
 @given(st.dictionaries(FIELDS, JSON_VALUES | st.fixed_dictionaries({"uid": JSON_VALUES})))
 def test_arbitrary_delete_body_raises_only_api_error(body: dict[str, Any]) -> None:
     with contextlib.suppress(ApiError):

@@ -251,6 +251,7 @@ async def test_disconnect_removes_watcher(bare: Cluster) -> None:
     assert not bare.broadcaster.has_watchers(("", "configmaps"))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("reading", [True, False], ids=["live", "catching up"])
 async def test_stalled_watcher_is_disconnected_without_affecting_others(
     reading: bool, monkeypatch: pytest.MonkeyPatch

@@ -55,6 +55,7 @@ def change_types(first: ClusterSnapshot, second: ClusterSnapshot) -> dict[str, s
     return {item.pod or item.became: item.what for item in compare(first, second).pods}
 
 
+@pytest.mark.slow
 async def test_idle_fork_stays_equal_to_parent() -> None:
     async with Cluster(nodes=3, board="esp32-s3", clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=3))

@@ -333,6 +333,7 @@ async def test_node_result_limit_caps_pod_count(cluster: Cluster, monkeypatch: p
     assert "a preview is limited to 3" in (await preview_errors(cluster, objects=[deployment(4)]))["spec.objects[0]"]
 
 
+@pytest.mark.slow
 async def test_fuzzed_request_causes_no_server_error(cluster: Cluster) -> None:
     rng = random.Random(8)
     odd_values = [None, 0, -1, 2**40, 1.5, True, "", "x", [], {}, [None], {"a": None}, [[]], "\ud800"]

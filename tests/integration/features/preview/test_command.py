@@ -338,6 +338,7 @@ def test_admission_failure_sets_exit_code(
     assert ("CapabilityAdmissionFailed" in capsys.readouterr().out) == bool(code)
 
 
+@pytest.mark.slow
 def test_broken_pipe_prints_no_traceback(files: Path) -> None:
     (files / "ops.json").write_text(json.dumps([["pending"]] * 100_000))
     command_line = f"{sys.executable} -m kube32_sim preview --operations ops.json | head -c 1"

@@ -75,6 +75,7 @@ def test_suggested_request_reduction_is_minimal(profile: str) -> None:
     assert checked > 25
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("profile", PROFILES)
 def test_explanation_sorts_changes_and_does_not_mutate_inputs(profile: str) -> None:
     for seed in range(60):

@@ -125,6 +125,7 @@ async def assert_within_capacity(cluster: Cluster) -> list[JsonObject]:
     return pods
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", seeds(range(4)))
 async def test_random_churn_never_overcommits_and_converges(seed: int) -> None:
     rng = random.Random(seed)

@@ -75,6 +75,7 @@ def random_state(seed: int, profile: str, max_pods: int) -> tuple[StateGenerator
     return draw, draw.state(kestrel=kestrel, nodes=draw.rng.randrange(2, 6), pods=draw.rng.randrange(max_pods))
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("profile", "seed"), [("kube32", 245), ("kestrel", 414), ("kestrel", 437), ("kestrel", 567)])
 def test_survivability_is_not_monotonic_in_pod_count(profile: str, seed: int) -> None:
     draw, state = random_state(seed, profile, 8)
@@ -112,6 +113,7 @@ def test_resilient_capacity_matches_brute_force(profile: str, domain_type: str) 
     assert len(numbers) > 3
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("profile", PROFILES)
 def test_stranded_pods_match_brute_force(profile: str) -> None:
     stranding_failures = 0

@@ -159,6 +159,7 @@ async def test_difference_explains_new_placement(path: Path, capsys: pytest.Capt
     assert all(item["now"]["why"] for item in status["differences"])
 
 
+@pytest.mark.slow
 async def test_missing_step_report_includes_last_step(path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     async with Cluster(nodes=2, board="esp32-s3", clock="virtual") as cluster, record_to(cluster, path) as client:
         await client.create(PODS, "default", pod("one"))

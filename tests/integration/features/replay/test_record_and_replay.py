@@ -340,6 +340,7 @@ def test_replay_command_writes_and_compares_golden_file(recording_file: Path, re
     assert status["requests"] == 4
 
 
+@pytest.mark.slow
 async def test_replay_reproduces_a_rollout_through_replica_sets(path: Path) -> None:
     async with Cluster(profile="kubernetes", nodes=3, clock="virtual") as cluster, record_to(cluster, path) as client:
         await client.create(DEPLOYMENTS, "default", deployment("web", 5))

@@ -198,6 +198,7 @@ async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster,
     assert await placements(cluster) == before
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("omitted", ["", "ReplicaSet"])
 async def test_kubernetes_profile_keeps_imported_pods_in_replica_sets(omitted: str, tmp_path: Path) -> None:
     documents = yaml.safe_load_all(KIND_EXPORT)

@@ -79,6 +79,7 @@ async def test_concurrently_created_default_service_account_is_replaced(
         assert uid(cluster, ACCOUNTS, "default/default") == "of-the-snapshot"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "expected_uid"), [("Skip", "of-others-0"), ("Replace", "mine")])
 async def test_concurrent_create_follows_conflict_policy(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str, expected_uid: str
@@ -96,6 +97,7 @@ async def test_concurrent_create_follows_conflict_policy(
         assert stored.owners == (expected_uid,)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["Skip", "Replace"])
 async def test_interrupted_load_explains_how_to_resume(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str

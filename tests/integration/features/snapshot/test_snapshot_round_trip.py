@@ -184,6 +184,7 @@ async def test_round_trip_preserves_generated_configmaps(objects: list[JsonObjec
         assert _normalize(restored) == {**_normalize(obj), "metadata": expected}
 
 
+@pytest.mark.slow
 async def test_round_trip_works_in_every_file_format(tmp_path: Path) -> None:
     async with Cluster(nodes=1, clock="virtual") as first:
         await populate(first)

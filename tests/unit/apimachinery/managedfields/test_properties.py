@@ -88,6 +88,7 @@ def write(manager: str) -> ManagedWrite:
     return ManagedWrite(manager, "", "now", "v1", SHAPE, FieldFilter({}), OneVersion())
 
 
+@pytest.mark.slow
 @property_settings(150)
 @given(documents, documents)
 def test_compare_is_consistent_in_both_directions(old, new):

@@ -122,6 +122,7 @@ def test_set_element_order_determines_order(current: list[str], desired: list[st
     assert [item["name"] for item in result["containers"]] == desired
 
 
+@pytest.mark.slow
 @property_settings(60)
 @given(st.data())
 def test_three_way_merge_preserves_fields_set_by_others(data: st.DataObject) -> None:

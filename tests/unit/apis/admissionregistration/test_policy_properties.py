@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import cache
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -47,6 +48,7 @@ VALUES = st.sampled_from(
 OPERATIONS = st.sampled_from(["add", "remove", "replace", "move", "copy", "test", ""])
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(OPERATIONS, PATHS, PATHS, VALUES), max_size=3))
 @settings(max_examples=50)
 def test_arbitrary_json_patch_is_applied_or_denied(operations: list[tuple[str, str, str, str]]) -> None:

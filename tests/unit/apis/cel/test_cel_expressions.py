@@ -221,6 +221,7 @@ def test_deeply_nested_expression_is_rejected(expression: str) -> None:
         _DYN.compile(expression)
 
 
+@pytest.mark.slow
 def test_expression_at_code_point_limit_compiles() -> None:
     assert _DYN.check(f"'{'é' * 99_998}'") == STRING
 

@@ -85,6 +85,7 @@ def test_match_conditions_exhaust_their_budget_even_after_a_false_condition() ->
         policies.validate(request, policies.policy("true", matchConditions=conditions))
 
 
+@pytest.mark.slow
 def test_mutation_with_a_huge_result_is_rejected() -> None:
     patch = "[JSONPatch{op: 'add', path: '/a', value: [lists.range(90000)].map(l, lists.range(99).map(i, l))}]"
     with pytest.raises(ApiError, match=LIMIT_EXCEEDED):

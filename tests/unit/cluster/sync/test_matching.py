@@ -100,6 +100,7 @@ def leaves(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
     return [leaf for name, inner in items for leaf in leaves(inner, (*path, name))] or [path]
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.sampled_from(["a", "b", "c"]), TREES, min_size=1, max_size=3), st.data())
 def test_changing_one_leaf_yields_one_difference(value: dict[str, Any], data: st.DataObject) -> None:
     *parents, last = data.draw(st.sampled_from(leaves(value)))
