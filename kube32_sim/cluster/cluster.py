@@ -65,6 +65,7 @@ from kube32_sim.cluster.wiring import (
 )
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import OptionKeywords, ServeOptions
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -148,6 +149,8 @@ class Cluster:
         self.logs = self.registry.logs
         if deps.logs:
             self.logs.restore(deps.logs)
+        self.runtime = ContainerRuntime(self.clock, self.logs, strict=self.profile.api.strict)
+        self.runtime.follow_store(self.store)
         self.executor = ContainerExecutor(self.clock)
         virtual_resources = self._register_virtual_resources(scheduler, deps.fork_quota)
         self.client = LocalClient(self.registry, self.broadcaster)
@@ -353,6 +356,7 @@ class Cluster:
             client=self.client,
             clock=self.clock,
             ids=self.ids,
+            runtime=self.runtime,
         )
         manager = ControllerManager(
             options=self.options,

@@ -30,6 +30,7 @@ from kube32_sim.kubelet.heartbeats import LeaseRenewer
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.resume import iter_running_nodes, list_local_nodes
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -58,8 +59,10 @@ class LocalKubelets:
         client: LocalClient,
         clock: Clock,
         ids: IdGenerator,
+        runtime: ContainerRuntime,
     ) -> None:
         """Prepare the kubelets without starting them."""
+        self._runtime = runtime
         self._profile = profile
         self._options, self._store, self._client, self._clock, self._ids = options, store, client, clock, ids
         self._kubelets: KubeletGroup | None = None
@@ -110,6 +113,7 @@ class LocalKubelets:
                 options.heartbeat,
                 node_types,
                 rules=self._profile.kubelet,
+                runtime=self._runtime,
                 control_plane=next((name for name, kind in nodes if node_types[kind].chip), ""),
             )
         return self._kubelets

@@ -47,7 +47,16 @@ def format_pod_cidr(cidr_index: int) -> str:
 
 
 def allocate_pod_ip(cidr_index: int, in_use: Container[str]) -> str:
-    """Return the lowest free address in a node's pod subnet, or the last address if all 254 are in use."""
+    """Return the lowest free address in a node's pod subnet, or "" if all 254 are in use."""
     prefix = format_pod_cidr(cidr_index).removesuffix("0/24")
     free = (f"{prefix}{host}" for host in range(1, 255))
-    return next((address for address in free if address not in in_use), f"{prefix}254")
+    return next((address for address in free if address not in in_use), "")
+
+
+def format_exhaustion_message(cidr_index: int) -> str:
+    """Return the kubelet's message for a pod that gets no address, as it reads with the host-local IPAM plugin."""
+    prefix = format_pod_cidr(cidr_index).removesuffix("0/24")
+    return (
+        "Failed to create pod sandbox: failed to setup network for sandbox: failed to allocate for range 0: "
+        f"no IP addresses available in range set: {prefix}1-{prefix}254"
+    )

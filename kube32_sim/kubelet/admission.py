@@ -27,7 +27,10 @@ CONFIG_ERROR = "CreateContainerConfigError"
 IMAGE_ERROR = "ErrImagePull"
 INSUFFICIENT_MEMORY = "InsufficientMemory"
 FAILED_MOUNT = "FailedMount"
-RETRY_SECONDS = {FAILED_MOUNT: 2.0, INSUFFICIENT_MEMORY: 5.0, CONFIG_ERROR: 10.0}
+FAILED_SANDBOX = "FailedCreatePodSandBox"
+CONTAINER_CREATING = "ContainerCreating"
+SANDBOX_REASONS = (FAILED_MOUNT, FAILED_SANDBOX)  # only an Event reports these
+RETRY_SECONDS = {FAILED_MOUNT: 2.0, FAILED_SANDBOX: 10.0, INSUFFICIENT_MEMORY: 5.0, CONFIG_ERROR: 10.0}
 """Retry delays for the rejection reasons that leave a pod waiting. Any other reason fails the pod."""
 
 
@@ -204,11 +207,18 @@ def compute_board_usage(pods: Iterable[JsonObject], node_type: NodeType | None =
     return used
 
 
+def is_wasm_container(pod: JsonObject, container: JsonObject) -> bool:
+    """Return whether a container has a `wasm://` image, or its pod's annotations supply a module."""
+    has_module = not get_annotations(pod).keys().isdisjoint(("kube32.io/wasm-sha256", "kube32.io/wasm-base64"))
+    return has_module or str(container.get("image", "")).startswith("wasm://")
+
+
 def check_image(pod: JsonObject) -> Rejection | None:
     """Return a rejection unless the pod's first container has a `wasm://` image or an annotation supplies a module."""
-    image = pod["spec"]["containers"][0].get("image", "")
-    if image.startswith("wasm://") or get_annotations(pod).keys() & ("kube32.io/wasm-sha256", "kube32.io/wasm-base64"):
+    container = pod["spec"]["containers"][0]
+    if is_wasm_container(pod, container):
         return None
+    image = container.get("image", "")
     remedy = "use a wasm:// image or the annotation kube32.io/wasm-base64"
     return Rejection(IMAGE_ERROR, f"image {image}: not found, because boards cannot pull from a registry; {remedy}")
 

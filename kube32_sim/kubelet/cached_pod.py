@@ -29,6 +29,10 @@ class CachedPod:
             self._decoded = orjson.loads(self.encoded)
         return self._decoded
 
+    def peek_object(self) -> JsonObject:
+        """Return the decoded pod like `get_object`, but do not keep it if it had been released."""
+        return orjson.loads(self.encoded) if self._decoded is None else self._decoded
+
     def compact(self) -> None:
         """Release the decoded pod until the next call of `get_object`."""
         if not self.encoded:

@@ -20,29 +20,37 @@ _KINDS = {
 }
 
 
-async def check_environment(client: Client, pod: JsonObject) -> Rejection | None:
+async def check_environment(client: Client, pod: JsonObject) -> tuple[Rejection, ...]:
     """Check the ConfigMaps, Secrets and keys that a pod's environment variables require.
 
-    Return a rejection for the first one that cannot be read, or None if there is no problem. Secrets that the simulator
-    assumes to exist never cause a rejection.
+    Return one rejection for each container that needs one that cannot be read. Secrets that the simulator assumes to
+    exist never cause a rejection.
     """
-    namespace = pod["metadata"]["namespace"]
     objects: dict[tuple[str, str], JsonObject] = {}
+    rejections: dict[str, Rejection] = {}
     for container, kind, reference in _iter_required_references(pod["spec"]):
-        name, key = reference.get("name", ""), reference.get("key")
-        if (kind, name) not in objects:
-            try:
-                objects[kind, name] = await client.get(Resource("", "v1", f"{kind.lower()}s"), namespace, name)
-            except ApiError as error:
-                if kind == "Secret" and await _is_assumed_secret(client, pod, name):
-                    continue
-                message = f'{kind.lower()} "{name}" not found' if error.code == 404 else error.message
-                return Rejection(CONFIG_ERROR, message, container)
-        if key is not None and key not in (objects[kind, name].get("data") or ()):
-            if kind == "Secret" and await _is_assumed_secret(client, pod, name):
-                continue
-            return Rejection(CONFIG_ERROR, f"couldn't find key {key} in {kind} {namespace}/{name}", container)
-    return None
+        if container in rejections:
+            continue
+        problem = await _check_reference(client, pod["metadata"]["namespace"], kind, reference, objects)
+        if problem and not (kind == "Secret" and await _is_assumed_secret(client, pod, reference.get("name", ""))):
+            rejections[container] = Rejection(CONFIG_ERROR, problem, container)
+    return tuple(rejections.values())
+
+
+async def _check_reference(
+    client: Client, namespace: str, kind: str, reference: JsonObject, objects: dict[tuple[str, str], JsonObject]
+) -> str:
+    """Return why an object or one of its keys cannot be read, or "". `objects` caches objects by kind and name."""
+    name = reference.get("name", "")
+    if (kind, name) not in objects:
+        try:
+            objects[kind, name] = await client.get(Resource("", "v1", f"{kind.lower()}s"), namespace, name)
+        except ApiError as error:
+            return f'{kind.lower()} "{name}" not found' if error.code == 404 else error.message
+    key = reference.get("key")
+    if key is not None and key not in (objects[kind, name].get("data") or ()):
+        return f"couldn't find key {key} in {kind} {namespace}/{name}"
+    return ""
 
 
 async def _is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool:

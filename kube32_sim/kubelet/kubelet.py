@@ -26,7 +26,9 @@ from kube32_sim.kubelet.node_status import LastHeartbeats, NodeStatusManager
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_manager import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry, PodManager
 from kube32_sim.kubelet.retry import list_and_watch, try_call
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
+from kube32_sim.storage.logs import LogStore
 
 YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may be due at once
 
@@ -98,6 +100,7 @@ class Kubelet:
         heartbeat_config: HeartbeatConfig | None = None,
         rules: KubeletRules = DEFAULT_KUBELET_RULES,
         throttle: WriteThrottle | None = None,
+        runtime: ContainerRuntime | None = None,
     ) -> None:
         self.name = name
         self._heartbeat = heartbeat_config or HeartbeatConfig()
@@ -111,7 +114,16 @@ class Kubelet:
         self._node = NodeStatusManager(
             client, clock, self._recorder, name, node_type, self._wake.set, self._heartbeat.lease_seconds
         )
-        self._pods = PodManager(client, clock, self._recorder, name, node_type, rules)
+        self._pods = PodManager(
+            client=client,
+            clock=clock,
+            recorder=self._recorder,
+            name=name,
+            node_type=node_type,
+            rules=rules,
+            runtime=runtime or ContainerRuntime(clock, LogStore()),
+            wake=self._wake.set,
+        )
         self.lease = LeaseRenewer(self._node, clock, self._heartbeat.renew_interval)
         self._status = StatusReporter(
             self._node, clock, self._heartbeat.report_interval, wake=self._wake.set, is_work_due=self._is_work_due
@@ -139,6 +151,7 @@ class Kubelet:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         self._tasks.clear()
+        self._pods.close()
         await self._recorder.stop()
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None], task_name: str) -> None:
@@ -256,6 +269,8 @@ class Kubelet:
         if before.kind == "stopped":
             self._pods.power_cycle(since)
             self._firmware.on_reset()
+        if fault.kind == "stopped":
+            self._pods.power_off()
         self._resets.on_fault_change(fault, self._clock.now())
         self._node.is_booting = self._resets.is_booting
         self._pods.requeue_all()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -14,8 +15,9 @@ from kube32_sim.apis.sim.annotations import validate_sim_annotations
 from kube32_sim.client import PODS, Client, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.kubelet import addresses
+from kube32_sim.kubelet import addresses, board_lifecycle, pod_lifecycle, resize
 from kube32_sim.kubelet.admission import (
+    FAILED_SANDBOX,
     Rejection,
     ResourceGrant,
     ResourceLedger,
@@ -26,26 +28,11 @@ from kube32_sim.kubelet.admission import (
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.environment import check_environment, check_volumes
 from kube32_sim.kubelet.node_types import NodeType
-from kube32_sim.kubelet.pod_lifecycle import (
-    AdvanceResult,
-    PodLifecycleEvent,
-    PodState,
-    advance,
-    build_killing_events,
-    compute_state_after_board_reboot,
-    fail_after_power_loss,
-    reject_pod,
-    restart_after_reset,
-    start_on_board,
-    start_pod,
-    trim_pod_for_board,
-)
-from kube32_sim.kubelet.pod_status import (
-    build_status_change_key,
-    build_status_patch,
-    generate_pod_status,
-    restore_pod_state,
-)
+from kube32_sim.kubelet.pod_restore import restore_pod_state
+from kube32_sim.kubelet.pod_state import AdvanceResult, PodLifecycleEvent, PodState, create_pod_state
+from kube32_sim.kubelet.pod_status import build_status_change_key, build_status_patch, generate_pod_status
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
 from kube32_sim.options import KubeletRules
 
 COMPONENT = "kubelet"
@@ -67,18 +54,25 @@ class PodEntry:
         due: Time of the next sync, or None to wait for a change.
         warnings: Annotation problems that were already reported.
         backoff: Seconds to wait before retrying a failed sync.
+        resize_due: The next sync must compare the resources in the spec with those that the containers have.
+        resume_due: The state was restored, and the runtime has not been given its containers yet.
     """
 
-    cached: CachedPod
+    runtime: PodRuntime
     grant: ResourceGrant | None = None
     published: object = None
     due: float | None = 0.0
     state: PodState | None = None
-    ip: str = ""
     pending_events: list[PodLifecycleEvent] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     deleted: bool = False
     backoff: float = INITIAL_RETRY_DELAY
+    resize_due: bool = False
+    resume_due: bool = False
+
+    @property
+    def cached(self) -> CachedPod:
+        return self.runtime.cached
 
     @property
     def pod(self) -> JsonObject:
@@ -92,10 +86,21 @@ class PodEntry:
 
 
 class PodManager:
-    """Manager of the pods bound to one node. Only `sync` calls the API server."""
+    """Manager of the pods bound to one node. Only `sync` calls the API server.
+
+    `wake` is called when a pod becomes due for a reason other than a watch event, such as the exit of a script.
+    """
 
     def __init__(
-        self, client: Client, clock: Clock, recorder: EventRecorder, name: str, node_type: NodeType, rules: KubeletRules
+        self,
+        client: Client,
+        clock: Clock,
+        recorder: EventRecorder,
+        name: str,
+        node_type: NodeType,
+        rules: KubeletRules,
+        runtime: ContainerRuntime,
+        wake: Callable[[], None],
     ) -> None:
         self._client = client
         self._clock = clock
@@ -103,11 +108,13 @@ class PodManager:
         self._ledger = _create_ledger(node_type, rules)
         self._on_board = node_type.reports_free_resources
         self._rules = rules
-        self._wasm_only = rules.wasm_only and self._on_board
+        self._wake = wake
         self._cidr_index = addresses.compute_node_cidr_index(name, linux=not self._on_board)
         self._host_ip = node_type.host_ip or addresses.format_node_ip(addresses.compute_node_cidr_index(name))
+        self._node_handle = NodeHandle(runtime, client, self._host_ip, self._on_board, self._wake_pod)
         self._entries: dict[PodKey, PodEntry] = {}
-        self._addresses: set[str] = set()
+        self._address_owners: dict[str, PodEntry] = {}
+        self._deferred_resizes: set[PodKey] = set()
 
     def compute_allocatable(self) -> Amounts:
         """Return the allocatable resources to report in the node's status.
@@ -142,7 +149,18 @@ class PodManager:
 
     def requeue_all(self) -> None:
         for entry in self._entries.values():
-            entry.due, entry.published = 0.0, None
+            entry.due = 0.0
+            entry.published = None
+
+    def close(self) -> None:
+        """End the containers' scripts, because the kubelet is stopping."""
+        for entry in self._entries.values():
+            entry.runtime.remove()
+
+    def power_off(self) -> None:
+        """End the containers' scripts. Their states stay as they are until the node has booted."""
+        for entry in self._entries.values():
+            entry.runtime.stop_all_except()
 
     def power_cycle(self, stopped_at: float) -> None:
         """Handle a power loss at `stopped_at`: restart or fail the unfinished pods.
@@ -153,42 +171,38 @@ class PodManager:
             if entry.state is None:
                 continue
             entry.pending_events.clear()
-            if self._on_board:
-                entry.state = compute_state_after_board_reboot(entry.state, stopped_at, self._clock.now())
-                self._set_grant(entry, None)
-            elif self._rules.survives_power_loss:
-                entry.state, events = restart_after_reset(entry.pod, entry.state, stopped_at, self._clock.now(), "")
-                entry.pending_events.extend(events)
+            if self._on_board or self._rules.survives_power_loss:
+                self._restart_after_reset(entry, entry.state, stopped_at, message="")
             elif not is_finished(entry.pod):
-                entry.state, event = fail_after_power_loss(entry.state, stopped_at, self._clock.now())
-                entry.pending_events.append(event)
+                self._apply(entry, pod_lifecycle.fail_after_power_loss(entry.state, stopped_at, self._clock.now()))
 
     def halt(self) -> None:
         """Prepare for a reboot by advancing all pods to the current time and discarding their unsent events."""
         for entry in self._entries.values():
             if entry.state is not None:
-                self._advance(entry, entry.state)
+                self._advance(entry, entry.state, self._clock.now())
                 entry.pending_events.clear()
+        self.power_off()
 
     def reset(self, reset_at: float) -> None:
         """Update the pods after the node has booted from a reset that happened at `reset_at`.
 
         On a board, unfinished pods must be admitted again. On other nodes, containers restart as their policies allow.
         """
-        now = self._clock.now()
         for entry in self._entries.values():
             if entry.state is not None:
-                entry.state, events = restart_after_reset(entry.pod, entry.state, reset_at, now)
-                if self._on_board:
-                    self._set_grant(entry, None)
-                entry.pending_events.extend(events)
+                self._restart_after_reset(entry, entry.state, reset_at, pod_lifecycle.BROWNOUT_MESSAGE)
+
+    def _restart_after_reset(self, entry: PodEntry, state: PodState, reset_at: float, message: str) -> None:
+        now = self._clock.now()
+        self._apply(entry, pod_lifecycle.restart_after_reset(entry.pod, state, entry.runtime, reset_at, now, message))
 
     def on_event(self, event: WatchEvent) -> bool:
         """Update the tracked pods from a watch event. Return False if the event's revision was already cached."""
         pod = event.object
         entry = self._entries.get(_get_pod_key(pod))
         if event.type == "DELETED":
-            if entry is not None and _get_uid(entry.pod) == _get_uid(pod):
+            if entry is not None and entry.runtime.uid == _get_uid(pod):
                 self._forget(_get_pod_key(pod))
         elif entry is not None and entry.cached.resource_version == pod["metadata"]["resourceVersion"]:
             entry.cached.encoded = event.stored_json or entry.cached.encoded  # The kubelet's own write needs no sync.
@@ -200,70 +214,117 @@ class PodManager:
     def _observe(self, cached: CachedPod) -> None:
         pod = cached.get_object()
         entry = self._entries.get(_get_pod_key(pod))
-        if entry is not None and _get_uid(entry.pod) != _get_uid(pod):
+        if entry is not None and entry.runtime.uid != _get_uid(pod):
             self._forget(_get_pod_key(pod))
             entry = None
         if entry is None:
-            entry = self._entries[_get_pod_key(pod)] = PodEntry(cached)
+            entry = self._entries[_get_pod_key(pod)] = PodEntry(PodRuntime(self._node_handle, cached))
         elif is_finished(pod) and entry.state is not None and not entry.state.is_terminal:
             entry.state = None  # Another client finished the pod. The next sync adopts its status.
             self._set_grant(entry, None)
-        elif entry.grant is not None and not self._on_board and entry.pod["spec"] != pod["spec"]:
-            self._set_grant(entry, self._ledger.restore(pod))  # The pod may have been resized.
-        if entry.state is not None and get_annotations(entry.pod) != get_annotations(pod):
-            self._advance(entry, entry.state)  # The old annotations apply up to now.
-        entry.cached, entry.due = cached, 0.0
+        elif not self._on_board and entry.pod["spec"] != pod["spec"]:
+            entry.resize_due = True
+        if entry.state is not None and not entry.resume_due and get_annotations(entry.pod) != get_annotations(pod):
+            self._advance(entry, entry.state, self._clock.now())  # The old annotations apply up to now.
+        entry.runtime.cached = cached
+        entry.due = 0.0
+
+    def _wake_pod(self, runtime: PodRuntime) -> None:
+        entry = self._entries.get(runtime.key)
+        if entry is not None and entry.runtime is runtime:
+            entry.due = 0.0
+            self._wake()
 
     def _get_effective_pod(self, entry: PodEntry) -> JsonObject:
-        return trim_pod_for_board(entry.pod) if self._on_board else entry.pod
+        return board_lifecycle.trim_pod_for_board(entry.pod) if self._on_board else entry.pod
 
     def _set_grant(self, entry: PodEntry, grant: ResourceGrant | None) -> None:
         if entry.grant is not None:
             self._ledger.remove(entry.grant)
+            self._retry_deferred_resizes()
         if grant is not None:
             self._ledger.add(grant)
         entry.grant = grant
 
-    def _advance(self, entry: PodEntry, state: PodState) -> AdvanceResult:
-        step = advance(self._get_effective_pod(entry), state, self._clock.now())
-        entry.state = step.state
-        entry.pending_events.extend(step.events)
-        if not _holds_resources(step.state):
+    def _retry_deferred_resizes(self) -> None:
+        for key in self._deferred_resizes:
+            if (entry := self._entries.get(key)) is not None:
+                entry.resize_due = True
+                self._wake_pod(entry.runtime)
+        self._deferred_resizes.clear()
+
+    def _advance(self, entry: PodEntry, state: PodState, now: float) -> AdvanceResult:
+        pod = self._get_effective_pod(entry)
+        due = entry.due
+        result = pod_lifecycle.advance(pod, state, entry.runtime, now)
+        # Following a script that ends at once saves writing a status that would be out of date immediately.
+        while self._apply(entry, result):
+            entry.due = due
+            result = pod_lifecycle.advance(pod, result.state, entry.runtime, self._clock.now())
+        return result
+
+    def _apply(self, entry: PodEntry, result: AdvanceResult) -> bool:
+        """Adopt a pod's new state and carry out its effects. Return whether a script ended as soon as it started."""
+        entry.state = result.state
+        entry.pending_events.extend(result.events)
+        if not _holds_resources(result.state):
             self._set_grant(entry, None)
-        return step
+        running = [container.name for container in result.state.all_containers if container.running is not None]
+        entry.runtime.stop_all_except(running)
+        script_ended = bool(result.starts) and entry.runtime.start(result.starts, running)
+        for request in result.probe_requests:
+            entry.runtime.run_probe(request)
+        if result.state.is_terminal:
+            entry.runtime.release()
+        return script_ended
 
     def _forget(self, key: PodKey) -> None:
         entry = self._entries.pop(key)
         self._set_grant(entry, None)
-        self._addresses.discard(entry.ip)
+        self._release_ip(entry)
+        entry.runtime.remove()
+
+    def _is_tracked(self, entry: PodEntry) -> bool:
+        return self._entries.get(entry.runtime.key) is entry
 
     async def sync(self, entry: PodEntry, node: JsonObject | None, *, defer_writes: bool = False) -> None:
         """Admit a pod if necessary, advance its lifecycle, publish its status and events, and delete it once stopped.
 
         If `defer_writes` is set, all API writes are deferred to a later sync.
         """
-        if self._entries.get(_get_pod_key(entry.pod)) is not entry:
+        if not self._is_tracked(entry):
             return  # The pod was deleted after it became due.
         entry.due = None
+        if not is_finished(entry.pod):
+            await entry.runtime.prepare()
+            if not self._is_tracked(entry):
+                return
         if entry.state is None:
             self._restore(entry)
+        if entry.resume_due and entry.state is not None:
+            self._resume(entry, entry.state)
         admit_at = 0.0 if entry.state is None else entry.state.admit_at
         if admit_at is not None and admit_at <= self._clock.now() and not is_terminating(entry.pod):
-            pod = self._get_effective_pod(entry)
-            config_error = await check_volumes(self._client, pod) if self._rules.waits_for_volumes else None
-            config_error = config_error or await check_environment(self._client, pod)
-            if self._entries.get(_get_pod_key(entry.pod)) is not entry or is_finished(entry.pod):
+            mount_error, config_errors = await self._check_references(entry)
+            if not self._is_tracked(entry) or is_finished(entry.pod):
                 return  # The pod changed during the requests.
-            self._admit(entry, node, config_error)
+            now = self._clock.now()
+            self._apply(entry, self._admit(entry, node, mount_error, config_errors, now))
+        else:
+            now = self._clock.now()
         if entry.state is None:  # The pod was deleted before it started.
             if not defer_writes:
                 await self._force_delete_pod(entry)
             return
         _warn_invalid_annotations(entry)
-        step = self._advance(entry, entry.state)
-        entry.requeue(step.requeue_at)
+        if entry.resize_due and entry.grant is not None:
+            self._apply(entry, self._resize(entry, entry.state, node or {}, now))
+        result = self._advance(entry, entry.state, now)
+        entry.requeue(result.requeue_at)
         if not defer_writes:
-            await self._publish(entry, step.state, step.can_delete)
+            await self._publish(entry, result.state, result.can_delete)
+            if result.state.is_terminal:  # Only now is it safe for another pod to report the same address.
+                self._release_ip(entry)
 
     def _restore(self, entry: PodEntry) -> None:
         """Restore a pod's state, IP address and resources from its status, if a kubelet has already reported one."""
@@ -272,35 +333,108 @@ class PodManager:
         if state is None:
             return
         entry.warnings = validate_sim_annotations("Pod", pod["metadata"])  # Reported by the previous kubelet.
+        if state.is_terminal:
+            return
+        entry.resume_due = True
         if state.blocked is None:
-            entry.ip = entry.ip or self._allocate_ip(pod)
+            self._allocate_ip(entry)
         if _holds_resources(state):
-            self._set_grant(entry, self._ledger.restore(entry.pod))
-        if state.stopping_since is not None:
-            entry.pending_events.extend(build_killing_events(pod, state))
+            entry.resize_due = not self._on_board and resize.is_resize_requested(pod)
+            allocated = resize.build_allocated_pod(entry.pod) if entry.resize_due else entry.pod
+            self._set_grant(entry, self._ledger.restore(allocated))
 
-    def _admit(self, entry: PodEntry, node: JsonObject | None, config_error: Rejection | None) -> None:
-        """Start or reject a pod. Resources are checked first, then the environment, then the image."""
-        pod, now = self._get_effective_pod(entry), self._clock.now()
-        entry.ip = entry.ip or self._allocate_ip(pod)
-        result = entry.grant or self._ledger.check(entry.pod, node)
-        if isinstance(result, ResourceGrant):
-            self._set_grant(entry, result)
-            rejection = config_error or (check_image(pod) if self._wasm_only else None)
-        else:
-            rejection = result
-        if rejection is not None:
-            entry.state, events = reject_pod(pod, now, rejection, entry.state, on_board=self._on_board)
-        else:
-            entry.state, events = start_on_board(pod, now, entry.state) if self._on_board else start_pod(pod, now)
-        entry.pending_events.extend(events)
+    def _resume(self, entry: PodEntry, state: PodState) -> None:
+        """Give the containers of a restored pod to the runtime. This waits for a sync, when the node has power."""
+        entry.resume_due = False
+        for container in state.all_containers:
+            finished = container.terminated or container.last_terminated
+            if container.running is None and finished is not None:
+                entry.runtime.add_finished(container.name, container.restarts, finished.started)
+        attempts = [container.running for container in state.all_containers if container.running is not None]
+        entry.runtime.start(attempts, [attempt.name for attempt in attempts], resumed=True)
 
-    def _allocate_ip(self, pod: JsonObject) -> str:
-        if self._on_board or pod["spec"].get("hostNetwork"):
-            return self._host_ip
-        ip = (pod.get("status") or {}).get("podIP") or addresses.allocate_pod_ip(self._cidr_index, self._addresses)
-        self._addresses.add(ip)
-        return str(ip)
+    async def _check_references(self, entry: PodEntry) -> tuple[Rejection | None, tuple[Rejection, ...]]:
+        """Return why a pod's volumes cannot be mounted, if they cannot, or else the errors in its environment."""
+        pod = self._get_effective_pod(entry)
+        is_mounted = entry.state is not None and entry.state.blocked is None
+        if self._rules.waits_for_volumes and not is_mounted and (error := await check_volumes(self._client, pod)):
+            return error, ()
+        return None, await check_environment(self._client, pod)
+
+    def _admit(
+        self,
+        entry: PodEntry,
+        node: JsonObject | None,
+        mount_error: Rejection | None,
+        config_errors: tuple[Rejection, ...],
+        now: float,
+    ) -> AdvanceResult:
+        """Admit or reject a pod. Resources are checked first, then its volumes and environment, then the image."""
+        pod = self._get_effective_pod(entry)
+        state = entry.state or create_pod_state(pod, now, on_board=self._on_board)
+        grant = entry.grant or self._ledger.check(entry.pod, node)
+        if isinstance(grant, Rejection):
+            return pod_lifecycle.reject_pod(state, grant, now)
+        if entry.grant is None:
+            self._set_grant(entry, grant)
+        if self._on_board:
+            return self._admit_on_board(entry, state, next(iter(config_errors), None), now)
+        if mount_error is not None:
+            return pod_lifecycle.reject_pod(state, mount_error, now)
+        if not self._allocate_ip(entry):
+            exhausted = Rejection(FAILED_SANDBOX, addresses.format_exhaustion_message(self._cidr_index))
+            return pod_lifecycle.reject_pod(state, exhausted, now)
+        return AdvanceResult(pod_lifecycle.admit_pod(state, config_errors, now))
+
+    def _admit_on_board(
+        self, entry: PodEntry, state: PodState, config_error: Rejection | None, now: float
+    ) -> AdvanceResult:
+        pod = self._get_effective_pod(entry)
+        rejection = config_error or (check_image(pod) if self._rules.wasm_only else None)
+        pull = entry.runtime.get_image_pull(state.containers[0].name)
+        if rejection is None and (waiting := board_lifecycle.wait_for_image(state, pull, now)) is not None:
+            return AdvanceResult(waiting)
+        if rejection := rejection or board_lifecycle.check_image_pull(pod, pull):
+            return pod_lifecycle.reject_pod(state, rejection, now)
+        self._allocate_ip(entry)
+        return board_lifecycle.start_on_board(pod, state, entry.runtime, now)
+
+    def _resize(self, entry: PodEntry, state: PodState, node: JsonObject, now: float) -> AdvanceResult:
+        """Give a pod's containers the resources in its spec if they fit, and otherwise record why they do not."""
+        entry.resize_due = False
+        pod = entry.pod
+        is_requested = resize.is_resize_requested(pod)
+        pending = None
+        if is_requested:
+            others = (other for other in self._entries.values() if other is not entry and other.grant is not None)
+            pending = resize.check_resize(pod, map(_get_allocated_pod, others), node)
+            if pending is None or pending != state.pending_resize:
+                entry.pending_events.append(resize.build_resize_event(pod, pending))
+        state = state._replace(pending_resize=pending)
+        if pending is not None:
+            if pending.reason == resize.DEFERRED:
+                self._deferred_resizes.add(entry.runtime.key)
+            return AdvanceResult(state)
+        self._deferred_resizes.discard(entry.runtime.key)
+        self._set_grant(entry, self._ledger.restore(pod))
+        return pod_lifecycle.restart_containers(pod, state, entry.runtime, resize.list_containers_to_restart(pod), now)
+
+    def _allocate_ip(self, entry: PodEntry) -> bool:
+        """Give a pod an address unless it has one. Return False if the node's subnet is exhausted."""
+        runtime = entry.runtime
+        if self._on_board or entry.pod["spec"].get("hostNetwork"):
+            runtime.pod_ip = self._host_ip
+        elif not runtime.pod_ip:
+            reported = (entry.pod.get("status") or {}).get("podIP")
+            runtime.pod_ip = reported or addresses.allocate_pod_ip(self._cidr_index, self._address_owners)
+            if runtime.pod_ip:
+                self._address_owners[runtime.pod_ip] = entry
+        return bool(runtime.pod_ip)
+
+    def _release_ip(self, entry: PodEntry) -> None:
+        """Let other pods use a pod's address. As upstream, the status of a finished pod still shows it."""
+        if self._address_owners.get(entry.runtime.pod_ip) is entry:
+            del self._address_owners[entry.runtime.pod_ip]
 
     async def _publish(self, entry: PodEntry, state: PodState, can_delete: bool) -> None:
         """Write a pod's status changes, record its pending events, and delete the pod if `can_delete` is set."""
@@ -310,7 +444,7 @@ class PodManager:
             if not self._on_board:
                 await self._write_status(entry, state)
             elif not can_delete or entry.pod["metadata"].get("finalizers"):
-                inputs = build_status_change_key(entry.pod, state)
+                inputs = build_status_change_key(state)
                 if inputs != entry.published:  # A board reports transitions, and leaves other clients' edits alone.
                     await self._write_status(entry, state)
                     entry.published = inputs
@@ -322,10 +456,8 @@ class PodManager:
                 await self._force_delete_pod(entry)
         except ApiError as error:
             if error.code == 413:
-                reference, message = (
-                    build_object_reference("v1", "Pod", entry.pod),
-                    f"Cannot update status: {error.message}",
-                )
+                reference = build_object_reference("v1", "Pod", entry.pod)
+                message = f"Cannot update status: {error.message}"
                 self._recorder.record(Emit(reference, "Warning", "FailedStatusUpdate", message, COMPONENT))
                 if can_delete:  # The final status may never fit, so it must not block the deletion.
                     await self._force_delete_pod(entry)
@@ -334,19 +466,20 @@ class PodManager:
                 raise  # Conflicts are retried once the watch has delivered the newer pod.
 
     async def _write_status(self, entry: PodEntry, state: PodState) -> None:
-        pod, meta = entry.pod, entry.pod["metadata"]
+        pod = entry.pod
+        meta = pod["metadata"]
         if is_finished(pod):
             return
         old = pod.get("status") or {}
         changes = build_status_patch(
-            old, generate_pod_status(self._get_effective_pod(entry), state, self._host_ip, entry.ip)
+            old, generate_pod_status(self._get_effective_pod(entry), state, self._host_ip, entry.runtime.pod_ip)
         )
         if not changes:
             return
         patch = {"metadata": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}, "status": changes}
         written = await self._client.patch(PODS, meta["namespace"], meta["name"], patch, subresource="status")
         if entry.pod is pod:
-            entry.cached = CachedPod(written)
+            entry.runtime.cached = CachedPod(written)
 
     async def _force_delete_pod(self, entry: PodEntry) -> None:
         """Delete a stopped pod without a grace period. Finalizers may still retain it."""
@@ -374,6 +507,13 @@ def _holds_resources(state: PodState) -> bool:
     On a board, a pod holds them only while its container runs. On other nodes, it holds them until it finishes.
     """
     return not state.is_terminal and not (state.on_board and state.admit_at is not None)
+
+
+def _get_allocated_pod(entry: PodEntry) -> JsonObject:
+    """Return a pod with the resources that it holds in its spec."""
+    pod = entry.cached.peek_object()
+    is_pending = entry.resize_due or (entry.state is not None and entry.state.pending_resize is not None)
+    return resize.build_allocated_pod(pod) if is_pending else pod
 
 
 def _warn_invalid_annotations(entry: PodEntry) -> None:

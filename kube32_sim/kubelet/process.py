@@ -13,12 +13,16 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
-from kube32_sim.client import CLOCKS, Client, UnreachableError
+from kube32_sim.client import CLOCKS, CONTAINER_BEHAVIORS, Client, UnreachableError
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.kubelet.imported_nodes import get_annotated_node_type
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types
+from kube32_sim.kubelet.retry import list_and_watch
+from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, HeartbeatConfig, KubeletRules
+from kube32_sim.storage.logs import LogStore
 
 START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
 
@@ -49,6 +53,7 @@ class KubeletGroup:
         node_types: Mapping[str, NodeType] | None = None,
         control_plane: str = "",
         rules: KubeletRules = DEFAULT_KUBELET_RULES,
+        runtime: ContainerRuntime | None = None,
     ) -> None:
         node_types = node_types or get_builtin_node_types()
         self._client_factory = client_factory
@@ -56,6 +61,7 @@ class KubeletGroup:
         self._ids = ids
         self._heartbeat = heartbeat_config
         self._rules = rules
+        self._runtime = runtime
         self._throttle = WriteThrottle(SYNCS_PER_ITERATION)
         self._kubelets = {
             name: self._create_kubelet(
@@ -74,6 +80,7 @@ class KubeletGroup:
             self._heartbeat,
             self._rules,
             self._throttle,
+            self._runtime,
         )
 
     async def start(self) -> None:
@@ -159,6 +166,7 @@ async def run_kubelets(
 ) -> None:
     """Run kubelets over HTTP until cancelled, retrying and failing over among the replicas in `servers`."""
     clock = RealClock()
+    runtime = ContainerRuntime(clock, LogStore())
     async with _connect(servers, clock, heartbeat_config) as client:
         kubelets = KubeletGroup(
             lambda _: client,
@@ -168,10 +176,13 @@ async def run_kubelets(
             heartbeat_config,
             node_types,
             rules=rules,
+            runtime=runtime,
         )
         urls = ", ".join(access.server for access in servers)
         log.info("starting %s nodes for the API server at %s: %s", type_name, urls, _format_name_range(names))
         await _warn_if_virtual_clock(client)
+        await _read_behaviors(client, runtime.behaviors)
+        watch = clock.spawn(_watch_behaviors(client, clock, runtime.behaviors), "ContainerBehaviors")
         try:
             await kubelets.start_staggered()
             await kubelets.wait_for_registration_attempts()
@@ -179,7 +190,29 @@ async def run_kubelets(
             log.info("registered: %s", _format_name_range(names))
             await asyncio.get_running_loop().create_future()
         finally:
+            watch.cancel()
+            await asyncio.gather(watch, return_exceptions=True)
             await kubelets.stop()
+
+
+async def _read_behaviors(client: Client, behaviors: BehaviorSet) -> None:
+    """Read the ContainerBehaviors before the first pod starts, and warn if this user may not."""
+    try:
+        behaviors.replace_all((await client.list(CONTAINER_BEHAVIORS)).items)
+    except UnreachableError:
+        return  # The watch retries.
+    except ApiError as error:
+        if error.code == 403:
+            log.warning("ContainerBehaviors do not apply on these nodes until they can be read: %s", error.message)
+
+
+async def _watch_behaviors(client: Client, clock: Clock, behaviors: BehaviorSet) -> None:
+    async def on_list(objects: list[JsonObject]) -> None:
+        behaviors.replace_all(objects)
+
+    await list_and_watch(
+        client, clock, CONTAINER_BEHAVIORS, "", on_list, lambda event: behaviors.apply_event(event.type, event.object)
+    )
 
 
 def _log_unregistered(kubelets: Sequence[Kubelet]) -> None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Literal, NamedTuple, Protocol
+from collections.abc import Callable, Mapping, Sequence
+from math import inf
+from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
-
-Stream = Literal["stdout", "stderr"]
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
+from kube32_sim.storage.logs import Stream
 
 
 class ProbeResult(NamedTuple):
@@ -34,8 +36,13 @@ class ScriptExit(NamedTuple):
 class PodHandle(Protocol):
     """A pod on a local node, as its containers and its sandbox see it."""
 
-    host_ip: str
     pod_ip: str
+
+    @property
+    def host_ip(self) -> str: ...
+
+    @property
+    def clock(self) -> Clock: ...
 
     @property
     def pod(self) -> JsonObject:
@@ -63,6 +70,8 @@ class Container:
         started_at: The Unix time at which the attempt started.
         resumed: An earlier kubelet started the attempt, before a fork or a restart.
         running: The attempt has not ended.
+        behavior: The ContainerBehavior that matched when the attempt started, as it was then.
+        logged_until: The log already has the output up to this Unix time, so a resumed script must not repeat it.
         runs_script: No other source keeps the command from running, and the sandbox has not fallen back.
         fallback_reason: Why the command is not run, as a clause such as "the sandbox has no program named curl".
         script_exit: Set once the script has exited. A `ContainerBehavior` can keep the container running after that.
@@ -70,7 +79,12 @@ class Container:
     """
 
     __slots__ = (
+        "_stop_callbacks",
+        "behavior",
+        "container_id",
         "fallback_reason",
+        "fell_back_at",
+        "logged_until",
         "name",
         "owner",
         "restart_count",
@@ -92,9 +106,14 @@ class Container:
         self.resumed = resumed
         self.running = True
         self.runs_script = False
+        self.container_id = ""
+        self.behavior: ContainerBehavior | None = None
+        self.logged_until = -inf
         self.fallback_reason = ""
+        self.fell_back_at: float | None = None
         self.script_exit: ScriptExit | None = None
         self.termination_message = ""
+        self._stop_callbacks: tuple[Callable[[], object], ...] = ()
 
     @property
     def spec(self) -> JsonObject:
@@ -118,7 +137,24 @@ class Container:
         """Report that the script cannot be run, or cannot continue. The default behavior applies instead."""
         self.runs_script = False
         self.fallback_reason = reason
+        self.fell_back_at = self.owner.clock.now()
         self.owner.wake()
+
+    def on_stop(self, callback: Callable[[], object]) -> Callable[[], None]:
+        """Call `callback` when the attempt ends, and return a function that cancels this."""
+        self._stop_callbacks += (callback,)
+
+        def cancel() -> None:
+            self._stop_callbacks = tuple(other for other in self._stop_callbacks if other is not callback)
+
+        return cancel
+
+    def mark_stopped(self) -> None:
+        """Record that the attempt has ended. Only the runtime calls this."""
+        self.running = False
+        for callback in self._stop_callbacks:
+            callback()
+        self._stop_callbacks = ()
 
 
 class Sandbox(Protocol):

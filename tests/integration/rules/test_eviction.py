@@ -324,6 +324,9 @@ async def test_evicted_pod_keeps_uid_and_becomes_unbound_and_pending(make_env: M
     status = after["status"]
     target = condition(after, "DisruptionTarget")
     assert {key: value for key, value in status.items() if key not in ("conditions", "observedGeneration")} == {
+        "hostIP": "172.16.0.1",
+        "hostIPs": [{"ip": "172.16.0.1"}],
+        "startTime": "2026-01-01T00:00:00Z",
         "phase": "Pending",
         "reason": "Evicted",
         "message": message,

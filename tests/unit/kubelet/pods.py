@@ -1,8 +1,16 @@
 """Build and advance pods for lifecycle tests."""
 
-from typing import Any
+from typing import Any, cast
 
-from kube32_sim.kubelet.pod_lifecycle import AdvanceResult, PodState, advance, start_pod
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.client import Client
+from kube32_sim.kubelet import pod_lifecycle
+from kube32_sim.kubelet.cached_pod import CachedPod
+from kube32_sim.kubelet.pod_state import AdvanceResult, PodState, TerminatedState, create_pod_state
+from kube32_sim.kubelet.runtime.container_ids import format_container_id
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
+from kube32_sim.storage.logs import LogStore
 from tests.support import objects
 
 T0 = 1_767_225_600.0
@@ -19,7 +27,8 @@ def pod(
     prefixed = {f"sim.kube32.io/{key}": value for key, value in (annotations or {}).items()}
     regular = [{"name": name, "image": f"{name}:1"} for name in containers or ("app",)]
     spec = {"restartPolicy": policy, "containers": regular, "initContainers": list(init), **spec}
-    return objects.pod("p", namespace="n", uid="u", annotations=prefixed, spec=spec, status={"phase": "Pending"})
+    status = {"phase": "Pending"}
+    return objects.pod("p", namespace="n", uid="u", resourceVersion="1", annotations=prefixed, spec=spec, status=status)
 
 
 def deleted(obj: dict[str, Any], grace: int = 30) -> dict[str, Any]:
@@ -28,10 +37,26 @@ def deleted(obj: dict[str, Any], grace: int = 30) -> dict[str, Any]:
     return obj
 
 
+def advance(obj: dict[str, Any], state: PodState, now: float) -> AdvanceResult:
+    """Advance a pod whose containers follow only its annotations and the defaults."""
+    runtime = ContainerRuntime(VirtualClock(), LogStore())
+    node = NodeHandle(runtime, cast(Client, None), host_ip="", on_board=False, wake=lambda _: None)
+    return pod_lifecycle.advance(obj, state, PodRuntime(node, CachedPod(obj)), now)
+
+
+def start(obj: dict[str, Any]) -> AdvanceResult:
+    return advance(obj, create_pod_state(obj, T0), T0)
+
+
+def exited(code: int, started: float, finished: float, name: str = "app", restarts: int = 0) -> TerminatedState:
+    """Build the outcome of an attempt. The times are offsets from T0."""
+    container_id = format_container_id("u", name, restarts, on_board=False)
+    return TerminatedState(code, T0 + started, T0 + finished, container_id=container_id)
+
+
 def simulate(obj: dict[str, Any], *offsets: float) -> AdvanceResult:
     """Start a pod at T0, advance it to each offset in seconds, and return the last result."""
-    state, _ = start_pod(obj, T0)
-    step = AdvanceResult(state)
+    step = start(obj)
     for offset in offsets:
         step = advance(obj, step.state, T0 + offset)
     return step
@@ -42,4 +67,4 @@ def reasons(step: AdvanceResult) -> list[str]:
 
 
 def running_flags(state: PodState) -> list[bool]:
-    return [container.running_since is not None for container in state.containers]
+    return [container.running is not None for container in state.containers]

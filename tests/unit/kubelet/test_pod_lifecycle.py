@@ -7,24 +7,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.kubelet.admission import Rejection
-from kube32_sim.kubelet.behavior import STDIN_ONCE_SECONDS
-from kube32_sim.kubelet.pod_lifecycle import (
-    POWER_LOSS_FAILURE,
-    AdvanceResult,
-    ContainerState,
-    PodLifecycleEvent,
-    PodState,
-    TerminatedState,
-    advance,
-    fail_after_power_loss,
-    reject_pod,
-    start_pod,
-)
-from tests.unit.kubelet.pods import T0, deleted, pod, reasons, running_flags, simulate
+from kube32_sim.kubelet.pod_lifecycle import POWER_LOSS_FAILURE, fail_after_power_loss, reject_pod
+from kube32_sim.kubelet.pod_state import AdvanceResult, PodLifecycleEvent, create_pod_state
+from kube32_sim.kubelet.runtime.sources import STDIN_ONCE_SECONDS
+from tests.unit.kubelet.pods import T0, advance, deleted, exited, pod, reasons, running_flags, simulate, start
+
+SIDECAR = {"name": "log", "image": "log:1", "restartPolicy": "Always"}
 
 
 def test_containers_start_in_order_with_kubelet_events() -> None:
-    _, events = start_pod(pod("app", init=({"name": "prepare", "image": "prepare:1"},)), T0)
+    events = start(pod("app", init=({"name": "prepare", "image": "prepare:1"},))).events
     present = "already present on machine and can be accessed by the pod"
     assert events == (
         PodLifecycleEvent("Normal", "Pulled", f'Container image "prepare:1" {present}', "spec.initContainers{prepare}"),
@@ -38,15 +30,14 @@ def test_containers_start_in_order_with_kubelet_events() -> None:
 
 def test_long_running_pod_is_not_requeued() -> None:
     step = simulate(pod(), 0, 86400)
-    assert step == AdvanceResult(PodState(T0, T0 + 86400, (), (ContainerState("app", running_since=T0),)))
+    assert running_flags(step.state) == [True]
+    assert step == AdvanceResult(start(pod()).state._replace(updated_at=T0 + 86400))
 
 
 def test_init_containers_complete_and_sidecars_keep_running() -> None:
-    state, _ = start_pod(pod("app", init=({"name": "prepare"}, {"name": "log", "restartPolicy": "Always"})), T0)
-    assert state.init_containers == (
-        ContainerState("prepare", terminated=TerminatedState(0, T0, T0)),
-        ContainerState("log", running_since=T0),
-    )
+    prepare, log = start(pod("app", init=({"name": "prepare", "image": "prepare:1"}, SIDECAR))).state.init_containers
+    assert prepare.terminated == exited(0, 0, 0, "prepare")
+    assert log.running is not None
 
 
 def test_container_exits_after_run_seconds_with_exit_code() -> None:
@@ -54,7 +45,7 @@ def test_container_exits_after_run_seconds_with_exit_code() -> None:
     assert simulate(obj, 0).requeue_at == T0 + 3
     assert running_flags(simulate(obj, 2.9).state) == [True]
     step = simulate(obj, 2.9, 5)
-    assert step.state.containers == (ContainerState("app", terminated=TerminatedState(7, T0, T0 + 3)),)
+    assert step.state.containers[0].terminated == exited(7, 0, 3)
     assert step.state.is_terminal
     assert step.requeue_at is None
 
@@ -101,7 +92,7 @@ def test_container_restart_policy_and_rules_override_pod_policy(
 
 def test_backoff_doubles_from_ten_seconds_to_five_minutes() -> None:
     obj = pod(annotations={"run-seconds": "0", "exit-code": "1"})
-    state, _ = start_pod(obj, T0)
+    state = start(obj).state
     waits, now = [], T0
     for _ in range(9):
         step = advance(obj, state, now)
@@ -115,7 +106,7 @@ def test_backoff_doubles_from_ten_seconds_to_five_minutes() -> None:
 def test_long_run_resets_backoff() -> None:
     obj = pod(annotations={"run-seconds": "5", "exit-code": "1"})
     step = simulate(obj, 5, 10)
-    assert step.state.containers[0].waiting_until == T0 + 20
+    assert step.requeue_at == T0 + 20
     assert reasons(step) == ["BackOff"]
     step = advance(obj, step.state, T0 + 20)
     obj["metadata"]["annotations"]["sim.kube32.io/run-seconds"] = "700"
@@ -144,7 +135,10 @@ def test_deletion_stops_containers_immediately() -> None:
         ("Killing", "Stopping container a"),
         ("Killing", "Stopping container b"),
     ]
-    assert [container.terminated for container in step.state.containers] == [TerminatedState(143, T0, T0 + 4)] * 2
+    assert [container.terminated for container in step.state.containers] == [
+        exited(143, 0, 4, "a"),
+        exited(143, 0, 4, "b"),
+    ]
     assert step.can_delete
     assert step.requeue_at is None
 
@@ -153,7 +147,7 @@ def test_deletion_stops_containers_immediately() -> None:
 def test_prestop_sleep_is_capped_by_grace_period(sleep: int, grace: int, until: int) -> None:
     obj = pod()
     obj["spec"]["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": sleep}}}
-    state, _ = start_pod(obj, T0)
+    state = start(obj).state
     step = advance(deleted(obj, grace), state, T0)
     assert step.can_delete == (until == 0)
     if until:
@@ -165,10 +159,10 @@ def test_prestop_sleep_is_capped_by_grace_period(sleep: int, grace: int, until: 
 def test_containers_are_not_restarted_during_deletion() -> None:
     obj = pod(annotations={"run-seconds": "10"})
     obj["spec"]["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": 20}}}
-    state, _ = start_pod(obj, T0)
+    state = start(obj).state
     step = advance(deleted(obj), state, T0)
     step = advance(obj, step.state, T0 + 15)
-    assert step.state.containers == (ContainerState("app", terminated=TerminatedState(0, T0, T0 + 10)),)
+    assert step.state.containers[0].terminated == exited(0, 0, 10)
     assert step.can_delete
 
 
@@ -176,7 +170,7 @@ def test_deletion_during_backoff_keeps_last_exit_code() -> None:
     obj = pod(annotations={"run-seconds": "1", "exit-code": "3"})
     step = simulate(obj, 2)
     step = advance(deleted(obj), step.state, T0 + 5)
-    assert step.state.containers[0].terminated == TerminatedState(3, T0 + 1, T0 + 2)
+    assert step.state.containers[0].terminated == exited(3, 1, 2, restarts=1)
     assert step.events == ()
     assert step.can_delete
 
@@ -186,15 +180,13 @@ def test_finished_pod_can_be_deleted_immediately() -> None:
     step = simulate(obj, 2)
     assert not step.can_delete
     assert advance(deleted(obj), step.state, T0 + 9) == AdvanceResult(
-        PodState(T0, T0 + 9, (), step.state.containers, stopping_since=T0 + 9), can_delete=True
+        step.state._replace(updated_at=T0 + 9), can_delete=True
     )
 
 
 def test_sidecars_stop_when_containers_finish() -> None:
-    obj = pod(policy="Never", init=({"name": "log", "restartPolicy": "Always"},), annotations={"run-seconds": "2"})
-    assert simulate(obj, 2).state.init_containers == (
-        ContainerState("log", terminated=TerminatedState(143, T0, T0 + 2)),
-    )
+    obj = pod(policy="Never", init=(SIDECAR,), annotations={"run-seconds": "2"})
+    assert simulate(obj, 2).state.init_containers[0].terminated == exited(143, 0, 2, "log")
 
 
 def test_active_deadline_fails_pod() -> None:
@@ -203,15 +195,16 @@ def test_active_deadline_fails_pod() -> None:
     step = simulate(obj, 40)
     message = "Pod was active on the node longer than the specified deadline"
     assert step.state.failure == Rejection("DeadlineExceeded", message)
-    assert step.state.containers[0].terminated == TerminatedState(143, T0, T0 + 30)
+    assert step.state.containers[0].terminated == exited(143, 0, 30)
     assert reasons(step) == ["DeadlineExceeded", "Killing"]
 
 
 def test_rejected_pod_starts_no_containers() -> None:
     rejection = Rejection("OutOfmemory", "Pod was rejected: Node didn't have enough resource: memory, requested: 2")
-    state, events = reject_pod(pod(), T0, rejection)
+    step = reject_pod(create_pod_state(pod(), T0), rejection, T0)
+    state = step.state
     assert state.is_terminal
-    assert events == (
+    assert step.events == (
         PodLifecycleEvent("Warning", "OutOfmemory", "Node didn't have enough resource: memory, requested: 2"),
     )
     assert not advance(pod(), state, T0 + 99).can_delete
@@ -233,7 +226,7 @@ def test_rejected_pod_starts_no_containers() -> None:
 )
 def test_invalid_annotation_is_ignored(annotations: dict[str, str]) -> None:
     obj = pod(annotations=annotations)
-    state, _ = start_pod(obj, T0)
+    state = start(obj).state
     assert advance(obj, state, T0 + 1).state == simulate(pod(), 1).state
 
 
@@ -244,25 +237,28 @@ def test_stdin_once_container_exits_unless_policy_is_always(policy: str, ends: b
     step = simulate(obj, 1)
     assert step.requeue_at == (T0 + STDIN_ONCE_SECONDS if ends else None)
     (container,) = simulate(obj, 100).state.containers
-    assert container.terminated == (TerminatedState(0, T0, T0 + STDIN_ONCE_SECONDS) if ends else None)
+    assert container.terminated == (exited(0, 0, STDIN_ONCE_SECONDS) if ends else None)
     obj["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "50", "sim.kube32.io/exit-code": "3"}
     (container,) = simulate(obj, 49).state.containers
-    assert container.running_since == T0
+    assert container.running is not None
+    assert container.running.started_at == T0
 
 
 def test_run_seconds_set_too_late_stops_container_at_last_sync() -> None:
     obj = pod(policy="Never")
     step = simulate(obj, 60)
     obj["metadata"]["annotations"]["sim.kube32.io/run-seconds"] = "5"
-    assert advance(obj, step.state, T0 + 61).state.containers[0].terminated == TerminatedState(0, T0, T0 + 60)
+    assert advance(obj, step.state, T0 + 61).state.containers[0].terminated == exited(0, 0, 60)
 
 
 @pytest.mark.parametrize("policy", ["Always", "OnFailure", "Never"])
 def test_power_loss_fails_pod_regardless_of_restart_policy(policy: str) -> None:
-    obj = pod("a", policy=policy, init=({"name": "log", "restartPolicy": "Always"},))
-    state, event = fail_after_power_loss(simulate(obj, 10).state, T0 + 10, T0 + 50)
-    assert state.containers == (ContainerState("a", terminated=TerminatedState(255, T0, T0 + 10)),)
-    assert state.init_containers == (ContainerState("log", terminated=TerminatedState(255, T0, T0 + 10)),)
+    obj = pod("a", policy=policy, init=(SIDECAR,))
+    step = fail_after_power_loss(simulate(obj, 10).state, T0 + 10, T0 + 50)
+    state = step.state
+    (event,) = step.events
+    assert state.containers[0].terminated == exited(255, 0, 10, "a")
+    assert state.init_containers[0].terminated == exited(255, 0, 10, "log")
     assert state.failure == POWER_LOSS_FAILURE
     assert event == PodLifecycleEvent("Warning", "Terminated", "Pod was lost because the node was powered off")
     assert advance(obj, state, T0 + 50) == AdvanceResult(state, can_delete=True)
@@ -270,8 +266,8 @@ def test_power_loss_fails_pod_regardless_of_restart_policy(policy: str) -> None:
 
 def test_power_loss_during_backoff_keeps_last_termination() -> None:
     obj = pod(annotations={"run-seconds": "1", "exit-code": "3"})
-    state, _ = fail_after_power_loss(simulate(obj, 2).state, T0 + 5, T0 + 50)
-    assert state.containers[0].terminated == TerminatedState(3, T0 + 1, T0 + 2)
+    state = fail_after_power_loss(simulate(obj, 2).state, T0 + 5, T0 + 50).state
+    assert state.containers[0].terminated == exited(3, 1, 2, restarts=1)
 
 
 ANNOTATIONS: Any = st.fixed_dictionaries(

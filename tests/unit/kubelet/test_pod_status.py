@@ -9,9 +9,11 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.kubelet.admission import Rejection
-from kube32_sim.kubelet.pod_lifecycle import AdvanceResult, PodState, advance, reject_pod, start_pod
-from kube32_sim.kubelet.pod_status import build_status_patch, generate_pod_status, restore_pod_state
-from tests.unit.kubelet.pods import T0, deleted, pod, simulate
+from kube32_sim.kubelet.pod_lifecycle import reject_pod
+from kube32_sim.kubelet.pod_restore import restore_pod_state
+from kube32_sim.kubelet.pod_state import AdvanceResult, PodState, create_pod_state
+from kube32_sim.kubelet.pod_status import build_status_patch, generate_pod_status
+from tests.unit.kubelet.pods import T0, advance, deleted, pod, simulate, start
 
 HOST, IP = "172.16.0.1", "10.128.0.1"
 
@@ -41,6 +43,7 @@ def test_running_pod_has_complete_status() -> None:
         "started": True,
         "state": {"running": {"startedAt": "2026-01-01T00:00:00Z"}},
         "lastState": {},
+        "resources": {},
     }
     moment = {"lastTransitionTime": "2026-01-01T00:00:01Z", "observedGeneration": 1}
     assert status == {
@@ -124,8 +127,8 @@ def test_restarted_container_gets_new_id() -> None:
 
 
 def test_rejected_pod_reports_failure_reason() -> None:
-    state, _ = reject_pod(pod(), T0, Rejection("OutOfmemory", "Pod was rejected: too big"))
-    assert status_of(pod(), state) == {
+    state = reject_pod(create_pod_state(pod(), T0), Rejection("OutOfmemory", "Pod was rejected: too big"), T0).state
+    assert generate_pod_status(pod(), state, HOST, pod_ip="") == {
         "phase": "Failed",
         "reason": "OutOfmemory",
         "message": "Pod was rejected: too big",
@@ -194,7 +197,7 @@ def test_conditions_from_other_components_are_preserved() -> None:
     obj = pod()
     target = {"type": "DisruptionTarget", "status": "True", "reason": "DeletionByTaintManager"}
     obj["status"]["conditions"] = [{"type": "Ready", "status": "False", "reason": "x"}, target]
-    state, _ = start_pod(obj, T0)
+    state = start(obj).state
     status = status_of(obj, state)
     assert target in status["conditions"]
     assert conditions(status)["Ready"] == ("True", "")

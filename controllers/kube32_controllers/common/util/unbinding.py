@@ -8,9 +8,6 @@ UNBIND = "unbind"  # in-process subresource that clears spec.nodeName, which the
 _CLEARED_STATUS_FIELDS = (
     "podIP",
     "podIPs",
-    "hostIP",
-    "hostIPs",
-    "startTime",
     "containerStatuses",
     "initContainerStatuses",
     "ephemeralContainerStatuses",
@@ -31,7 +28,10 @@ def _is_daemonset(owner: JsonObject) -> bool:
 
 
 def build_unbound_pod(pod: JsonObject) -> JsonObject:
-    """Return a copy of the pod that is unbound and Pending, with the kubelet's status fields cleared."""
+    """Return a copy of the pod that is unbound and Pending, with the kubelet's status fields cleared.
+
+    As in kube32, `hostIP` and `startTime` stay until the next kubelet reports on the pod.
+    """
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
     status = {key: value for key, value in (pod.get("status") or {}).items() if key not in _CLEARED_STATUS_FIELDS}
     status["conditions"] = [

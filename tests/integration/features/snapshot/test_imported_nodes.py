@@ -21,7 +21,9 @@ LOADED: JsonObject = {"metadata": {"name": "loaded", "annotations": {RUNS_AS: "e
 
 
 def create_kubelets(cluster: Cluster) -> LocalKubelets:
-    return LocalKubelets(cluster.options, cluster.profile, cluster.store, cluster.client, cluster.clock, cluster.ids)
+    return LocalKubelets(
+        cluster.options, cluster.profile, cluster.store, cluster.client, cluster.clock, cluster.ids, cluster.runtime
+    )
 
 
 def kubelet_task_names() -> list[str]:

@@ -1,0 +1,53 @@
+"""Decide whether and when a container that has exited starts again."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.pod_state import PodLifecycleEvent, TerminatedState, format_pod
+
+INITIAL_BACKOFF = 10.0
+MAX_BACKOFF = 300.0
+BACKOFF_RESET_SECONDS = 600.0  # a longer run resets the backoff
+
+
+def should_restart(pod: JsonObject, spec: JsonObject, code: int) -> bool:
+    """Return whether to restart a container that exited with `code`. A terminating pod never restarts one.
+
+    The container's `restartPolicyRules` take precedence, then its `restartPolicy`, then the pod's.
+    """
+    if pod["metadata"].get("deletionTimestamp"):
+        return False
+    container_policy = spec.get("restartPolicy")
+    if container_policy is not None and any(_rule_matches(rule, code) for rule in spec.get("restartPolicyRules") or ()):
+        return True
+    policy = container_policy or pod["spec"].get("restartPolicy", "Always")
+    return policy == "Always" or (policy == "OnFailure" and code != 0)
+
+
+def _rule_matches(rule: JsonObject, code: int) -> bool:
+    """Return whether a `restartPolicyRules` entry matches the exit code."""
+    codes = rule.get("exitCodes") or {}
+    listed = code in (codes.get("values") or ())
+    return listed if codes.get("operator") == "In" else not listed
+
+
+def double_backoff(previous: float) -> float:
+    """Return the delay that follows `previous`: 10 seconds after none, and then twice as long, up to 5 minutes."""
+    return min(MAX_BACKOFF, previous * 2 or INITIAL_BACKOFF)
+
+
+def compute_next_backoff(previous: float | None, terminated: TerminatedState) -> float:
+    """Return the delay before a restart. It is 0 for the first restart, and after a long run."""
+    if previous is None or terminated.finished - terminated.started >= BACKOFF_RESET_SECONDS:
+        return 0.0
+    return double_backoff(previous)
+
+
+def compute_nth_backoff(restart: int) -> float:
+    """Return the delay before the nth restart, assuming that the backoff was never reset."""
+    return 0.0 if restart < 2 else min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(restart - 2, 10))
+
+
+def build_backoff_event(pod: JsonObject, name: str, field: str) -> PodLifecycleEvent:
+    message = f"Back-off restarting failed container {name} in pod {format_pod(pod)}"
+    return PodLifecycleEvent("Warning", "BackOff", message, field)

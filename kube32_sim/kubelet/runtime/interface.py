@@ -1,0 +1,92 @@
+"""The interface between the pod lifecycle and what containers do.
+
+The lifecycle only asks questions through `RuntimeView`. It returns the attempts and probes to start as data, so it
+stays a pure function of the pod, its previous state and these answers.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Literal, NamedTuple, Protocol
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.container_behaviors import ImagePull
+from kube32_sim.kubelet.runtime.container import ProbeResult
+
+ProbeKind = Literal["startup", "readiness", "liveness"]
+ContainerKind = Literal["container", "init", "sidecar", "ephemeral"]
+
+
+class Attempt(NamedTuple):
+    """One start of the container `name`. `started_at` is a Unix time."""
+
+    name: str
+    restart_count: int
+    started_at: float
+    container_id: str
+
+
+class RunPlan(NamedTuple):
+    """What an attempt does if nothing stops it. Times are in seconds, and infinity means never or not known yet.
+
+    Attributes:
+        duration: Time from the start until the container exits.
+        reason: Overrides the termination reason that follows from `exit_code`.
+        ready_after: Time from the start until the container can be ready.
+        stop_after: Time from SIGTERM until the container exits.
+    """
+
+    duration: float = inf
+    exit_code: int = 0
+    reason: str = ""
+    ready_after: float = 0.0
+    stop_after: float = 0.0
+
+
+class ProbeRequest(NamedTuple):
+    """A request to run a container's probe that became due at the Unix time `due`."""
+
+    name: str
+    kind: ProbeKind
+    due: float
+
+
+class RuntimeView(Protocol):
+    """Read-only answers about the containers of one pod."""
+
+    def get_image_pull(self, name: str) -> ImagePull | None:
+        """Return how a container's image is pulled, or None if it is present on the node."""
+
+    def derive_container_id(self, name: str, restart_count: int) -> str:
+        """Return the ID for an attempt that starts now."""
+
+    def get_plan(self, attempt: Attempt) -> RunPlan:
+        """Return what an attempt does. The answer changes when its script exits or the pod's annotations change."""
+
+    def get_termination_message(self, attempt: Attempt, exit_code: int) -> str:
+        """Return the termination message of an attempt that is ending."""
+
+    def get_probe_result(self, name: str, kind: ProbeKind, due: float | None) -> ProbeResult | None:
+        """Return the answer to a probe that is due at `due`, or None if the probe must be run first.
+
+        If `due` is None, return only an answer that would also hold for later probes.
+        """
+
+
+def is_sidecar(container: JsonObject) -> bool:
+    """Return whether an init container is a sidecar."""
+    return container.get("restartPolicy") == "Always"
+
+
+def find_container(pod: JsonObject, name: str) -> tuple[JsonObject, ContainerKind]:
+    """Return the spec and kind of a pod's container. Raise KeyError if there is none with that name."""
+    for spec in pod["spec"]["containers"]:
+        if spec["name"] == name:
+            return spec, "container"
+    for spec in pod["spec"].get("initContainers") or ():
+        if spec["name"] == name:
+            return spec, "sidecar" if is_sidecar(spec) else "init"
+    for spec in pod["spec"].get("ephemeralContainers") or ():
+        if spec["name"] == name:
+            return spec, "ephemeral"
+    raise KeyError(name)

@@ -1,0 +1,55 @@
+"""Number the attempts of a Job's containers across the Job's pods."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import JOBS, PODS, Client
+
+_JOB_NAME_LABELS = ("batch.kubernetes.io/job-name", "job-name")
+
+
+async def count_earlier_failures(client: Client, pod: JsonObject) -> int:
+    """Return how many pods of a pod's Job had failed when the pod was created, or 0 if it has no Job."""
+    metadata = pod["metadata"]
+    owner = next((owner for owner in metadata.get("ownerReferences") or () if owner.get("kind") == "Job"), None)
+    if owner is None:
+        return 0
+    try:
+        job = await client.get(JOBS, metadata["namespace"], owner["name"])
+    except ApiError as error:
+        if error.code == 404:
+            return 0
+        raise
+    labels = metadata.get("labels") or {}
+    selector = next((f"{label}={labels[label]}" for label in _JOB_NAME_LABELS if label in labels), "")
+    failed = await client.list(
+        PODS, metadata["namespace"], label_selector=selector, field_selector="status.phase=Failed"
+    )
+    siblings = [other for other in failed.items if _has_owner(other, owner["uid"])]
+    is_serial = job["spec"].get("parallelism", 1) <= 1
+    earlier = sum(_failed_before(sibling, pod, is_serial=is_serial) for sibling in siblings)
+    # The Job's status also counts failed pods that have been deleted since.
+    status = job.get("status") or {}
+    counted = (status.get("failed") or 0) + len((status.get("uncountedTerminatedPods") or {}).get("failed") or ())
+    return earlier + max(0, int(counted) - len(siblings))
+
+
+def _has_owner(pod: JsonObject, uid: str) -> bool:
+    return any(owner["uid"] == uid for owner in pod["metadata"].get("ownerReferences") or ())
+
+
+def _failed_before(sibling: JsonObject, pod: JsonObject, *, is_serial: bool) -> bool:
+    """Return whether `sibling` had failed when `pod` was created. Timestamps have a resolution of one second."""
+    created = pod["metadata"]["creationTimestamp"]
+    sibling_created = sibling["metadata"]["creationTimestamp"]
+    if sibling["metadata"]["uid"] == pod["metadata"]["uid"] or sibling_created > created:
+        return False
+    if is_serial:
+        return True
+    status = sibling["status"]
+    containers = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
+    ends = (
+        ((container.get("state") or {}).get("terminated") or {}).get("finishedAt") or "" for container in containers
+    )
+    return bool(sibling_created < created and max(ends, default="") <= created)

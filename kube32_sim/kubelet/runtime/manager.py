@@ -1,0 +1,67 @@
+"""The container runtime that all kubelets of a cluster or process share."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apis.sim import GROUP
+from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior
+from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
+from kube32_sim.kubelet.runtime.container import Container, ProbeResult, Sandbox
+from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.logs import LogStore
+
+
+class ContainerRuntime:
+    """The ContainerBehaviors, the logs and the pods of the local kubelets.
+
+    Attributes:
+        strict: No shell is available, as on real boards.
+        pods: The pods that the kubelets track, by UID.
+    """
+
+    def __init__(self, clock: Clock, logs: LogStore, *, strict: bool = False) -> None:
+        self.clock = clock
+        self.logs = logs
+        self.strict = strict
+        self.behaviors = BehaviorSet(self._on_behaviors_changed)
+        self.pods: dict[str, PodRuntime] = {}
+
+    def follow_store(self, store: Store) -> None:
+        """Read the ContainerBehaviors directly from a store, so that each applies as soon as it is written."""
+        resource = (GROUP, PLURAL)
+        self.behaviors.replace_all(stored.get_object() for stored in store.list(resource))
+        store.subscribe(lambda event: self.behaviors.apply_event(event.type, event.stored.get_object()), [resource])
+
+    def get_pod(self, pod_uid: str) -> PodRuntime | None:
+        return self.pods.get(pod_uid)
+
+    def find_container(self, pod_uid: str, name: str) -> Container | None:
+        """Return the latest attempt of a container, or None if no local kubelet has started or resumed it."""
+        pod = self.pods.get(pod_uid)
+        return None if pod is None else pod.containers.get(name)
+
+    def create_sandbox(self, pod: PodRuntime) -> Sandbox:
+        return _NoSandbox()
+
+    def _on_behaviors_changed(self, changed: list[ContainerBehavior]) -> None:
+        # Probes, and pulls that are in progress, are all that a change can affect in an existing container.
+        if any(behavior.probes or behavior.exec or behavior.image_pull for behavior in changed):
+            for pod in self.pods.values():
+                pod.wake()
+
+
+class _NoSandbox:
+    def start(self, container: Container) -> None:
+        container.fall_back("no shell is available")
+
+    def stop(self, container: Container) -> None:
+        return
+
+    async def run_probe(self, container: Container, command: Sequence[str], timeout: float) -> ProbeResult:
+        return ProbeResult(success=True)
+
+    def close(self) -> None:
+        return

@@ -1,0 +1,325 @@
+"""Track the containers of one pod, and connect the lifecycle to their sources of behavior."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, ImagePull, Run
+from kube32_sim.client import Client
+from kube32_sim.kubelet.admission import is_wasm_container
+from kube32_sim.kubelet.cached_pod import CachedPod
+from kube32_sim.kubelet.runtime import sources
+from kube32_sim.kubelet.runtime.container import Container, ProbeResult, Sandbox
+from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imported
+from kube32_sim.kubelet.runtime.interface import (
+    Attempt,
+    ContainerKind,
+    ProbeKind,
+    ProbeRequest,
+    RunPlan,
+    find_container,
+)
+from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures
+from kube32_sim.storage.logs import Stream
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+
+MAX_TERMINATION_MESSAGE_LENGTH = 4096
+IMPORTED_REASON = "it was already running when it was imported"
+
+_SUCCESS = ProbeResult(success=True)
+_NO_RUN = Run()
+
+
+class NodeHandle(NamedTuple):
+    """What the pods of one node have in common. `wake` makes the kubelet sync the given pod."""
+
+    runtime: ContainerRuntime
+    client: Client
+    host_ip: str
+    on_board: bool
+    wake: Callable[[PodRuntime], None]
+
+
+class _ExecProbe:
+    """The latest run of an exec probe. `result` is None until it has finished."""
+
+    __slots__ = ("due", "outdated", "result", "task")
+
+    def __init__(self, due: float) -> None:
+        self.due = due
+        self.result: ProbeResult | None = None
+        self.outdated = False
+        self.task: asyncio.Task[None] | None = None
+
+
+class PodRuntime:
+    """The containers of one pod. It is the lifecycle's `RuntimeView` and the sandbox's `PodHandle`.
+
+    Attributes:
+        cached: The latest known revision of the pod.
+        containers: The latest attempt of each container that has started, by name and in start order.
+    """
+
+    __slots__ = (
+        "_earlier_failures",
+        "_exec_probes",
+        "_node",
+        "_sandbox",
+        "cached",
+        "containers",
+        "key",
+        "pod_ip",
+        "uid",
+    )
+
+    def __init__(self, node: NodeHandle, cached: CachedPod) -> None:
+        metadata = cached.get_object()["metadata"]
+        self.key: tuple[str, str] = (metadata["namespace"], metadata["name"])
+        self.uid: str = metadata["uid"]
+        self.cached = cached
+        self.pod_ip = ""
+        self.containers: dict[str, Container] = {}
+        self._node = node
+        self._sandbox: Sandbox | None = None
+        self._exec_probes: dict[tuple[str, ProbeKind], _ExecProbe] = {}
+        self._earlier_failures: int | None = None
+        node.runtime.pods[self.uid] = self
+
+    @property
+    def pod(self) -> JsonObject:
+        return self.cached.peek_object()
+
+    @property
+    def host_ip(self) -> str:
+        return self._node.host_ip
+
+    @property
+    def client(self) -> Client:
+        return self._node.client
+
+    @property
+    def clock(self) -> Clock:
+        return self._node.runtime.clock
+
+    def get_sandbox(self) -> Sandbox | None:
+        """Return the pod's sandbox, creating it on first use, or None in strict mode."""
+        if self._sandbox is None and not self._node.runtime.strict:
+            self._add_skipped_containers()
+            self._sandbox = self._node.runtime.create_sandbox(self)
+        return self._sandbox
+
+    def _add_skipped_containers(self) -> None:
+        """On a board, list the containers other than the first as not run, so that their volumes count as unknown."""
+        if self._node.on_board:
+            spec = self.pod["spec"]
+            for skipped in (*(spec.get("initContainers") or ()), *spec["containers"][1:]):
+                self.add_finished(skipped["name"], restart_count=0, started_at=self.clock.now())
+
+    # The lifecycle's questions.
+
+    def get_image_pull(self, name: str) -> ImagePull | None:
+        behavior = self._find_behavior(name)
+        return None if behavior is None else behavior.image_pull
+
+    def derive_container_id(self, name: str, restart_count: int) -> str:
+        behavior = self._find_behavior(name)
+        behavior_name = "" if behavior is None else behavior.name
+        return format_container_id(self.uid, name, restart_count, on_board=self._node.on_board, behavior=behavior_name)
+
+    def get_plan(self, attempt: Attempt) -> RunPlan:
+        pod = self.pod
+        spec, kind = find_container(pod, attempt.name)
+        container = self._get_container(attempt)
+        script = _get_script_outcome(container, spec)
+        return sources.resolve_plan(pod, spec, kind, container.behavior, self._get_run(container), script)
+
+    def get_termination_message(self, attempt: Attempt, exit_code: int) -> str:
+        container = self._get_container(attempt)
+        run = self._get_run(container)
+        message = run.message or container.termination_message
+        if not message and exit_code and container.spec.get("terminationMessagePolicy") == "FallbackToLogsOnError":
+            tail = self._node.runtime.logs.get_tail(self.pod, attempt.name, attempt.restart_count)
+            # An attempt that ends at once has not written its behavior's log yet.
+            message = sources.get_annotated_log(self.pod) or tail.decode(errors="replace") or run.log or ""
+        return message[-MAX_TERMINATION_MESSAGE_LENGTH:]
+
+    def get_probe_result(self, name: str, kind: ProbeKind, due: float | None) -> ProbeResult | None:
+        pod = self.pod
+        spec, _ = find_container(pod, name)
+        behavior = self._node.runtime.behaviors.find(pod, spec)
+        if behavior is not None and kind in behavior.probes:
+            return ProbeResult(behavior.probes[kind], f"ContainerBehavior {behavior.name} sets probes.{kind} to false")
+        command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
+        if not command:
+            return _SUCCESS
+        if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
+            return ProbeResult(answer.exit_code == 0, answer.stdout + answer.stderr)
+        if self._node.runtime.strict or is_wasm_container(pod, spec):
+            return _SUCCESS
+        probe = self._exec_probes.get((name, kind))
+        if probe is None or probe.result is None:
+            return None
+        return probe.result if probe.due == due or (probe.result.stable and not probe.outdated) else None
+
+    def _find_behavior(self, name: str) -> ContainerBehavior | None:
+        behaviors = self._node.runtime.behaviors
+        if not behaviors:
+            return None
+        pod = self.pod
+        return behaviors.find(pod, find_container(pod, name)[0])
+
+    def _get_container(self, attempt: Attempt) -> Container:
+        """Return an attempt's record. One that `start` has not been given yet is described as it would start."""
+        container = self.containers.get(attempt.name)
+        if container is not None and container.container_id == attempt.container_id:
+            return container
+        return self._describe_attempt(attempt, resumed=False)
+
+    def _describe_attempt(self, attempt: Attempt, *, resumed: bool) -> Container:
+        pod = self.pod
+        spec, kind = find_container(pod, attempt.name)
+        container = Container(self, attempt.name, attempt.restart_count, attempt.started_at, resumed=resumed)
+        container.container_id = attempt.container_id
+        container.behavior = self._node.runtime.behaviors.find_by_container_id(attempt.container_id)
+        container.fallback_reason = self._find_obstacle(pod, spec, kind, container)
+        container.runs_script = not container.fallback_reason and not sources.is_pause_container(spec)
+        return container
+
+    def _find_obstacle(self, pod: JsonObject, spec: JsonObject, kind: ContainerKind, container: Container) -> str:
+        if container.resumed and is_imported(container.container_id):
+            return IMPORTED_REASON
+        return sources.find_command_obstacle(pod, spec, kind, strict=self._node.runtime.strict)
+
+    def _get_run(self, container: Container) -> Run:
+        if container.behavior is None:
+            return _NO_RUN
+        return container.behavior.get_run(container.restart_count + (self._earlier_failures or 0))
+
+    # The kubelet's commands.
+
+    async def prepare(self) -> None:
+        """Read what the next transitions depend on: the number of the Job's earlier failures, once it matters."""
+        if self._earlier_failures is not None or not self._node.runtime.behaviors:
+            return
+        pod = self.pod
+        specs = (*(pod["spec"].get("initContainers") or ()), *pod["spec"]["containers"])
+        behaviors = (self._node.runtime.behaviors.find(pod, spec) for spec in specs)
+        if any(behavior is not None and len(behavior.runs) > 1 for behavior in behaviors):
+            self._earlier_failures = await count_earlier_failures(self.client, pod)
+
+    def add_finished(self, name: str, restart_count: int, started_at: float) -> None:
+        """Record an attempt that ended before this kubelet saw it. What it wrote is unknown."""
+        container = Container(self, name, restart_count, started_at, resumed=True)
+        container.running = False
+        self.containers[name] = container
+
+    def start(self, attempts: Iterable[Attempt], running: Sequence[str], *, resumed: bool = False) -> bool:
+        """Start or resume attempts, and return whether one of their scripts has already ended or fallen back.
+
+        The attempts of containers that are not named in `running` have ended already, and only write their logs.
+        """
+        # A script must be able to see which of the containers that start with it are not run.
+        containers = [self._add_attempt(attempt, resumed=resumed) for attempt in attempts]
+        self.stop_all_except(running)
+        scripts = [container for container in containers if container.running and container.runs_script]
+        for container in scripts:
+            sandbox = self.get_sandbox()
+            assert sandbox is not None  # Strict mode runs no scripts.
+            sandbox.start(container)
+        return any(container.script_exit is not None or not container.runs_script for container in scripts)
+
+    def _add_attempt(self, attempt: Attempt, *, resumed: bool) -> Container:
+        if previous := self.containers.pop(attempt.name, None):
+            self._stop(previous)
+        container = self._describe_attempt(attempt, resumed=resumed)
+        self.containers[attempt.name] = container
+        logs = self._node.runtime.logs
+        if resumed and logs.has_output(self.pod, attempt.name, attempt.restart_count):
+            container.logged_until = self.clock.now()  # A fork has inherited the log.
+        elif log := self._get_run(container).log:
+            logs.write(self.pod, attempt.name, attempt.restart_count, log.encode(), attempt.started_at)
+        return container
+
+    def stop_all_except(self, running: Sequence[str] = ()) -> None:
+        """End the attempts of all containers other than the named ones."""
+        for container in self.containers.values():
+            if container.name not in running:
+                self._stop(container)
+
+    def _stop(self, container: Container) -> None:
+        if not container.running:
+            return
+        container.mark_stopped()
+        for key in [key for key in self._exec_probes if key[0] == container.name]:
+            if task := self._exec_probes.pop(key).task:
+                task.cancel()
+        if self._sandbox is not None:
+            self._sandbox.stop(container)
+
+    def run_probe(self, request: ProbeRequest) -> None:
+        """Start an exec probe. The kubelet is woken when it has finished."""
+        container = self.containers.get(request.name)
+        if container is not None and container.running:
+            probe = _ExecProbe(request.due)
+            self._exec_probes[request.name, request.kind] = probe
+            probe.task = self.clock.spawn(self._run_probe(container, request.kind, probe), f"{request.kind} probe")
+
+    async def _run_probe(self, container: Container, kind: ProbeKind, probe: _ExecProbe) -> None:
+        settings = container.spec[f"{kind}Probe"]
+        sandbox = self.get_sandbox()
+        assert sandbox is not None  # Strict mode requests no probes.
+        probe.result = await sandbox.run_probe(
+            container, settings["exec"]["command"], settings.get("timeoutSeconds") or 1
+        )
+        probe.task = None
+        self.wake()
+
+    def release(self) -> None:
+        """End all attempts and free the pod's files."""
+        self.stop_all_except()
+        if self._sandbox is not None:
+            self._sandbox.close()
+            self._sandbox = None
+
+    def remove(self) -> None:
+        """Release the pod, and remove it from the runtime."""
+        self.release()
+        self.containers.clear()  # Break the reference cycles, so that memory is freed at once.
+        pods = self._node.runtime.pods
+        if (
+            pods.get(self.uid) is self
+        ):  # kube32 can rebind a pod to another node, whose kubelet may have seen it already.
+            del pods[self.uid]
+
+    # The sandbox's reports.
+
+    def write_log(self, container: Container, data: bytes, stream: Stream, time: float | None) -> None:
+        if time is None:
+            time = self.clock.now()
+        if time > container.logged_until and self._get_run(container).log is None:
+            self._node.runtime.logs.write(self.pod, container.name, container.restart_count, data, time, stream)
+
+    def wake(self) -> None:
+        self._node.wake(self)
+
+    def notify_files_changed(self) -> None:
+        for probe in self._exec_probes.values():
+            if not probe.outdated:
+                probe.outdated = True
+                self.wake()
+
+
+def _get_script_outcome(container: Container, spec: JsonObject) -> sources.ScriptOutcome:
+    if container.script_exit is not None:
+        return sources.ScriptOutcome(container.script_exit.time - container.started_at, container.script_exit.code)
+    if container.fallback_reason in ("", IMPORTED_REASON):
+        return sources.UNTIL_STOPPED
+    if container.fell_back_at is None:
+        return sources.NOT_RUN
+    return sources.ScriptOutcome(ran_for=container.fell_back_at - container.started_at)
