@@ -1,13 +1,18 @@
 """Check that no event loop iteration decodes all nodes of a large cluster."""
 
+from collections import Counter
+
 import pytest
+from kube32_controllers.upstream.topology_hints import ZONE_LABEL
 
 from kube32_sim import Cluster
-from kube32_sim.client import DEVICES, FIRMWARE_ROLLOUTS, NODES, SERVICES
+from kube32_sim.client import DEVICES, FIRMWARE_ROLLOUTS, NODES, PODS, SERVICES, Resource
 from tests.support.batches import run_in_small_steps
 from tests.support.firmware import stage_firmware
+from tests.support.objects import pod
 
 COUNT = 450
+ENDPOINT_SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 
 
 async def create(cluster, resource, namespace, spec, **metadata):
@@ -21,8 +26,21 @@ async def create(cluster, resource, namespace, spec, **metadata):
 @pytest.mark.slow
 async def test_topology_hints_read_nodes_in_batches():
     async with Cluster(profile="kubernetes", nodes=COUNT, clock="virtual") as cluster:
+        # Zone b has a third of the CPU and none of the pods.
+        for number in range(COUNT):
+            zone = "b" if number >= 2 * COUNT // 3 else "a"
+            await cluster.client.patch(NODES, "", f"linux-{number}", {"metadata": {"labels": {ZONE_LABEL: zone}}})
+        for number in range(6):
+            await cluster.client.create(
+                PODS, "default", pod(f"web-{number}", labels={"app": "web"}, spec={"nodeName": "linux-0"})
+            )
+        await cluster.advance("5s")
         spec = {"selector": {"app": "web"}, "ports": [{"port": 80}]}
         await create(cluster, SERVICES, "default", spec, annotations={"service.kubernetes.io/topology-mode": "Auto"})
+        selector = "kubernetes.io/service-name=a"
+        (endpoint_slice,) = (await cluster.client.list(ENDPOINT_SLICES, "default", label_selector=selector)).items
+        hints = [endpoint["hints"]["forZones"][0]["name"] for endpoint in endpoint_slice["endpoints"]]
+        assert Counter(hints) == {"a": 4, "b": 2}
 
 
 @pytest.mark.slow
