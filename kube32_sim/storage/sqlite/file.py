@@ -6,6 +6,7 @@ To write, call `stage` and then `commit` or `rollback`, from one thread at a tim
 from __future__ import annotations
 
 import errno
+import logging
 import os
 import sqlite3
 import stat
@@ -18,6 +19,8 @@ import orjson
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.sqlite.rows import CorruptRecordError, Row, compute_checksum
+
+log = logging.getLogger(__name__)
 
 # The header is checked before SQLite opens a file, so that other programs' files are never modified. See "The Database
 # Header" in https://www.sqlite.org/fileformat.html.
@@ -151,6 +154,7 @@ class StoreFile:
 
     def _open(self, check: PrivateCheck | None = None) -> None:
         self._database: sqlite3.Connection | None = None
+        existed = self.path.exists()
         identity = check_or_create(self.path, _open_files)
         database = self._database = sqlite3.connect(
             self.path, timeout=_BUSY_TIMEOUT, isolation_level=None, check_same_thread=False
@@ -166,6 +170,12 @@ class StoreFile:
         # Check again, because SQLite may have restored the header from a rollback journal.
         _check_format(self.path, self._read_pragma("application_id"), self._read_pragma("user_version"))
         self.is_new = not self._has_rows("state") and not self._has_rows("log")
+        if existed and self.is_new:
+            log.warning(
+                "--store: %s exists but is empty; starting a new cluster. If it held a cluster, stop the server and "
+                "restore a backup",
+                self.path,
+            )
         if check is not None and self._has_rows("log"):
             with suppress(CorruptRecordError):  # reported when the store is loaded
                 check(self.read_private())

@@ -178,6 +178,18 @@ async def test_modified_or_missing_rows_are_detected(tmp_path: Path) -> None:
         assert "is corrupt" in open_error(path), statement
 
 
+async def test_only_existing_empty_file_causes_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    path = tmp_path / "store"
+    for _ in range(2):
+        await open_store(path).close()
+    assert not caplog.records
+    path.write_bytes(b"")
+    await open_store(path).close()
+    (record,) = caplog.records
+    assert record.levelname == "WARNING"
+    assert f"{path} exists but is empty; starting a new cluster" in record.message
+
+
 async def test_partially_initialized_file_starts_empty(tmp_path: Path) -> None:
     path = tmp_path / "store"
     path.touch()

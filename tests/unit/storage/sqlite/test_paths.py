@@ -86,7 +86,9 @@ async def test_world_readable_store_logs_warning(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, mode: int, warned: bool
 ) -> None:
     path = tmp_path / "store"
-    path.touch()
+    async with Cluster(store=f"sqlite:{path}", **BARE):
+        pass
+    caplog.clear()
     path.chmod(mode)
     async with Cluster(store=f"sqlite:{path}", **BARE):
         pass
