@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import binascii
 import os
+import posixpath
 import socket
 import ssl
 from functools import lru_cache
@@ -52,10 +53,18 @@ def resolve_target(client_config: JsonObject) -> WebhookTarget:
     context = _create_ssl_context(client_config.get("caBundle") or "")
     service = client_config.get("service")
     if service is None:
-        return WebhookTarget(client_config.get("url", ""), context)
+        url = urlsplit(client_config.get("url", ""))
+        return WebhookTarget(f"{url.scheme}://{url.netloc}{_clean_path(url.path)}", context)
     host = f"{service['name']}.{service['namespace']}{_SERVICE_SUFFIX}:{service.get('port', HTTPS_PORT)}"
-    path = service.get("path") or ""
-    return WebhookTarget(f"https://{host}{path if path.startswith('/') else f'/{path}'}", context)
+    return WebhookTarget(f"https://{host}{_clean_path(service.get('path') or '')}", context)
+
+
+def _clean_path(path: str) -> str:
+    """Remove repeated and trailing slashes and dot segments, as client-go's `path.Join` does.
+
+    envtest relies on this: it registers every webhook as `https://host:port//path`.
+    """
+    return posixpath.normpath(f"/{path.lstrip('/')}")  # POSIX would keep two leading slashes
 
 
 @lru_cache(maxsize=200)
