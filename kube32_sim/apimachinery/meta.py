@@ -7,6 +7,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import parse_int64
 
 
 def get_object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
@@ -99,6 +100,12 @@ def get_name(obj: JsonObject) -> str:
 def get_labels(obj: JsonObject) -> dict[str, str]:
     """Return `metadata.labels`, or {} if there are none."""
     return obj["metadata"].get("labels") or {}
+
+
+def parse_int_annotation(obj: JsonObject, key: str) -> int | None:
+    """Parse an annotation as a non-negative int64. Return None if it is missing or has any other value."""
+    value = parse_int64(get_annotations(obj).get(key, ""))
+    return value if value is not None and value >= 0 else None
 
 
 def get_annotations(obj: JsonObject) -> JsonObject:

@@ -13,16 +13,14 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, bad_request, format_aggregate, format_go_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.integers import parse_clamped
+from kube32_sim.apimachinery.util.integers import parse_clamped, parse_int64
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 
 Labels = Mapping[str, str]
 
 _BINARY_OPERATORS = "in, notin, =, ==, !=, gt, lt"
 _TOKEN = re.compile(r"[ \t\r\n]*(==|!=|[=!(),<>]|[^ \t\r\n=!(),<>]+|$)")
-_INT = re.compile(r"[+-]?[0-9]+").fullmatch
 _SPECIAL = frozenset(("==", "!=", "=", "!", "(", ")", ",", "<", ">", ""))
-_MAX_INT = 2**63
 
 
 class Requirement(NamedTuple):
@@ -42,18 +40,10 @@ class Requirement(NamedTuple):
         return f"{self.key}{self.operator}{self.values[0]}"
 
 
-def _parse_int(text: str) -> int | None:
-    """Parse a decimal int64 like Go's ParseInt, returning None if it is invalid."""
-    if not _INT(text):
-        return None
-    value = parse_clamped(text)
-    return value if -_MAX_INT <= value < _MAX_INT else None
-
-
 def _build_comparison_predicate(key: str, operator: str, threshold: int) -> Callable[[Labels], bool]:
     def matches(labels: Labels) -> bool:
         text = labels.get(key)
-        value = None if text is None else _parse_int(text)
+        value = None if text is None else parse_int64(text)
         return value is not None and (value > threshold if operator == ">" else value < threshold)
 
     return matches
@@ -159,7 +149,7 @@ def _validate_values(key: str, operator: str, values: Sequence[str], path: str =
     errors = []
     if operator in (">", "<"):
         for index, value in enumerate(values):
-            if _parse_int(value) is None:
+            if parse_int64(value) is None:
                 detail = "for 'Gt', 'Lt' operators, the value must be an integer"
                 errors.append(FieldError("", f"{path}[{index}]", f"Invalid value: {format_go_value(value)}: {detail}"))
     for index, value in enumerate(values):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 
 from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, get_controller_of
@@ -24,6 +23,7 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apimachinery.util.integers import parse_int64
 from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_finished, is_ready, is_terminating
 from kube32_sim.client import PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Action, Emit, Lister, Patch, ReconcileResult, build_object_reference
@@ -205,9 +205,7 @@ def _get_max_restarts(statuses: Iterable[JsonObject]) -> int:
 
 
 def _get_deletion_cost(pod: JsonObject) -> int:
-    with suppress(ValueError):
-        return int(get_annotations(pod).get(DELETION_COST, 0))
-    return 0
+    return parse_int64(get_annotations(pod).get(DELETION_COST, "")) or 0
 
 
 def _filter_active(pods: Iterable[JsonObject]) -> list[JsonObject]:

@@ -1,7 +1,10 @@
 """Parse decimal integers of untrusted length, and define the int32 limit."""
 
+import re
+
 MAX_INT32 = 2**31 - 1
 _MAX_DIGITS = 30
+_INTEGER = re.compile(r"[+-]?[0-9]+")
 
 
 def parse_clamped(text: str) -> int:
@@ -13,3 +16,11 @@ def parse_clamped(text: str) -> int:
         return int(text)
     magnitude: int = min(int(text.lstrip("+-").lstrip("0")[: _MAX_DIGITS + 1] or 0), 10**_MAX_DIGITS)
     return -magnitude if text[0] == "-" else magnitude
+
+
+def parse_int64(text: str) -> int | None:
+    """Parse a decimal integer as Go's `strconv.ParseInt` does. Return None if it is malformed or not an int64."""
+    if not _INTEGER.fullmatch(text):
+        return None
+    value = parse_clamped(text)
+    return value if -(2**63) <= value < 2**63 else None

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 
 from kube32_sim.apimachinery.errors import NON_NEGATIVE_MSG, FieldError, invalid_value, required
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import parse_int64
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.apps import validation
 from kube32_sim.apis.base_strategies import SpecStrategy
@@ -18,7 +18,6 @@ from kube32_sim.apis.core.volume.validation import get_claim_warnings
 from kube32_sim.apis.validation import format_selector, validate_immutable
 
 _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
-_NUMBER = re.compile(r"-?[0-9]{1,18}").fullmatch
 
 
 def get_template_warnings(template: JsonObject, old: JsonObject | None, path: str) -> list[str]:
@@ -183,7 +182,7 @@ class DaemonSetStrategy(WorkloadStrategy):
 
 def _get_template_generation(obj: JsonObject) -> int:
     value = (obj["metadata"].get("annotations") or {}).get(_TEMPLATE_GENERATION, "")
-    return int(value) if _NUMBER(value) else 0
+    return parse_int64(value) or 0
 
 
 def _set_template_generation(obj: JsonObject, generation: int) -> None:

@@ -281,6 +281,21 @@ async def test_history_records_rollbacks_and_is_pruned_by_revision(env: ClusterE
 
 
 @pytest.mark.upstream
+@pytest.mark.parametrize(("revision", "expected"), [(str(2**63 - 2), str(2**63 - 1)), ("+7", "8"), (str(2**63), "1")])
+async def test_revision_is_parsed_as_int64(env: ClusterEnv, revision: str, expected: str) -> None:
+    await create(env, deployment(1))
+    await rolled_out(env)
+    await patch(env, {"spec": {"paused": True}})
+    await patch(env, new_image("i:2"))
+    metadata = (await replica_sets(env))[1]["metadata"]
+    annotated = {"metadata": {"annotations": {REVISION: revision}}}
+    await env.client.patch(REPLICA_SETS, metadata["namespace"], metadata["name"], annotated)
+    await patch(env, {"spec": {"paused": False}})
+    await rolled_out(env)
+    assert (await get(env))["metadata"]["annotations"][REVISION] == expected
+
+
+@pytest.mark.upstream
 async def test_rollout_emits_scaling_event_per_step(env: ClusterEnv) -> None:
     await create(env, deployment(2))
     await rolled_out(env)

@@ -17,6 +17,7 @@ from kube32_controllers.common.util.pod_control import (
     build_pod_from_template,
     sort_newest_first,
 )
+from kube32_sim.apimachinery.meta import parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready, is_terminating
@@ -134,8 +135,7 @@ def is_indexed(job: JsonObject) -> bool:
 
 def get_completion_index(pod: JsonObject) -> int | None:
     """Return the pod's completion index, or None if it is missing or invalid."""
-    text = pod["metadata"].get("annotations", {}).get(INDEX_ANNOTATION, "")
-    return int(text) if text.isascii() and text.isdecimal() and len(text) <= 10 else None
+    return parse_int_annotation(pod, INDEX_ANNOTATION)
 
 
 def find_surplus_indexed_pods(job: JsonObject, pods: Sequence[JsonObject], done: IndexSet) -> list[JsonObject]:

@@ -7,8 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from kube32_controllers.common.job.indexes import NO_INDEXES, IndexSet, parse_indexes, to_index_set
 from kube32_controllers.common.job.pods import classify_pods, get_completion_index, is_indexed
 from kube32_controllers.common.util.pod_control import get_creation_time
+from kube32_sim.apimachinery.meta import parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apis.core.pod.state import is_terminating
 
 FAILURE_COUNT_ANNOTATION = "batch.kubernetes.io/job-index-failure-count"  # earlier failures of the pod's index
@@ -95,8 +97,8 @@ def _has_failed(job: JsonObject, pod: JsonObject) -> bool:
 
 
 def _parse_count_annotation(pod: JsonObject, annotation: str) -> int:
-    text = pod["metadata"].get("annotations", {}).get(annotation, "")
-    return int(text) if text.isascii() and text.isdecimal() and len(text) < 10 else 0
+    count = parse_int_annotation(pod, annotation) or 0
+    return count if count <= MAX_INT32 else 0  # as upstream
 
 
 def find_failed_indexes(job: JsonObject, pods: Sequence[JsonObject]) -> IndexSet:

@@ -24,13 +24,12 @@ from kube32_controllers.upstream.deployment.replica_sets import (
     build_size_annotations,
     get_revision,
     is_scaled_to_zero,
-    parse_int_annotation,
     strip_hash_label,
     sum_desired_replicas,
     sum_status_field,
 )
 from kube32_controllers.upstream.deployment.status import StatusBuilder
-from kube32_sim.apimachinery.meta import get_annotations, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_terminating

@@ -7,7 +7,7 @@ from copy import deepcopy
 
 from kube32_controllers.common.util.ownership import build_controller_reference
 from kube32_controllers.common.util.pod_control import compute_template_hash, resolve_int_or_percent
-from kube32_sim.apimachinery.meta import get_annotations, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 
 HASH_LABEL = "pod-template-hash"
@@ -34,12 +34,6 @@ def sum_desired_replicas(*objects: JsonObject) -> int:
 def sum_status_field(counter: str, *objects: JsonObject) -> int:
     """Return the sum of the status field `counter` over the objects, counting a missing field as 0."""
     return sum(obj.get("status", {}).get(counter, 0) for obj in objects)
-
-
-def parse_int_annotation(obj: JsonObject, key: str) -> int | None:
-    """Parse an annotation as a non-negative integer. Return None if it is missing or malformed."""
-    text = get_annotations(obj).get(key, "")
-    return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else None
 
 
 def get_revision(replica_set: JsonObject) -> int:

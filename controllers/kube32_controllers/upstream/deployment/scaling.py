@@ -13,12 +13,11 @@ from kube32_controllers.upstream.deployment.replica_sets import (
     compute_max_total_replicas,
     compute_min_available,
     is_scaled_to_zero,
-    parse_int_annotation,
     sum_desired_replicas,
     sum_status_field,
     uses_recreate_strategy,
 )
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_name, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 
 Sizes = dict[str, int]  # replicas by ReplicaSet name
