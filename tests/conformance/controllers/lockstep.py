@@ -1,7 +1,7 @@
 """Apply each step of a scenario to the simulator and to a real control plane, and compare the results.
 
-The simulator settles on its virtual clock, and the real cluster must then reach the same state. Neither runs a
-scheduler or kubelets: scenarios bind, start and stop pods explicitly.
+The simulator settles on its virtual clock, and the real cluster must then reach and keep the same state. Neither
+runs a scheduler or kubelets: scenarios bind, start and stop pods explicitly.
 
 Scenarios share the real cluster, so each has its own namespace. In requests, `$NS` stands for that namespace, and the
 names of cluster-scoped objects must start with `$NS-`.
@@ -49,6 +49,27 @@ _KINDS = {
 TYPES = {
     item.kind: item for item in build_builtin_table() if item.kind in _KINDS.get((item.group, item.version), "").split()
 }
+STABLE_SECONDS = 0.5
+"""How long the real cluster must keep a matching state, which may only be the state before its controllers react."""
+_KINDS_WITH_OBSERVED_GENERATION = (
+    "DaemonSet",
+    "Deployment",
+    "PodDisruptionBudget",
+    "ReplicaSet",
+    "ReplicationController",
+    "StatefulSet",
+)
+
+
+def _awaits_controller(obj: JsonObject) -> bool:
+    """Return whether an object's status shows that its controller has not seen it yet, however slow that one is."""
+    metadata = obj["metadata"]
+    status = obj.get("status") or {}
+    if "deletionTimestamp" in metadata:
+        return False
+    if obj["kind"] == "Job":
+        return not status and "managedBy" not in obj["spec"]
+    return obj["kind"] in _KINDS_WITH_OBSERVED_GENERATION and status.get("observedGeneration") != metadata["generation"]
 
 
 def _scope_of(obj: JsonObject) -> str:
@@ -122,7 +143,8 @@ class Lockstep:
         self.simulated = Side(cluster.client, cluster.clock.now)
         self.real = Side(cache.client, lambda: datetime.now(UTC).timestamp())
         self.ignored: list[str] = []
-        self._timeout, self._started_pods = timeout, 0
+        self.timeout = timeout
+        self._started_pods = 0
 
     async def create(self, kind: str, *bodies: Body, wait: float = 0) -> None:
         """Create objects, comparing the clusters after each."""
@@ -194,15 +216,32 @@ class Lockstep:
         assert not difference, difference
 
     async def _wait_for(self, expected: list[str]) -> str:
-        """Return "" once the real cluster has the expected state, or a diff after the timeout."""
-        changed = self._cache.changed[self.namespace]
+        """Return "" once the real cluster is stable in the expected state, or a diff after the timeout."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(self._timeout):
-                while self._read_real() != expected:
-                    changed.clear()
-                    await changed.wait()
-                return ""
-        return "\n".join(unified_diff(self._read_real(), expected, "real", "simulated", n=0, lineterm=""))
+            async with asyncio.timeout(self.timeout):
+                while True:
+                    await self._wait_until(lambda: self._has_reached(expected))
+                    if await self._stays_in(expected):
+                        return ""
+        difference = "\n".join(unified_diff(self._read_real(), expected, "real", "simulated", n=0, lineterm=""))
+        return difference or "the real cluster matches, but its controllers have not settled"
+
+    async def _stays_in(self, expected: list[str]) -> bool:
+        try:
+            async with asyncio.timeout(STABLE_SECONDS):
+                await self._wait_until(lambda: not self._has_reached(expected))
+        except TimeoutError:
+            return self._has_reached(expected)
+        return False
+
+    async def _wait_until(self, condition: Callable[[], bool]) -> None:
+        changed = self._cache.changed[self.namespace]
+        while not condition():
+            changed.clear()
+            await changed.wait()
+
+    def _has_reached(self, expected: list[str]) -> bool:
+        return self._read_real() == expected and not any(map(_awaits_controller, self.real.objects))
 
     def _read_real(self) -> list[str]:
         self.real.objects = list(self._cache.objects[self.namespace].values())
@@ -273,12 +312,14 @@ def scenario(function: Scenario) -> Scenario:
 
 
 @asynccontextmanager
-async def lockstep(cache: WatchCache, namespace: str, timeout: float) -> AsyncIterator[Lockstep]:
+async def lockstep(
+    cache: WatchCache, namespace: str, timeout: float, controllers: str = "*"
+) -> AsyncIterator[Lockstep]:
     """Start a simulator, and create the namespace and the node `$NS-a` in both clusters.
 
     On exit, check that the controllers gave `why` a cause for their writes.
     """
-    options = {"nodes": 0, "controllers": "*,-scheduler,-service-lb", "not_ready_timeout": NEVER}
+    options = {"nodes": 0, "controllers": f"{controllers},-scheduler,-service-lb", "not_ready_timeout": NEVER}
     async with Cluster(profile="kubernetes", clock="virtual", **options) as cluster:
         await cluster.client.delete(to_resource(TYPES["StorageClass"]), "", "standard")
         both = Lockstep(cluster, cache, namespace, timeout)

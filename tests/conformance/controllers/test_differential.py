@@ -24,8 +24,9 @@ from tests.conformance.controllers import (  # noqa: F401
     storage_scenarios,
     workload_scenarios,
 )
-from tests.conformance.controllers.lockstep import SCENARIOS, WatchCache, lockstep
+from tests.conformance.controllers.lockstep import SCENARIOS, STABLE_SECONDS, WatchCache, lockstep
 from tests.support.crds import ANY_OBJECT_SCHEMA, CRDS, definition, version
+from tests.support.objects import deployment, pod_template, replica_set, workload
 from tests.support.real_control_plane import NEED_CONTROLLERS, running_control_plane
 from tests.support.waiting import NEVER, WAIT_TIMEOUT
 
@@ -78,3 +79,23 @@ async def test_scenarios_agree_with_kube_controller_manager(tmp_path: Path) -> N
                 print(f"Repeating {name} after {type(error).__name__}: {error}")
         for name in remaining:
             await run_scenario(cache, name, WAIT_TIMEOUT)
+
+
+async def test_comparison_fails_without_simulated_workload_controllers(tmp_path: Path) -> None:
+    """Both clusters match right after a workload is created, until the real controller reacts."""
+    workloads = {
+        "DaemonSet": workload_scenarios.daemon_set(),
+        "Deployment": deployment("web"),
+        "Job": {"metadata": {"name": "web"}, "spec": {"template": pod_template("web", restartPolicy="Never")}},
+        "ReplicaSet": replica_set("web"),
+        "StatefulSet": workload("web", template=pod_template("web")),
+    }
+
+    async def expect_difference(cache: WatchCache, kind: str) -> None:
+        async with lockstep(cache, f"scenario{next(_numbers):03d}", WAIT_TIMEOUT, f"*,-{kind.lower()}") as both:
+            both.timeout = 6 * STABLE_SECONDS
+            with pytest.raises(AssertionError, match="real"):
+                await both.create(kind, workloads[kind])
+
+    async with real_cluster(tmp_path) as cache:
+        await asyncio.gather(*(expect_difference(cache, kind) for kind in workloads))
