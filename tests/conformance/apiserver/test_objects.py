@@ -9,11 +9,12 @@ import os
 
 import pytest
 
-from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.apiserver.comparison import Request
+from tests.conformance.apiserver.known_differences import OBJECT_DIFFERENCES
 from tests.conformance.apiserver.mutation import Mutator
 from tests.conformance.apiserver.object_cases import ObjectCase
 from tests.conformance.apiserver.pair import ServerPair
+from tests.conformance.apiserver.protocol.scenario import check_exchanges
 from tests.conformance.apiserver.samples import SAMPLES
 
 pytestmark = pytest.mark.slow
@@ -23,20 +24,14 @@ CASES_PER_SEED = {"Pod": 10, "Service": 5, "Job": 4, "PersistentVolume": 3, "Nod
 """Kinds with many rules get more than one case."""
 
 
-@pytest.fixture(scope="module")
-def definitions(pair: ServerPair) -> JsonObject:
-    return pair.real.send(Request("GET", "/openapi/v2")).body["definitions"]
-
-
-@pytest.mark.parametrize("kind", SAMPLES)
-def test_generated_objects_get_same_responses_as_from_kube_apiserver(
-    pair: ServerPair, definitions: JsonObject, kind: str
-) -> None:
-    sample = SAMPLES[kind]
-    mutator = Mutator(definitions, sample.resource_type.schema)
-    namespace = f"objects-{list(SAMPLES).index(kind)}"
-    assert pair.send("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}}).succeeded
-    for seed in SEEDS:
-        for index in range(CASES_PER_SEED.get(sample.resource_type.kind, 1)):
-            ObjectCase(pair, sample, mutator, namespace, f"{seed}-{index}").run()
-    pair.assert_agreement()
+def test_generated_objects_get_same_responses_as_from_kube_apiserver(pair: ServerPair) -> None:
+    """One test covers all kinds, because an accepted difference is stale only if none of them shows it."""
+    definitions = pair.real.send(Request("GET", "/openapi/v2")).body["definitions"]
+    for number, sample in enumerate(SAMPLES.values()):
+        mutator = Mutator(definitions, sample.resource_type.schema)
+        namespace = f"objects-{number}"
+        assert pair.send("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}}).succeeded
+        for seed in SEEDS:
+            for index in range(CASES_PER_SEED.get(sample.resource_type.kind, 1)):
+                ObjectCase(pair, sample, mutator, namespace, f"{seed}-{index}").run()
+    check_exchanges(pair, OBJECT_DIFFERENCES, complete="1" in SEEDS)

@@ -32,6 +32,7 @@ import yaml
 from kube32_sim.apimachinery.patch import apply_merge_patch
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.apiserver.comparison import Exchange, Request, Response, normalize
+from tests.conformance.apiserver.known_differences import DifferenceList
 from tests.conformance.apiserver.pair import Connection, ServerPair
 from tests.conformance.apiserver.protocol.templates import TEMPLATES, expand
 from tests.conformance.apiserver.samples import SAMPLES
@@ -134,9 +135,10 @@ class _ServerState:
 class Scenario:
     """One seeded run of a template, in a namespace of its own."""
 
-    def __init__(self, pair: ServerPair, template: str, kind: str, seed: int, **variables: str) -> None:
-        self._pair, self._template = pair, TEMPLATES[template]
-        self._random = Random(f"{template} {kind} {seed}")
+    def __init__(self, pair: ServerPair, template: JsonObject, kind: str, seed: str, **variables: str) -> None:
+        self._pair = pair
+        self._template = template
+        self._random = Random(seed)
         name = f"n{self._random.getrandbits(32):x}"
         namespace = f"{name}-ns"
         sample = self._template.get("sample") or SAMPLES[kind].build(name, namespace)
@@ -189,3 +191,20 @@ class Scenario:
                 if not exchange.differences():
                     break
             self._pair.exchanges.append(exchange)
+
+
+def check_exchanges(pair: ServerPair, accepted: DifferenceList, *, complete: bool) -> None:
+    """Play a list's examples, then fail on an unknown difference in the pair's exchanges, or on a stale entry.
+
+    Args:
+        complete: The exchanges include those of the default seed, which show the entries that have no example.
+    """
+    for reason, example in accepted.examples.items():
+        template = {"steps": [], "count": 0, **example}
+        Scenario(pair, template, example.get("kind", ""), reason).play()
+    exchanges = pair.exchanges
+    pair.assert_agreement()
+    stale = accepted.find_stale_entries(exchanges) if complete else []
+    assert not stale, (
+        f"no response needs these entries of {accepted.name}; remove each or add an example:\n" + "\n".join(stale)
+    )
