@@ -17,7 +17,7 @@ not implemented:
     example:
       kind: admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy
       setup:
-      - {do: POST $collection, base: sample, body: {spec: {validations: [{expression: 1 @ 2}, {expression: a b}, {expression: é}]}}}
+      - {do: POST $collection, base: sample, body: {spec: {validations: [{expression: "a{"}]}}}
   - reason: Upstream shortens overlong keys of device attributes and capacities in paths.
     pattern: '(attributes|capacity)\[[x.]{96,}\]'
     replacement: '\1[long]'

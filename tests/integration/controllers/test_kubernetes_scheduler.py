@@ -10,6 +10,7 @@ from kube32_controllers.common.scheduler import CLAIMS, VOLUMES
 
 from kube32_sim import Cluster
 from kube32_sim.client import EXPLANATIONS, NAMESPACES, PODS, SERVICES, Resource
+from kube32_sim.scheduler.kubernetes import preemption
 from tests.integration.controllers.scheduler_harness import (
     HOSTNAME,
     REQUIRED,
@@ -143,7 +144,11 @@ async def test_higher_priority_preemptor_takes_over_nomination(harness: Schedule
     assert [await harness.nominated(name) for name in ("middle", "high")] == ["", "n1"]
 
 
-async def test_preemption_avoids_violating_disruption_budget(harness: SchedulerHarness) -> None:
+@pytest.mark.parametrize("enough_candidates", [1, preemption.MIN_CANDIDATES])
+async def test_preemption_avoids_violating_disruption_budget(
+    harness: SchedulerHarness, monkeypatch: pytest.MonkeyPatch, enough_candidates: int
+) -> None:
+    monkeypatch.setattr(preemption, "MIN_CANDIDATES", enough_candidates)
     await harness.node("n2")
     await harness.pod("protected", level="low", labels={"app": "db"}, nodeName="n1")
     await harness.pod("other", level="middle", nodeName="n2")
@@ -152,6 +157,49 @@ async def test_preemption_avoids_violating_disruption_budget(harness: SchedulerH
     await harness.pod("p", cpu="2", level="high")
     assert await placements(harness, "p") == [""]
     assert await harness.terminating() == ["other"]
+
+
+@pytest.mark.parametrize(("allowed", "victims"), [(1, ["other"]), (2, ["db-0", "db-1"])])
+async def test_preemption_spends_allowed_disruptions(
+    harness: SchedulerHarness, allowed: int, victims: list[str]
+) -> None:
+    await harness.node("n2")
+    for name in ("db-0", "db-1"):
+        await harness.pod(name, level="low", labels={"app": "db"}, nodeName="n1")
+    await harness.pod("other", level="middle", nodeName="n2")
+    spec = {"maxUnavailable": allowed, "selector": {"matchLabels": {"app": "db"}}}
+    await harness.client.create(BUDGETS, "default", {"metadata": {"name": "db"}, "spec": spec})
+    status = {"disruptionsAllowed": allowed}
+    await harness.client.patch(BUDGETS, "default", "db", {"status": status}, subresource="status")
+    await harness.pod("p", cpu="2", level="high")
+    assert await placements(harness, "p") == [""]
+    assert await harness.terminating() == victims
+
+
+async def test_only_first_pod_of_a_group_may_ignore_its_own_affinity(harness: SchedulerHarness) -> None:
+    await harness.node("n2")
+    together = affinity_spec(HOSTNAME, "podAffinity", app="db")
+    for name in ("first", "second", "third"):
+        await harness.pod(name, labels={"app": "db"}, **together)
+        await harness.cluster.advance(0)
+    assert await placements(harness, "first", "second", "third") == ["n1", "n1", ""]
+
+
+@pytest.mark.parametrize(("mode", "expected"), [("ReadWriteOnce", ["n1", "n1"]), ("ReadWriteOncePod", ["n1", ""])])
+async def test_only_exclusive_claim_is_limited_to_one_pod(
+    harness: SchedulerHarness, mode: str, expected: list[str]
+) -> None:
+    late = {"provisioner": "example.com/disk", "volumeBindingMode": "WaitForFirstConsumer"}
+    await harness.client.create(STORAGE_CLASSES, "", {"metadata": {"name": "late"}, **late})
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+    await harness.pod("first", volumes=volumes)
+    assert await placements(harness, "first") == [""]
+    assert 'persistentvolumeclaim "data" not found' in scheduling_message(await harness.get("first"))
+    claim = objects.claim_manifest("data", storageClassName="late", accessModes=[mode])
+    await harness.client.create(CLAIMS, "default", claim)
+    await harness.cluster.advance(0)
+    await harness.pod("second", volumes=volumes)
+    assert await placements(harness, "first", "second") == expected
 
 
 async def test_service_spreads_pods_after_restart_until_it_is_deleted(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ import pytest
 from kube32_controllers.upstream.topology_hints import ZONE_LABEL
 
 from kube32_sim import Cluster
-from kube32_sim.client import DEVICES, FIRMWARE_ROLLOUTS, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import DEVICES, EVENTS, FIRMWARE_ROLLOUTS, NODES, PODS, SERVICES, Resource
 from tests.support.batches import run_in_small_steps
 from tests.support.firmware import stage_firmware
 from tests.support.objects import pod
@@ -41,6 +41,8 @@ async def test_topology_hints_read_nodes_in_batches():
         (endpoint_slice,) = (await cluster.client.list(ENDPOINT_SLICES, "default", label_selector=selector)).items
         hints = [endpoint["hints"]["forZones"][0]["name"] for endpoint in endpoint_slice["endpoints"]]
         assert Counter(hints) == {"a": 4, "b": 2}
+        events = (await cluster.client.list(EVENTS, "default", field_selector="involvedObject.kind=Service")).items
+        assert [(event["type"], event["reason"]) for event in events] == [("Normal", "TopologyAwareHintsEnabled")]
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
 
 RUNNING = {"cache-0": "Running", "cache-1": "Running"}
+GATE = "example.com/healthy"
 STORAGE = {"volumeClaimTemplates": [objects.claim_manifest("data")]}
 
 
@@ -184,3 +185,51 @@ async def test_revision_in_use_counts_toward_history_limit_only_for_daemonsets(s
     for image in ("v2", "v3"):
         await sim.patch(resource, "cache", template=template(image))
     assert sorted((await sim.read(REVISIONS, "revision")).values()) == revisions
+
+
+async def set_healthy(sim, name, healthy):
+    condition = {"type": GATE, "status": str(healthy)}
+    await sim.client.patch(
+        PODS, "default", name, {"status": {"conditions": [condition]}}, subresource="status", kind="strategic"
+    )
+    await sim.advance(15)
+
+
+@pytest.mark.parametrize(
+    ("unhealthy", "left"),
+    [
+        (["cache-0"], ["cache-0", "cache-1", "cache-2"]),
+        (["cache-1", "cache-2"], ["cache-0", "cache-1", "cache-2"]),
+        (["cache-1"], ["cache-0"]),
+        (["cache-2"], ["cache-0"]),
+    ],
+)
+async def test_ordered_scale_down_waits_unless_it_deletes_the_first_unhealthy_pod(sim, unhealthy, left):
+    gated = objects.pod_template("cache", readinessGates=[{"conditionType": GATE}])
+    await sim.create(SETS, objects.workload("cache", replicas=3, template=gated))
+    for ordinal in range(3):
+        await set_healthy(sim, f"cache-{ordinal}", True)
+    for name in unhealthy:
+        await set_healthy(sim, name, False)
+    await sim.patch(SETS, "cache", replicas=1)
+    assert [*await sim.phases(PODS)] == left
+    if len(left) > 1:
+        await set_healthy(sim, unhealthy[0], True)
+        assert [*await sim.phases(PODS)] == ["cache-0"]
+
+
+async def test_missing_claim_of_pending_pod_is_recreated(sim):
+    unschedulable = objects.pod_template("cache", nodeSelector={"missing": "label"})
+    await sim.create(SETS, objects.workload("cache", template=unschedulable, **STORAGE))
+    before = await sim.read(CLAIMS, "metadata", "uid")
+    await sim.delete(CLAIMS, "data-cache-0")
+    after = await sim.read(CLAIMS, "metadata", "uid")
+    assert after.keys() == before.keys()
+    assert after != before
+
+
+async def test_only_revisions_beyond_history_limit_are_deleted(sim):
+    await sim.create(SETS, cache(0, revisionHistoryLimit=2))
+    for image in ("v2", "v3", "v4"):
+        await sim.patch(SETS, "cache", template=template(image))
+    assert sorted((await sim.read(REVISIONS, "revision")).values()) == [2, 3, 4]

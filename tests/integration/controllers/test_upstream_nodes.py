@@ -320,3 +320,16 @@ async def test_pod_of_node_that_reports_failure_stays_ready_until_node_is_out_of
         cluster, "n", spec={"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]}
     )
     assert (await pods(cluster))["p"]["status"]["phase"] == "Failed"
+
+
+async def test_toleration_of_late_pod_counts_from_its_binding(cluster: Cluster) -> None:
+    await patch_node(cluster, spec={"taints": [{"key": "a", "effect": "NoExecute"}]})
+    tolerations = [{"key": "a", "effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 60}]
+    spec = {"tolerations": tolerations, "nodeSelector": {"late": "true"}}
+    await cluster.client.create(PODS, "default", pod("p", spec=spec))
+    await cluster.advance(100)
+    await patch_node(cluster, metadata={"labels": {"late": "true"}})
+    await cluster.advance(59)
+    assert "deletionTimestamp" not in (await pods(cluster))["p"]["metadata"]
+    await cluster.advance(40)
+    assert not await pods(cluster)

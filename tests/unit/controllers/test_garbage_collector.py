@@ -329,3 +329,15 @@ async def test_ownership_cycle_is_fully_deleted(members, at_once):
             await plane.client.delete(MAPS, "default", name, options={"propagationPolicy": "Foreground"})
         await plane.clock.advance(2.0)
         assert plane.store.list(CONFIG, "default") == []
+
+
+@pytest.mark.parametrize("blocks", [True, False])
+async def test_foreground_deletion_waits_only_for_dependents_that_block_this_owner(harness, blocks):
+    deleting = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+    await harness.add("other")
+    await harness.add(
+        "child", owner("parent", block=blocks), owner("other", block=True), finalizers=["a/b"], **deleting
+    )
+    parent = await harness.add("parent", finalizers=["foregroundDeletion"], **deleting)
+    actions = [action for key in harness.pop_keys() for action in harness.reconcile(key)]
+    assert any(isinstance(action, Patch) and action.name == parent.name for action in actions) is not blocks

@@ -105,3 +105,15 @@ def test_attributes_class_keeps_finalizer_while_referenced():
     assert controller.reconcile("fast", FakeLister({CLASSES: [attributes_class]}), NOW).actions == release_actions(
         CLASSES, attributes_class
     )
+
+
+@pytest.mark.parametrize(("grace_period", "is_released"), [(30, False), (0, True)])
+def test_ephemeral_claim_is_protected_until_its_pod_has_shut_down(grace_period, is_released):
+    user = pod([{"name": "disk", "ephemeral": {}}])
+    user["metadata"] |= {"deletionTimestamp": DELETED, "deletionGracePeriodSeconds": grace_period}
+    owned = claim()
+    owned["metadata"] |= {"name": "web-disk", "ownerReferences": [{"kind": "Pod", "uid": "u", "controller": True}]}
+    lister = FakeLister({CLAIMS: [owned], PODS: [user]})
+    controller = ClaimProtectionController()
+    list(controller.map_to_keys(PODS, user, lister))
+    assert bool(controller.reconcile("default/web-disk", lister, NOW).actions) is is_released
