@@ -202,6 +202,14 @@ async def test_only_exclusive_claim_is_limited_to_one_pod(
     assert await placements(harness, "first", "second") == expected
 
 
+async def test_only_same_host_port_conflicts(harness: SchedulerHarness) -> None:
+    for name, port in (("first", 80), ("other", 81), ("same", 80)):
+        containers = [objects.container(ports=[{"containerPort": 80, "hostPort": port}])]
+        await harness.pod(name, containers=containers)
+        await harness.cluster.advance(0)
+    assert await placements(harness, "first", "other", "same") == ["n1", "n1", ""]
+
+
 async def test_service_spreads_pods_after_restart_until_it_is_deleted(tmp_path: Path) -> None:
     options, labels = {**OPTIONS, "store": f"sqlite:{tmp_path}/db"}, {"app": "web"}
     async with Cluster(**options) as cluster:
