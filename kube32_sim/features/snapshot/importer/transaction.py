@@ -277,11 +277,11 @@ class ImportTransaction:
         self._snapshot_uids.add(uid)
         other = self._store.get_by_uid(uid)
         identity = (validated.resource_type.group_resource, validated.key)
-        if (
-            other is not None
-            and (other.group_resource, other.key) != identity
-            and (other.group_resource, other.key) not in self._to_replace
-        ):
+        if other is None or (other.group_resource, other.key) == identity:
+            return
+        # A replaced object frees its UID, but only after the CRDs have been stored.
+        is_crd = validated.resource_type.group_resource == CRD_RESOURCE
+        if is_crd or (other.group_resource, other.key) not in self._to_replace:
             self._uids.setdefault(uid, self._registry.ids.generate_uid())
 
     def _find_missing_namespaces(self, objects: Sequence[ValidatedObject]) -> list[str]:

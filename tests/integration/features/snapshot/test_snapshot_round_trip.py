@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.files import open_writer
 from tests.support.snapshots import by_identity, config_map, load_files, load_objects, save_all
 
@@ -199,3 +199,13 @@ async def test_round_trip_works_in_every_file_format(tmp_path: Path) -> None:
             await load_files(second, file, leave_nodes=True)
             resaved = by_identity(await save_all(second))
         assert resaved == by_identity(orjson.loads(orjson.dumps(saved))), name
+
+
+async def test_crd_does_not_take_uid_of_object_that_is_replaced_later() -> None:
+    async with Cluster(nodes=0, clock="virtual") as cluster:
+        uid = (await cluster.client.get(NAMESPACES, "", "default"))["metadata"]["uid"]
+        crd = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", **definition()}
+        crd["metadata"]["uid"] = uid
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default", "uid": "other"}}
+        await load_objects(cluster, [crd, namespace])
+        cluster.store.check_consistency()  # type: ignore[attr-defined]
