@@ -14,6 +14,7 @@ from kube32_sim.options import BOARDS, LINUX, NODE_PREFIX
 
 BOARD_CIDR_COUNT = 32768  # /24 subnets in 10.128.0.0/9
 MACHINE_CIDR_COUNT = 16384  # /24 subnets in 100.64.0.0/10
+POD_ADDRESSES_PER_NODE = 254
 
 _BOARD_PREFIXES = [NODE_PREFIX, *(f"{name}-" for name in BOARDS if name != LINUX)]
 
@@ -47,9 +48,9 @@ def format_pod_cidr(cidr_index: int) -> str:
 
 
 def allocate_pod_ip(cidr_index: int, in_use: Container[str]) -> str:
-    """Return the lowest free address in a node's pod subnet, or "" if all 254 are in use."""
+    """Return the lowest free address in a node's pod subnet, or "" if all are in use."""
     prefix = format_pod_cidr(cidr_index).removesuffix("0/24")
-    free = (f"{prefix}{host}" for host in range(1, 255))
+    free = (f"{prefix}{host}" for host in range(1, POD_ADDRESSES_PER_NODE + 1))
     return next((address for address in free if address not in in_use), "")
 
 
@@ -58,5 +59,5 @@ def format_exhaustion_message(cidr_index: int) -> str:
     prefix = format_pod_cidr(cidr_index).removesuffix("0/24")
     return (
         "Failed to create pod sandbox: failed to setup network for sandbox: failed to allocate for range 0: "
-        f"no IP addresses available in range set: {prefix}1-{prefix}254"
+        f"no IP addresses available in range set: {prefix}1-{prefix}{POD_ADDRESSES_PER_NODE}"
     )

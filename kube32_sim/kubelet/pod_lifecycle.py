@@ -143,28 +143,31 @@ class _PodLifecycle:
         self.pod = pod
         self.state = state
         self.effects = Effects()
-        self.lifecycles = [
-            ContainerLifecycle(pod, spec, kind, runtime, self.effects) for spec, kind in _iter_specs(pod)
-        ]
         self.containers = list(state.all_containers)
-        # Ephemeral containers can be added at any time.
-        self.containers += (ContainerState(added.spec["name"]) for added in self.lifecycles[len(self.containers) :])
-        for error in state.config_errors:
-            for lifecycle in self.lifecycles:
-                if lifecycle.spec["name"] == error.container:
-                    lifecycle.config_error = error.message
+        config_errors = {error.container: error.message for error in state.config_errors}
+        self.lifecycles = [
+            ContainerLifecycle(pod, spec, kind, runtime, self.effects, config_errors.get(spec["name"], ""))
+            for spec, kind in _iter_specs(pod)
+        ]
 
     def advance(self, now: float) -> AdvanceResult:
         while True:
             # Changes to the pod and to the runtime's answers have no time of their own, so the last step is at `now`.
             time = min(now, max(self._get_next_time(), self.state.updated_at))
             self.state = self.state._replace(updated_at=time)
-            if time == now and self.state.stopping_since is None and is_terminating(self.pod):
-                self.state = self.state._replace(stopping_since=now)
+            if time == now:
+                self._observe_pod(now)
             while not self.state.is_terminal and self._step(time):
                 pass
             if time == now:
                 return self.build_result(min(self._get_next_time(), self.state.admit_at or inf))
+
+    def _observe_pod(self, now: float) -> None:
+        """Take note of a deletion, and of ephemeral containers that were added."""
+        if self.state.stopping_since is None and is_terminating(self.pod):
+            self.state = self.state._replace(stopping_since=now)
+        for added in self.lifecycles[len(self.containers) :]:
+            self.containers.append(ContainerState(added.spec["name"]))
 
     def build_result(self, next_time: float = inf) -> AdvanceResult:
         return AdvanceResult(
@@ -188,10 +191,9 @@ class _PodLifecycle:
         if self.state.is_terminal:
             return inf
         next_time = self._get_active_deadline()
-        for index, lifecycle in enumerate(self.lifecycles):
-            time = lifecycle.get_next_time(
-                self.containers[index], self.state.updated_at, may_start=self._may_start(index)
-            )
+        for index, container in enumerate(self.containers):
+            may_start = self._may_start(index)
+            time = self.lifecycles[index].get_next_time(container, self.state.updated_at, may_start=may_start)
             next_time = min(next_time, time)
         return next_time
 
@@ -213,9 +215,8 @@ class _PodLifecycle:
             self.effects.events.append(PodLifecycleEvent("Normal", DEADLINE_FAILURE.reason, DEADLINE_FAILURE.message))
             self.state = self.state._replace(stopping_since=now, failure=DEADLINE_FAILURE)
         changed = self.state.stopping_since is not None and self._stop_containers(self.state.stopping_since, now)
-        for index, lifecycle in enumerate(self.lifecycles):
-            before = self.containers[index]
-            self.containers[index] = lifecycle.step(before, now, may_start=self._may_start(index))
+        for index, before in enumerate(self.containers):
+            self.containers[index] = self.lifecycles[index].step(before, now, may_start=self._may_start(index))
             changed = changed or self.containers[index] is not before
         if changed:
             return True

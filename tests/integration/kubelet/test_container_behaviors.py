@@ -1,0 +1,192 @@
+"""How ContainerBehaviors select containers, rank against other sources, and last across forks and snapshots."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import JOBS, PODS
+from tests.support import objects
+from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.snapshots import load_objects, save_all
+
+
+@pytest.fixture(params=["kube32", "kubernetes"])
+async def pods(request: pytest.FixtureRequest) -> AsyncIterator[PodCluster]:
+    async with running_pod_cluster(request.param) as cluster:
+        yield cluster
+
+
+def annotate(**values: str) -> JsonObject:
+    return {"annotations": {f"sim.kube32.io/{key.replace('_', '-')}": value for key, value in values.items()}}
+
+
+async def create_job(pods: PodCluster, **spec: Any) -> None:
+    template = {"spec": {"containers": [container()], "restartPolicy": "Never"}}
+    await pods.client.create(JOBS, "default", objects.job("j", template, **spec))
+
+
+async def list_exit_codes(pods: PodCluster) -> list[int]:
+    items = sorted((await pods.client.list(PODS)).items, key=lambda pod: pod["metadata"]["creationTimestamp"])
+    return [pod["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"] for pod in items]
+
+
+async def test_all_given_match_fields_must_match() -> None:
+    match = {"image": "main:*", "command": "/etl *--full*", "container": "ma?n", "namespace": "default"}
+    match["labelSelector"] = "app in (etl)"
+    async with running_pod_cluster() as pods:
+        for field in match:
+            await pods.set_behavior(f"a-{field.lower()}", match=match | {field: "other"}, runs=[{"exitCode": 1}])
+        await pods.set_behavior("c-later", runs=[{"exitCode": 3}])
+        await pods.set_behavior("b-first", match=match, runs=[{"exitCode": 2}])
+        etl = container(command=["/etl"], args=["--full"])
+        await pods.create(etl, container("other"), metadata={"labels": {"app": "etl"}}, restartPolicy="Never")
+        await pods.advance(1)
+        assert [await pods.get_state(name) for name in ("main", "other")] == ["Error:2", "Error:3"]
+
+
+async def test_each_attempt_follows_its_run_and_the_last_one_repeats(pods: PodCluster) -> None:
+    await pods.set_behavior(runs=[{"duration": "30s", "exitCode": 1, "message": "refused"}, {"reason": "OOMKilled"}])
+    await pods.create()
+    await pods.advance(29)
+    assert await pods.get_state() == "Running"
+    await pods.advance(1)
+    assert (await pods.get_container())["lastState"]["terminated"]["message"] == "refused"
+    await pods.advance(100)
+    status = await pods.get_container()
+    assert status["restartCount"] > 1
+    assert status["lastState"]["terminated"].items() >= {"reason": "OOMKilled", "exitCode": 137}.items()
+
+
+async def test_annotations_win_only_for_the_properties_that_they_set(pods: PodCluster) -> None:
+    await pods.set_behavior(runs=[{"duration": "1s", "exitCode": 3}], readyAfter="5s")
+    await pods.create(metadata=annotate(run_seconds="10"), restartPolicy="Never")
+    await pods.advance(4)
+    assert not (await pods.get_container())["ready"]
+    await pods.advance(1)
+    assert (await pods.get_container())["ready"]
+    await pods.advance(5)
+    assert await pods.get_state() == "Error:3"
+
+
+async def test_log_is_the_termination_message_if_the_policy_says_so(pods: PodCluster) -> None:
+    await pods.set_behavior(runs=[{"exitCode": 1, "log": "no database\n"}])
+    await pods.create(container(terminationMessagePolicy="FallbackToLogsOnError"), restartPolicy="Never")
+    await pods.create(name="plain", restartPolicy="Never")
+    await pods.advance(1)
+    assert (await pods.get_container())["state"]["terminated"]["message"] == "no database\n"
+    assert "message" not in (await pods.get_container(name="plain"))["state"]["terminated"]
+
+
+async def test_job_attempts_count_the_failed_pods(pods: PodCluster) -> None:
+    await pods.set_behavior(runs=[{"exitCode": 1}, {"exitCode": 2}, {"exitCode": 0}])
+    await create_job(pods)
+    await pods.advance(60)
+    assert await list_exit_codes(pods) == [1, 2, 0]
+
+
+async def test_parallel_pods_that_were_created_together_share_an_attempt(pods: PodCluster) -> None:
+    await pods.set_behavior(runs=[{"duration": "0s", "exitCode": 1}, {"exitCode": 0}])
+    await create_job(pods, parallelism=2, completions=2)
+    await pods.advance(60)
+    assert await list_exit_codes(pods) == [1, 1, 0, 0]
+
+
+async def test_job_attempts_count_failed_pods_that_were_deleted() -> None:
+    async with running_pod_cluster() as pods:
+        await pods.set_behavior(runs=[{"exitCode": 1}, {"exitCode": 0}])
+        await create_job(pods)
+        await pods.advance(5)
+        await pods.delete((await pods.client.list(PODS)).items[0]["metadata"]["name"])
+        await pods.advance(60)
+        assert await list_exit_codes(pods) == [0]
+
+
+async def test_fork_keeps_each_attempt_on_the_behavior_that_it_started_with(pods: PodCluster) -> None:
+    await pods.create(name="older", restartPolicy="Never")
+    await pods.set_behavior(runs=[{"duration": "30s", "exitCode": 1}])
+    await pods.create(restartPolicy="Never")
+    await pods.advance(20)
+    async with pods.cluster.fork() as cluster:
+        for side in (PodCluster(cluster), pods):
+            await side.advance(9)
+            assert await side.get_state() == "Running"
+            await side.advance(1)
+            assert await side.get_state() == "Error:1"
+            assert await side.get_state(name="older") == "Running"
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+async def test_snapshot_keeps_behaviors_and_the_attempts_that_follow_them(profile: str) -> None:
+    async with running_pod_cluster(profile) as pods:
+        await pods.set_behavior(runs=[{"duration": "30s", "exitCode": 1}])
+        await pods.create(restartPolicy="Never")
+        header, *saved = await save_all(pods.cluster)
+    async with running_pod_cluster(profile) as pods:
+        await load_objects(pods.cluster, saved, header)
+        await pods.advance(29)
+        assert await pods.get_state() == "Running"
+        await pods.advance(1)
+        assert await pods.get_state() == "Error:1"
+
+
+async def test_fork_continues_a_pull(pods: PodCluster) -> None:
+    await pods.set_behavior(imagePull={"duration": "30s"})
+    await pods.create()
+    await pods.advance(20)
+    async with pods.cluster.fork() as cluster:
+        fork = PodCluster(cluster)
+        await fork.advance(9)
+        assert await fork.get_state() == "ContainerCreating"
+        await fork.advance(1)
+        assert await fork.get_state() == "Running"
+
+
+async def test_board_fails_a_pod_whose_pull_fails_and_ignores_probes_and_slow_stops() -> None:
+    async with running_pod_cluster("kube32") as pods:
+        await pods.set_behavior("a", match={"image": "bad:*"}, imagePull={"error": "not found"})
+        await pods.set_behavior(probes={"readiness": False}, stopAfter="20s")
+        await pods.create(container(image="bad:1"), name="bad")
+        assert (await pods.get_status("bad")).items() >= {"phase": "Failed", "reason": "ErrImagePull"}.items()
+        await pods.create(container(readinessProbe={"httpGet": {"port": 80}}))
+        assert (await pods.get_container())["ready"]
+        await pods.delete()
+        assert [pod["metadata"]["name"] for pod in (await pods.client.list(PODS)).items] == ["bad"]
+
+
+REAL_STATUS = {
+    "name": "main",
+    "image": "docker.io/library/main:1",
+    "imageID": "",
+    "containerID": "containerd://1234",
+    "ready": True,
+    "restartCount": 0,
+    "state": {"running": {"startedAt": "2025-12-31T00:00:00Z"}},
+}
+
+
+@pytest.mark.parametrize("statuses", [[], [REAL_STATUS]], ids=["phase only", "container status"])
+async def test_pod_that_was_running_in_a_snapshot_keeps_running_until_it_is_ended(statuses: list[JsonObject]) -> None:
+    spec = {"nodeName": "linux-0", "restartPolicy": "Never", "containers": [container(command=["true"])]}
+    pod = objects.pod(
+        "p",
+        namespace="default",
+        annotations={"helm.sh/hook": "test"},
+        spec=spec,
+        status={"phase": "Running", "containerStatuses": statuses},
+    )
+    async with running_pod_cluster() as pods:
+        await pods.set_behavior(runs=[{"exitCode": 1}])
+        await load_objects(pods.cluster, [objects.with_kind("Pod", pod)])
+        await pods.advance(60)
+        async with pods.cluster.fork() as cluster:
+            for side in (PodCluster(cluster), pods):
+                await side.advance(60)
+                status = await side.get_container()
+                assert (status["ready"], status["restartCount"]) == (True, 0)
+        await pods.client.patch(PODS, "default", "p", {"metadata": annotate(run_seconds="0")})
+        await pods.advance(0)
+        assert (await pods.get_status())["phase"] == "Succeeded"
