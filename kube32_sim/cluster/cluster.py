@@ -48,6 +48,7 @@ from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
 from kube32_sim.cluster.controller_manager import ControllerManager, MeteredBinder, create_recorder, create_scheduler
 from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, build_fork_dependencies
 from kube32_sim.cluster.handler_factory import build_handlers
@@ -129,6 +130,8 @@ class Cluster:
             raise
 
     async def _build(self) -> None:
+        # Read the file first, so that an invalid one leaves the store unchanged.
+        behaviors = read_behavior_file(self.options.container_behaviors)
         deps = await self._open_dependencies()
         self._adopt_dependencies(deps)
         self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
@@ -159,6 +162,7 @@ class Cluster:
         # The default objects contain the server's port, which is not known until the server listens.
         self._server = await self._start_server(deps, http_broadcaster)
         await self._bootstrap()
+        await apply_behaviors(self.client, behaviors)
         self._aggregation = self._create_role_aggregator()
         await self._resume_unfinished_work()
 

@@ -221,6 +221,12 @@ class ServeOptions(OptionSet):
         section=Section.SIMULATION,
         inherited=False,
     ).field()
+    container_behaviors: Path | None = Option(
+        File(),
+        help="Create the ContainerBehavior objects in this file at startup, replacing any with the same names.",
+        section=Section.SIMULATION,
+        inherited=False,
+    ).field()
     controllers: str = Option(
         Text("LIST"),
         help="Comma-separated list of controllers to run. `*` enables all, `NAME` enables one, `-NAME` disables "
@@ -478,6 +484,7 @@ class OptionKeywords(TypedDict, total=False):
     start_time: str | datetime | None
     seed: int | None
     faults: PathLike | None
+    container_behaviors: PathLike | None
     controllers: str
     scheduler_profile: str | None
     reconcile_interval: DurationLike

@@ -151,10 +151,10 @@ class ContainerBehaviorStrategy(SpecStrategy):
     """Write strategy for ContainerBehaviors."""
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return list(_validate_spec(obj.get("spec") or {}))
+        return list(validate_spec(obj.get("spec") or {}))
 
 
-def _validate_spec(spec: JsonObject) -> Iterator[FieldError]:
+def validate_spec(spec: JsonObject) -> Iterator[FieldError]:
     yield from _validate_match(spec.get("match") or {})
     pull_duration = (spec.get("imagePull") or {}).get("duration")
     yield from _validate_duration("spec.imagePull.duration", pull_duration, allow_forever=False)
