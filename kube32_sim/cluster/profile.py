@@ -43,6 +43,7 @@ class ApiRules:
         skip_simulated_webhooks: Skip an admission webhook, with a warning, if its backends are ready simulated pods.
         system_config_maps: Publish kube-apiserver's ConfigMaps in kube-system.
         service_accounts: Run ServiceAccount admission.
+        token_volumes: ServiceAccount admission adds the token volume to pods.
     """
 
     lenient: bool
@@ -57,6 +58,7 @@ class ApiRules:
     skip_simulated_webhooks: bool = False
     system_config_maps: bool = False
     service_accounts: bool = True
+    token_volumes: bool = False
     kube32_group: bool = False
 
 
@@ -115,6 +117,7 @@ KUBERNETES = Profile(
     api=ApiRules(
         skip_simulated_webhooks=True,
         system_config_maps=True,
+        token_volumes=True,
         computed_endpoints=False,
         taint_new_nodes=True,
         quota_in_admission=True,

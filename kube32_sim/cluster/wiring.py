@@ -79,6 +79,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         require_namespace=not profile.api.strict,
         resolve_classes=not profile.api.strict,
         service_accounts=profile.api.service_accounts,
+        token_volumes=profile.api.token_volumes,
         unreconciled_warnings=profile.has_controllers,
         controllers=frozenset(profile.controllers),
         annotation_warnings=profile.has_controllers,

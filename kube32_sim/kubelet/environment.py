@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, get_installation_name
 from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
 from kube32_sim.kubelet.admission import CONFIG_ERROR, FAILED_MOUNT, Rejection
@@ -76,13 +77,17 @@ async def _is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool
 
 async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
     """Return a rejection for the first volume that a container uses and that cannot be mounted, or None."""
-    spec, namespace = pod["spec"], pod["metadata"]["namespace"]
+    spec = pod["spec"]
+    namespace = pod["metadata"]["namespace"]
     used = {
         mount["name"]
         for container in (*(spec.get("initContainers") or ()), *spec["containers"])
         for mount in (*(container.get("volumeMounts") or ()), *(container.get("volumeDevices") or ()))
     }
-    for volume in (volume for volume in spec.get("volumes") or () if volume["name"] in used):
+    for volume in spec.get("volumes") or ():
+        # Pods do not wait for the token volume's CA certificate, because `--controllers` can disable its publisher.
+        if volume["name"] not in used or volume["name"].startswith(TOKEN_VOLUME_PREFIX):
+            continue
         ephemeral = "ephemeral" in volume
         claim = (
             f"{get_name(pod)}-{volume['name']}" if ephemeral else get_nested(volume, "persistentVolumeClaim.claimName")

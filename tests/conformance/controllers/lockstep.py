@@ -259,7 +259,7 @@ class Lockstep:
 
     def _expand(self, body: Body, side: Side) -> JsonObject:
         text = orjson.dumps(body(side) if callable(body) else body).replace(b"$NS", self.namespace.encode())
-        # Token volumes come from admission rather than from a controller.
+        # Token volumes have random names, and come from admission rather than from a controller.
         return orjson.loads(text.replace(b'"containers":', b'"automountServiceAccountToken":false,"containers":'))
 
     async def _on_first_pod(

@@ -18,6 +18,7 @@ class AdmissionConfig:
         require_namespace: Reject new objects whose namespace does not exist.
         resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.
         service_accounts: Default a pod's service account, and require a named one to exist.
+        token_volumes: With `service_accounts`, also mount the account's token in a pod's containers.
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
         controllers: Names of the running controllers, whose kinds need no such warning.
         annotation_warnings: Warn about invalid simulator annotations, and about pods that never exit without one.
@@ -33,6 +34,7 @@ class AdmissionConfig:
     require_namespace: bool = True
     resolve_classes: bool = True
     service_accounts: bool = False
+    token_volumes: bool = False
     unreconciled_warnings: bool = False
     controllers: frozenset[str] = frozenset()
     annotation_warnings: bool = False

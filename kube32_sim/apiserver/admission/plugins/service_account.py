@@ -1,9 +1,13 @@
-"""ServiceAccount admission: assign a pod's service account. No tokens are mounted because no containers run."""
+"""ServiceAccount admission: assign a pod's service account, and mount its token."""
 
 from __future__ import annotations
 
+import zlib
+
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.ids import ALPHABET
+from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH, TOKEN_VOLUME_PREFIX, build_token_volume
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
@@ -16,7 +20,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     """Default a new pod's service account and image pull secrets, if `service_accounts` is enabled.
 
     Mirror pods are skipped. The account must exist, except for `default`, which may not have been created yet in a new
-    namespace.
+    namespace. The token is mounted if `token_volumes` is also enabled.
     """
     if (
         verb != "create"
@@ -36,3 +40,38 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
             )
     elif account.get("imagePullSecrets") and not spec.get("imagePullSecrets"):
         spec["imagePullSecrets"] = [dict(secret) for secret in account["imagePullSecrets"]]
+    if config.token_volumes and _should_mount_token(spec, account or {}):
+        _mount_token(obj, context.namespace)
+
+
+def _should_mount_token(spec: JsonObject, account: JsonObject) -> bool:
+    """Return the pod's `automountServiceAccountToken`, or else the account's. The default is true."""
+    for source in (spec, account):
+        if source.get("automountServiceAccountToken") is not None:
+            return bool(source["automountServiceAccountToken"])
+    return True
+
+
+def _mount_token(pod: JsonObject, namespace: str) -> None:
+    """Mount the token in each container that has nothing at its path, reusing the pod's token volume if it has one."""
+    spec = pod["spec"]
+    volumes = spec.get("volumes") or []
+    existing = next(
+        (volume["name"] for volume in volumes if volume.get("name", "").startswith(TOKEN_VOLUME_PREFIX)), ""
+    )
+    name = existing or _derive_volume_name(pod["metadata"], namespace)
+    is_used = False
+    for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
+        mounts = container.get("volumeMounts") or []
+        if all(mount.get("mountPath") != TOKEN_MOUNT_PATH for mount in mounts):
+            container["volumeMounts"] = [*mounts, {"name": name, "readOnly": True, "mountPath": TOKEN_MOUNT_PATH}]
+            is_used = True
+    if is_used and not existing:
+        spec["volumes"] = [*volumes, build_token_volume(name)]
+
+
+def _derive_volume_name(metadata: JsonObject, namespace: str) -> str:
+    """Return a name for the token volume. Upstream's suffix is random; this one is reproducible."""
+    number = zlib.crc32(f"{namespace}/{metadata.get('generateName') or metadata.get('name')}".encode())
+    suffix = "".join(ALPHABET[number // len(ALPHABET) ** place % len(ALPHABET)] for place in range(5))
+    return TOKEN_VOLUME_PREFIX + suffix
