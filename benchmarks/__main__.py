@@ -59,7 +59,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "schedule-kubernetes": kube_scheduler.compare,
     "deployment": scheduling.measure_deployment,
     "boards": boards.measure_idle_boards,
-    "day": clock.measure_simulated_day,
+    "month": clock.measure_idle_month,
     "failure": clock.measure_node_failure,
     "snapshot": snapshots.measure_snapshots,
     "metrics": metrics.measure_metrics_endpoint,

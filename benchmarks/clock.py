@@ -1,9 +1,12 @@
-"""Benchmark the virtual clock with a simulated day and a node failure."""
+"""Benchmark the virtual clock with an idle month and a node failure."""
 
 from __future__ import annotations
 
 import json
 import time
+from contextlib import AsyncExitStack
+
+import aiohttp
 
 from benchmarks.bodies import encode_create_request
 from benchmarks.load import encode_request, send_request
@@ -13,7 +16,8 @@ from benchmarks.processes import Process
 ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
 NODES = "/api/v1/nodes"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
-DAY = 24 * 3600
+MONTH = 30 * 24 * 3600
+NODE_OPTIONS = {"kube32": ("--board", "esp32-s3"), "kubernetes": ("--profile", "kubernetes")}
 EVICTION_SECONDS = 331  # from the last lease renewal to eviction, plus one
 
 
@@ -40,19 +44,33 @@ async def advance(server: Process, seconds: int) -> float:
     return time.perf_counter() - start
 
 
-async def measure_simulated_day(bench: Bench) -> list[Measurement]:
-    """Measure a simulated day with 100 idle boards and 500 running pods."""
-    seconds = bench.scale_count(DAY)
-    async with bench.run_server("--clock", "virtual", "--board", "esp32-s3", "--nodes", "100") as server:
+async def measure_idle_month(bench: Bench) -> list[Measurement]:
+    """Measure the CPU time of 30 idle days with 100 nodes and 500 pods, in both profiles, with and without a watch."""
+    return [
+        await _measure_idle_month(bench, profile, is_watched=is_watched)
+        for profile in NODE_OPTIONS
+        for is_watched in (False, True)
+    ]
+
+
+async def _measure_idle_month(bench: Bench, profile: str, *, is_watched: bool) -> Measurement:
+    async with bench.run_server("--clock", "virtual", "--nodes", "100", *NODE_OPTIONS[profile]) as server:
         await send_request(server.port, encode_create_request(DEPLOYMENTS, build_deployment(500)))
-        await advance(server, 700)  # fill the event history
-        before = server.read_cpu_seconds()
-        elapsed = await advance(server, seconds)
-        writes = seconds * 100 * (1 / 5 + 1 / 10)
-        cpu, (rss, _) = server.read_cpu_seconds() - before, server.read_memory()
-        note = f"{1e6 * cpu / writes:.1f} µs CPU/heartbeat; resident {rss:.0f} MB"
-    title = "a simulated day of 100 boards and 500 pods"
-    return [Measurement("day", title, elapsed, "s", 60 * seconds / DAY, note=note)]
+        await advance(server, 60)
+        async with aiohttp.ClientSession(f"http://127.0.0.1:{server.port}") as session, AsyncExitStack() as stack:
+            if is_watched:
+                watch = await stack.enter_async_context(session.get(f"{NODES}?watch=true"))
+                for _ in range(100):
+                    await watch.content.readline()
+            start = server.read_cpu_seconds()
+            await advance(server, MONTH)  # includes deleting the Events of the rollout
+            after_first = server.read_cpu_seconds()
+            await advance(server, MONTH)
+            after_second = server.read_cpu_seconds()
+    name = f"month-{profile}" + ("-watched" if is_watched else "")
+    title = f"30 idle days of 100 nodes and 500 pods, {profile}" + (", Nodes watched" if is_watched else "")
+    note = f"the next 30 days: {1000 * (after_second - after_first):.0f} ms"
+    return Measurement(name, title, after_first - start, "s CPU", goal=1.0, note=note)
 
 
 async def measure_node_failure(bench: Bench) -> list[Measurement]:
