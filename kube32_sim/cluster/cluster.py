@@ -546,6 +546,7 @@ class _ForkedCluster(Cluster):
 
     async def _start_components(self, scheduler: Scheduler | None) -> None:
         self.controller_manager, kubelets = self._create_components(scheduler, self.recorder)
+        kubelets.resumes_ready_nodes = self._state.is_parent_ticking
         components = LazyComponents(self.controller_manager, kubelets, self.store, self.clock)
         self._stop_stack.append(components)
         components.start()

@@ -49,7 +49,13 @@ COMPONENT = "kube32-sim"  # field manager of the Lease, and source of leader ele
 
 
 class LocalKubelets:
-    """The in-process kubelets for `--nodes` and for nodes imported from snapshots."""
+    """The in-process kubelets for `--nodes` and for nodes imported from snapshots.
+
+    Attributes:
+        resumes_ready_nodes: Set in the fork of a ticking cluster, where the Lease of a live node can look expired.
+    """
+
+    resumes_ready_nodes = False
 
     def __init__(
         self,
@@ -80,7 +86,8 @@ class LocalKubelets:
         if self._options.boards:
             await self._ensure_kubelet_group().start()
         if resume:
-            await self._ensure_kubelet_group().resume(iter_running_nodes(self._store, self._clock.now()))
+            nodes = iter_running_nodes(self._store, self._clock.now(), include_ready=self.resumes_ready_nodes)
+            await self._ensure_kubelet_group().resume(nodes)
         self._unsubscribe = self._store.subscribe(self._on_event, [NODE_RESOURCE])
         self._pending.update(
             (stored.name, None) for stored in self._store.list(NODE_RESOURCE) if _has_runs_as_annotation(stored)

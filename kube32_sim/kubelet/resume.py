@@ -10,7 +10,7 @@ from kube32_sim.apis.core.node_state import get_node_type_name, get_simulated_no
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
-from kube32_sim.kubelet.node_status import get_node_fault
+from kube32_sim.kubelet.node_status import get_node_fault, is_ready
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.options import BOARDS, NODE_PREFIX, ServeOptions
 from kube32_sim.storage.interface import Store
@@ -36,16 +36,17 @@ def list_local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str
     return nodes
 
 
-def iter_running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:
+def iter_running_nodes(store: Store, now: float, *, include_ready: bool = False) -> Iterator[tuple[str, NodeType]]:
     """Yield the name and type of each stored node that needs a simulated kubelet, in name order.
 
-    These are the nodes with an unexpired Lease, a runs-as annotation or an injected fault. A node is skipped if its
-    type cannot be determined.
+    These are the nodes with an unexpired Lease, a runs-as annotation or an injected fault, and with `include_ready`
+    all Ready nodes. A node is skipped if its type cannot be determined.
     """
     for stored in store.list(NODES):
         node = stored.get_object()
         imported = RUNS_AS in (node["metadata"].get("annotations") or {})
-        if imported or get_node_fault(node).kind or _has_valid_lease(store, stored.name, now):
+        is_alive = (include_ready and is_ready(node)) or _has_valid_lease(store, stored.name, now)
+        if imported or get_node_fault(node).kind or is_alive:
             node_type = _resolve_node_type(store, node)
             if node_type is not None:
                 yield stored.name, node_type

@@ -53,6 +53,7 @@ class ForkState:
     server: ApiServer
     handler: LazyHandler
     quota: ForkQuota
+    is_parent_ticking: bool
 
 
 class ClusterLifecycle(Protocol):
@@ -193,6 +194,7 @@ async def create_fork(
         server=server,
         handler=handler,
         quota=quota,
+        is_parent_ticking=clock.mode == "Ticking",
     )
     fork.attach(cluster_factory(derive_fork_options(options), fork_state), server)
     handler.ensure_started = fork.ensure_started

@@ -74,6 +74,13 @@ def test_show_and_advance_print_current_time(
     assert now() > before
 
 
+def test_ticking_clock_can_be_shown_and_advanced(tmp_path: Path, clock: Callable[..., CommandResult]) -> None:
+    flags = ("--clock", "ticking", "--clock-speed", "2.5", "--start-time", "2030-01-01T00:00:00Z")
+    with running_server(tmp_path, *flags) as server:
+        assert clock("show", "--server", server.url)[1].startswith("ticking clock at 2.5x speed, 2030-01-01T")
+        assert clock("advance", "48h", "--server", server.url)[1].startswith("ticking clock at 2.5x speed, 2030-01-03T")
+
+
 def test_show_and_advance_support_structured_output(
     virtual_server: Server, clock: Callable[..., CommandResult], now: Callable[[], str]
 ) -> None:
@@ -162,7 +169,7 @@ def test_server_without_clock_api_is_reported(clock: Callable[..., CommandResult
 def advancing(server: Server, stderr: int) -> Iterator[subprocess.Popen[str]]:
     """Run a very long `kube32-sim clock advance` in a subprocess."""
     http = server.http()
-    http("POST", "/api/v1/namespaces/default/pods", restarting_pod())  # An earlier test may have created it.
+    http.request("POST", "/api/v1/namespaces/default/pods", restarting_pod())  # An earlier test may have created it.
     http.close()
     command = [sys.executable, "-m", "kube32_sim", "clock", "advance", TEN_YEARS, "--server", server.url]
     with subprocess.Popen(

@@ -103,6 +103,16 @@ async def test_restart_resumes_from_the_later_of_the_stored_and_the_system_time(
         assert cluster.clock.now() >= before + 86400
 
 
+async def test_jump_forward_moves_a_ticking_clock_which_keeps_running() -> None:
+    """Loading a snapshot from the future makes such a jump."""
+    async with Cluster(clock="ticking", clock_speed=1000, start_time=START) as cluster:
+        not_ready = record_nodes_not_ready(cluster)
+        assert isinstance(cluster.clock, VirtualClock)
+        cluster.clock.jump_forward(EPOCH)
+        await eventually(lambda: cluster.clock.now() > EPOCH + 60, "a minute passes")
+        assert not not_ready
+
+
 async def test_virtual_clock_can_start_now_or_at_a_datetime() -> None:
     before = RealClock().now()
     async with Cluster(clock="virtual", start_time="now", nodes=0) as cluster:
@@ -161,6 +171,9 @@ async def test_external_kubelet_fails_only_when_its_lease_expires_in_real_time_t
             await real_time.advance(19)
             await cluster.advance("1m")
         assert not not_ready
+        async with cluster.fork() as fork:
+            await fork.advance("2m")
+            assert is_ready(await fork.client.get(NODES, "", "external"))
 
         await client.patch(NODES, "", local, {"metadata": {"annotations": {FAULT: "stopped"}}})
         await cluster.advance("1m")

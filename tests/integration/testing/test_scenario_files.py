@@ -47,6 +47,14 @@ async def last_failure(folder: Path, *steps: Any, **extra: Any) -> str:
     return report.outcomes[-1].failure_message
 
 
+async def test_scenario_can_use_a_ticking_clock_but_not_the_real_one(tmp_path: Path) -> None:
+    cluster = {"clock": "ticking", "clockSpeed": 10, "startTime": "2030-01-01T00:00:00Z"}
+    steps = {"at": "0s", "create": [POD]}, {"at": "1h", "wait": {"object": "pod/web", "for": "condition=Ready"}}
+    assert await last_failure(tmp_path, *steps, cluster=cluster) == ""
+    with pytest.raises(CommandError, match="cannot advance the real clock"):
+        await run_steps(tmp_path, *steps, cluster={"clock": "real"})
+
+
 async def test_scenario_with_every_action_passes(tmp_path: Path) -> None:
     (tmp_path / "map.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: file}}", encoding="utf-8")
     report = await run_steps(
