@@ -208,7 +208,7 @@ class NodeStatusManager:
         Nothing is written if the Node is deleted, or if a boot or fault prevents writes.
         """
         await self.simulate_latency()
-        if self.is_silent:
+        if self.node is None or self.is_write_blocked:
             return
         if self._lease is not None:
             with suppress(ApiError):  # A deleted or changed Lease is handled below.
@@ -249,7 +249,7 @@ class NodeStatusManager:
         boot or fault prevents writes.
         """
         await self.simulate_latency()
-        if self.is_silent:
+        if self.node is None or self.is_write_blocked:
             return
         now = self._clock.now()
         status = (

@@ -260,11 +260,13 @@ class Clock(ABC):
         """
 
     @abstractmethod
-    async def step(self, until: float) -> bool:
+    async def step(self, until: float, *, skip_idle: bool = False) -> bool:
         """Move toward the time `until` by one step, and return False if there was nothing left to wait for.
 
         A virtual clock fires the next timer that is due by `until`, or advances to `until` and returns False if there
         is none. A real clock sleeps briefly, or returns False if `until` has passed.
+
+        With `skip_idle`, one step also covers all routine heartbeats up to the next other timer.
         """
 
     def new_signal(self) -> Signal:
@@ -328,6 +330,7 @@ class RealClock(Clock):
         self, first: float, period: float, callback: Callback, can_skip: Callable[[], bool]
     ) -> Callback:
         due = first
+        cancel: Callback = do_nothing
 
         def fire() -> None:
             nonlocal due, cancel
@@ -353,7 +356,7 @@ class RealClock(Clock):
     async def advance(self, seconds: float) -> float:
         raise ClockNotVirtualError
 
-    async def step(self, until: float) -> bool:
+    async def step(self, until: float, *, skip_idle: bool = False) -> bool:
         self.crashes.raise_if_crashed()
         if self.now() >= until:
             return False
@@ -446,12 +449,13 @@ class VirtualClock(Clock):
             self.crashes.raise_if_crashed()
             return self._now
 
-    async def step(self, until: float) -> bool:
+    async def step(self, until: float, *, skip_idle: bool = False) -> bool:
         until = round_to_micros(min(until, MAX_TIME))
         async with self._take_control():
             await self.task_counter.wait_until_settled()
             self.crashes.raise_if_crashed()
-            if self._fire_next_timer(until):
+            fire = self._fire_next_timers if skip_idle else self._fire_next_timer
+            if fire(until):
                 await self._drain()
                 return True
             self._now = max(self._now, until)

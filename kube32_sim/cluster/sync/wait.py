@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS, REPLICA_SETS, Resource
+from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
@@ -268,8 +268,9 @@ async def poll_real_time(condition: Callable[[], object], seconds: float) -> boo
 class ClockDriver:
     """Clock stepper that throttles virtual time while external clients are watching."""
 
-    def __init__(self, cluster: RunningCluster) -> None:
+    def __init__(self, cluster: RunningCluster, *, skip_idle: bool = False) -> None:
         self._cluster = cluster
+        self._skip_idle = skip_idle
         self._clock = cluster.clock
         self._real = RealClock()
         self._throttle_start: tuple[float, float] | None = None  # virtual and real time at which throttling started
@@ -291,7 +292,7 @@ class ClockDriver:
     async def _hurry(self, until: float) -> bool:
         if not isinstance(self._clock, VirtualClock) or not self._cluster.watchers():
             self._throttle_start = None
-            return await self._clock.step(until)
+            return await self._clock.step(until, skip_idle=self._skip_idle)
         virtual_start, real_start = self._throttle_start = self._throttle_start or (
             self._clock.now(),
             self._real.monotonic(),
@@ -323,7 +324,8 @@ class ConditionWaiter:
         seconds = default if timeout is None else to_seconds(timeout)
         until = clock.now() + seconds
         await self._cluster.settle()
-        driver = ClockDriver(self._cluster)
+        # The condition can depend on a heartbeat only if it is about one of these resources.
+        driver = ClockDriver(self._cluster, skip_idle=self._target.resource not in (NODES, LEASES, CLOCKS))
         while True:
             objects = await self._fetch()
             if self._is_met(objects):

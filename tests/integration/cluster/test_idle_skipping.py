@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -58,6 +59,7 @@ class Scenario:
         self.skips = skips
         self.transcript: list[str] = []
         self.pods = 0
+        self.tasks: list[asyncio.Task[None]] = []
 
     async def set_fault(self) -> None:
         await self._annotate_node(self.rng.choice(self.nodes), self.rng.choice(FAULTS))
@@ -78,7 +80,7 @@ class Scenario:
             with suppress(ApiError):
                 await self._annotate_node(name, fault)
 
-        self.cluster.clock.spawn(inject(), "delayed fault")
+        self.tasks.append(self.cluster.clock.spawn(inject(), "delayed fault"))
 
     async def _annotate_node(self, name: str, fault: str | None) -> None:
         await self.client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: fault}}})
@@ -142,6 +144,7 @@ class Scenario:
             job = {"spec": {"template": {"spec": pod_spec(restartPolicy="Never")}}}
             cron_job = {"metadata": {"name": "cron"}, "spec": {"schedule": "*/7 * * * *", "jobTemplate": job}}
             await self.client.create(CRON_JOBS, "default", cron_job)
+        if self.cluster.options.profile == "kubernetes" and self.rng.random() < 0.4:  # It leaves little idle time.
             await self.client.create(AUTOSCALERS, "default", build_autoscaler())
 
     async def run(self) -> None:
@@ -166,6 +169,9 @@ class Scenario:
                 await action()
             await self.advance(self.rng.choice((0, 0.3, 5, 12.25, 60, 170.5, 400)))
             self.record_state()
+        for task in self.tasks:
+            task.cancel()
+        await asyncio.gather(*self.tasks, return_exceptions=True)
 
 
 async def run_scenario(profile: str, seed: int, *, skips: bool) -> tuple[list[str], int]:
@@ -218,6 +224,16 @@ async def test_idle_cluster_has_no_timers_other_than_heartbeats(profile: str, fa
         cluster.clock.crashes.run_timer = lambda callback: (fired.append(callback), run_timer(callback))
         await cluster.advance("24h")
         assert len(fired) <= 10, fired[:10]
+
+
+def test_wait_for_skips_idle_time() -> None:
+    with Cluster(clock="virtual") as cluster:
+        start = cluster.now
+        long_pod = pod("p", spec={"restartPolicy": "Never"}, annotations={"sim.kube32.io/run-seconds": "86400"})
+        cluster.client.create(PODS, "default", long_pod)
+        (finished,) = cluster.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded", timeout="48h")
+        assert (cluster.now - start).total_seconds() == 86400
+        assert int(finished["metadata"]["resourceVersion"]) < 1000
 
 
 async def record_autoscaling() -> list[tuple[float, int]]:
