@@ -1,14 +1,14 @@
 """Parse, resolve and build API request paths.
 
 `parse` extracts the group, version, resource and verb without a routing table. `resolve` then looks up the resource
-type, so custom resources need no routes of their own.
+type, so custom resources need not register routes.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 from urllib.parse import unquote, unquote_plus
 
@@ -30,6 +30,26 @@ _VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DE
 _HEALTH = frozenset(("healthz", "livez", "readyz"))
 _FALSE = frozenset(("0", "false"))
 _INVALID_ESCAPE = re.compile("%(?![0-9a-fA-F]{2})").search
+
+
+class Endpoint(NamedTuple):
+    """The attributes of a request that select its handler and metric labels. See `RequestInfo` for the fields.
+
+    Attributes:
+        irregularities: Properties of the path for which `resolve` may reject it. Requests to the same endpoint are
+            therefore either all resolved or all rejected.
+    """
+
+    kind: str
+    verb: str
+    group: str
+    version: str
+    plural: str
+    subresource: str
+    has_namespace: bool
+    has_name: bool
+    legacy_watch: bool
+    irregularities: tuple[bool, bool, bool]
 
 
 @dataclass(slots=True)
@@ -57,6 +77,22 @@ class RequestInfo:
     subresource: str = ""
     rest: str = ""
     legacy_watch: bool = False
+    endpoint: Endpoint = field(init=False, repr=False)
+
+    def __post_init__(self) -> None:
+        has_invalid_name = self.name in (".", "..") or "%" in self.name
+        self.endpoint = Endpoint(
+            kind=self.kind,
+            verb=self.verb,
+            group=self.group,
+            version=self.version,
+            plural=self.plural,
+            subresource=self.subresource,
+            has_namespace=bool(self.namespace),
+            has_name=bool(self.name),
+            legacy_watch=self.legacy_watch,
+            irregularities=(has_invalid_name, "/namespaces//" in self.path, bool(self.rest)),
+        )
 
 
 class RequestTarget(NamedTuple):
@@ -177,7 +213,9 @@ def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
         raise path_not_found()
     if info.subresource:
         target = RequestTarget(resource_type, _resolve_subresource(resource_type, info))
-    elif not _is_verb_allowed(resource_type, info, all_namespaces) and not is_board_upload(resource_type, info):
+    elif not _is_verb_allowed(resource_type, info, all_namespaces) and not is_board_upload(
+        resource_type, info.endpoint
+    ):
         raise method_not_allowed()
     else:
         target = RequestTarget(resource_type, None)
@@ -185,9 +223,9 @@ def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
     return target
 
 
-def is_board_upload(resource_type: ResourceType, info: RequestInfo) -> bool:
+def is_board_upload(resource_type: ResourceType, endpoint: Endpoint) -> bool:
     """Return whether a request is a board's upload of logs or metrics, which discovery does not list."""
-    return info.subresource == resource_type.upload_subresource and info.verb == "create" and bool(info.name)
+    return endpoint.subresource == resource_type.upload_subresource and endpoint.verb == "create" and endpoint.has_name
 
 
 def _check_name(info: RequestInfo) -> None:
@@ -220,7 +258,7 @@ def _resolve_subresource(resource_type: ResourceType, info: RequestInfo) -> Subr
         raise not_found(resource_type.group, resource_type.plural, info.name)
     if subresource is None or info.legacy_watch or (info.rest and info.subresource != "proxy"):
         raise path_not_found()
-    if info.verb not in subresource.verbs and not is_board_upload(resource_type, info):
+    if info.verb not in subresource.verbs and not is_board_upload(resource_type, info.endpoint):
         if resource_type.custom is None:
             raise method_not_allowed()
         raise method_not_supported(resource_type.group, resource_type.plural, info.verb)

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
@@ -182,6 +182,7 @@ class ResourceTable:
         self._by_kind: dict[tuple[str, str, str], ResourceType] = {}
         self._by_group_resource: dict[tuple[str, str], ResourceType] = {}
         self._removed: dict[tuple[str, str], ResourceType] = {}
+        self._caches: list[dict[Any, Any]] = []
         self.generation = 0
         for resource_type in resource_types:
             self.add(resource_type)
@@ -193,7 +194,7 @@ class ResourceTable:
             self._by_kind[resource_type.group, resource_type.version, resource_type.kind] = resource_type
         if resource_type.is_stored:
             self._by_group_resource.setdefault(resource_type.group_resource, resource_type)
-        self.generation += 1
+        self._mark_changed()
 
     def replace(self, resource_type: ResourceType) -> None:
         """Replace the storage version of a resource, preserving its position in discovery."""
@@ -211,12 +212,23 @@ class ResourceTable:
             self._removed[resource_type.group_resource] = _strip_schema(resource_type)
             if len(self._removed) > MAX_REMOVED_TYPES:
                 del self._removed[next(iter(self._removed))]
+        self._mark_changed()
+
+    def create_cache(self) -> dict[Any, Any]:
+        """Return a dict for values derived from resource types. It is emptied whenever the table changes."""
+        self._caches.append({})
+        return self._caches[-1]
+
+    def _mark_changed(self) -> None:
         self.generation += 1
+        for cache in self._caches:
+            cache.clear()
 
     def copy(self) -> ResourceTable:
         """Return an independent copy of the table, with the same resource types and generation."""
         other = ResourceTable()
         vars(other).update({name: copy(value) for name, value in vars(self).items()})
+        other._caches = []
         return other
 
     def get_by_path(self, group: str, version: str, plural: str) -> ResourceType | None:

@@ -27,7 +27,8 @@ INVALID_OPERATOR_MSG = "not a valid selector operator"
 
 def validate_format(value: Any, rule: Callable[[Any], Iterable[str]], path: str) -> list[FieldError]:
     """Return an "Invalid value" error for each reason that `rule` gives for rejecting the value."""
-    return [invalid_value(path, value, reason) for reason in rule(value)]
+    reasons = rule(value)
+    return [invalid_value(path, value, reason) for reason in reasons] if reasons else []
 
 
 def validate_required(value: Any, rule: Callable[[Any], Iterable[str]], path: str) -> list[FieldError]:

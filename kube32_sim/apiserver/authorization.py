@@ -74,11 +74,12 @@ def authorize_pod_connection(
 
 
 def authorize_create_on_update(registry: Registry, context: RequestContext) -> None:
-    """Require the `create` permission if a PUT or server-side apply would create the object."""
-    info, resource_type = context.info, context.resource_type
+    """Require the `create` permission if a PUT or server-side apply of a stored object would create it."""
+    info = context.info
+    resource_type = context.resource_type
     applies = info.verb == "patch" and context.request.headers.get("Content-Type", "").startswith(APPLY_PATCH_PREFIX)
     creates = applies or (info.verb == "update" and resource_type.strategy.allow_create_on_update)
-    if not creates or info.subresource or not resource_type.is_stored:
+    if not creates:
         return
     key = f"{info.namespace}/{info.name}" if resource_type.namespaced else info.name
     if registry.store.get(resource_type.group_resource, key) is not None:

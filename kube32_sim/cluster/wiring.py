@@ -12,14 +12,14 @@ from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
+from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
-from kube32_sim.apiserver.filters.inflight import HandlerFunc
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -113,7 +113,9 @@ def load_faults(options: ServeOptions, clock: Clock) -> FaultScenarioResource:
     return faults
 
 
-def wrap_with_faults(faults: FaultScenarioResource, handler: HandlerFunc) -> HandlerFunc:
+def wrap_with_faults(
+    faults: FaultScenarioResource, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
+) -> HandlerFunc:
     """Wrap a request handler so that it injects the faults of the active scenario, if any."""
 
     # Not a coroutine function, so that requests pay for no extra coroutine while no scenario is active.

@@ -276,7 +276,9 @@ class MemoryStore:
 
     def count_in_namespace(self, group_resource: GroupResource, namespace: str) -> int:
         bucket = self.get_bucket(group_resource)
-        return bucket.count_after(namespace, f"{namespace}/") if namespace else len(bucket.objects)
+        if not namespace or not bucket.objects:
+            return len(bucket.objects)
+        return bucket.count_after(namespace, f"{namespace}/")
 
     def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
         return dict.values(self.get_bucket(group_resource).objects)

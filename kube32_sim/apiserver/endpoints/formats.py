@@ -61,10 +61,6 @@ class VersioningCodec:
         )
         return _encode_type_meta_prefix(resource_type.kind, resource_type.api_version) + raw[1:]
 
-    def to_storage_version(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-        """Convert an object from the resource type's version to the storage version."""
-        return obj if self.is_storage_version(resource_type) else conversion.to_storage_version(resource_type, obj)
-
     def to_versioned(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
         """Convert a stored object to the resource type's version, and add apiVersion and kind."""
         converted = (

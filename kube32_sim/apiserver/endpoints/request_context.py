@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import zlib
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
 from aiohttp import HttpVersion11, hdrs, web
@@ -58,7 +58,8 @@ class RequestContext:
         self.info = info
         self.query = query
         self.user = user
-        self.resource_type, self.subresource = target
+        self.resource_type = target.resource_type
+        self.subresource = target.subresource
         self.accepted = negotiation.DEFAULT_FORMAT
         self.stream_headers = CIMultiDict(JSON_HEADERS)
         self.warnings: list[str] = []
@@ -74,13 +75,16 @@ class RequestContext:
             self.stream_headers.add(*build_warning_header(self.stale_reason))
         return self.stream_headers
 
-    def to_write_request(self, write_options: options.WriteOptions = options.DEFAULT_WRITE_OPTIONS) -> WriteRequest:
+    def to_write_request(
+        self, write_options: options.WriteOptions = options.DEFAULT_WRITE_OPTIONS, name: str = ""
+    ) -> WriteRequest:
+        """Describe the request for the registry. `name` is that of a new object, which the URL does not contain."""
         info = self.info
         manager = resolve_manager_name(write_options.field_manager, self.request.headers.get(hdrs.USER_AGENT, ""))
         return WriteRequest(
             self.resource_type,
             info.namespace,
-            info.name,
+            info.name or name,
             info.subresource,
             write_options.dry_run,
             self.user,
@@ -90,6 +94,10 @@ class RequestContext:
             size=self.input_size,
             warn=self.warnings.extend,
         )
+
+
+HandlerFunc = Callable[[RequestContext, str], Awaitable[web.StreamResponse]]
+"""Handles a resource request, given its Accept header."""
 
 
 async def read_body(request: web.BaseRequest) -> bytes:

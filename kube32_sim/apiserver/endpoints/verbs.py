@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 
 import orjson
-from aiohttp import HttpVersion11, web
+from aiohttp import HttpVersion11, hdrs, web
 from multidict import CIMultiDict
 
 from kube32_sim.apimachinery import errors, options, paths
@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.tables import parse_include_policy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
+from kube32_sim.apis import conversion
 from kube32_sim.apis.printers import get_columns
 from kube32_sim.apiserver.admission.plugins.lifecycle import check_namespace
 from kube32_sim.apiserver.endpoints import board_requests, bodies, reviews, websockets
@@ -36,12 +37,12 @@ from kube32_sim.apiserver.endpoints.list_stream import send_list
 from kube32_sim.apiserver.endpoints.log_stream import serve_log
 from kube32_sim.apiserver.endpoints.patch import Patcher, select_patch_type
 from kube32_sim.apiserver.endpoints.remote_command import RemoteCommandHandler
-from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, EncodedResponse, build_response
 from kube32_sim.apiserver.endpoints.watch import StreamTracker, WatchOptions, WatchStream
 from kube32_sim.apiserver.registry import connections, subresources
 from kube32_sim.apiserver.registry.deletion import build_success_status
-from kube32_sim.apiserver.registry.interfaces import WriteResult
+from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.lists import build_selection, convert_page, convert_stored, list_page
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
@@ -49,6 +50,11 @@ from kube32_sim.storage.interface import CompactedError, StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
 
 READ_VERBS = frozenset(("get", "list", "watch"))
+
+
+def _check_patch_type(context: RequestContext) -> None:
+    """Raise a 415 ApiError if a custom resource does not support the request's type of patch."""
+    select_patch_type(context.request.headers.get(hdrs.CONTENT_TYPE, ""), context.resource_type)
 
 
 class ResourceHandler:
@@ -82,23 +88,32 @@ class ResourceHandler:
             "deletecollection": self._delete_collection,
         }
 
-    async def __call__(self, context: RequestContext, accept: str) -> web.StreamResponse:
-        if paths.is_board_upload(context.resource_type, context.info):
-            return await board_requests.handle_upload(self._registry, context)
-        if context.resource_type.unlisted or context.info.subresource in ("activate", "data"):
-            return await self._kube32_handler(context)
-        if context.resource_type.custom is not None and context.info.verb == "patch":
-            # Reject unsupported patch types early, so that the check also covers the scale subresource.
-            select_patch_type(context.request.headers.get("Content-Type", ""), context.resource_type)
-        if context.subresource is not None:
-            return await self._handle_subresource(context, accept)
-        verb = context.info.verb
-        if verb not in READ_VERBS:
-            self._registry.reject_if_computed(context.resource_type, verb)
-        context.accepted = negotiation.negotiate(
-            accept, context.resource_type, watch=verb == "watch", collection=verb == "list"
-        )
-        return await self._verbs[verb](context)
+    def select_handler(self, endpoint: paths.Endpoint, target: paths.RequestTarget) -> HandlerFunc:
+        """Return the handler for all requests to an endpoint."""
+        resource_type = target.resource_type
+        verb = endpoint.verb
+        if paths.is_board_upload(resource_type, endpoint):
+            return lambda context, accept: board_requests.handle_upload(self._registry, context)
+        if resource_type.unlisted or endpoint.subresource in ("activate", "data"):
+            return lambda context, accept: self._kube32_handler(context)
+        if target.subresource is not None:
+            return self._handle_subresource
+        handle_verb = self._verbs[verb]
+        is_watch = verb == "watch"
+        is_list = verb == "list"
+        is_custom_patch = resource_type.custom is not None and verb == "patch"
+        is_computed_write = verb not in READ_VERBS and self._registry.is_computed(resource_type)
+
+        def handle(context: RequestContext, accept: str) -> Awaitable[web.StreamResponse]:
+            # These errors take precedence over an unacceptable response format or an invalid body.
+            if is_custom_patch:
+                _check_patch_type(context)
+            if is_computed_write:
+                self._registry.reject_if_computed(resource_type, verb)
+            context.accepted = negotiation.negotiate(accept, resource_type, watch=is_watch, collection=is_list)
+            return handle_verb(context)
+
+        return handle
 
     @cached_property
     def _kube32_handler(self) -> Callable[[RequestContext], Awaitable[web.Response]]:
@@ -160,7 +175,7 @@ class ResourceHandler:
             body = response_format.encode_object(context.resource_type, result.stored)
         else:
             body = response_format.encode_unstored(context.resource_type, result.get_object())
-        return self._respond(context.accepted, body, status, context.warnings)
+        return build_response(body, status, context.accepted.content_type, context.warnings)
 
     def _respond_with_object(
         self, context: RequestContext, obj: JsonObject, status: int = 200, warnings: Sequence[str] = ()
@@ -271,7 +286,7 @@ class ResourceHandler:
     ) -> tuple[JsonObject, list[str]]:
         data = await read_body(context.request)
         kind = negotiation.get_body_encoding(
-            context.request.headers.get("Content-Type", ""), protobuf=not context.resource_type.unstructured
+            context.request.headers.get(hdrs.CONTENT_TYPE, ""), protobuf=not context.resource_type.unstructured
         )
         if not context.resource_type.is_stored and "update" in context.resource_type.verbs:
             validation = STRICT  # nothing is stored, so an ignored field would go unnoticed
@@ -285,18 +300,20 @@ class ResourceHandler:
     async def _create(self, context: RequestContext) -> web.StreamResponse:
         opts = options.parse_create_options(context.query)
         obj, _ = await self._decode_body(context, opts.field_validation)
-        request = context.to_write_request(opts)
-        if not context.resource_type.is_stored and "get" in context.resource_type.verbs:
-            result = await self._registry.virtual.create(request, obj)
-            return self._respond_with_result(context, result)
         if not context.resource_type.is_stored:
-            review = await reviews.handle_review(self._registry, request, obj, context.user, self._tokens)
-            return self._respond_with_object(context, review, 201, context.warnings)
+            return await self._create_virtual(context, context.to_write_request(opts), obj)
+        request = context.to_write_request(opts, name=obj.get("metadata", {}).get("name", ""))
         if context.resource_type.lenient:
             result = await board_requests.create(self._registry, request, obj)
         else:
-            result = await self._registry.create(request, self._codec.to_storage_version(context.resource_type, obj))
+            result = await self._registry.create(request, conversion.to_storage_version(context.resource_type, obj))
         return self._respond_with_result(context, result)
+
+    async def _create_virtual(self, context: RequestContext, request: WriteRequest, obj: JsonObject) -> web.Response:
+        if "get" in context.resource_type.verbs:
+            return self._respond_with_result(context, await self._registry.virtual.create(request, obj))
+        review = await reviews.handle_review(self._registry, request, obj, context.user, self._tokens)
+        return self._respond_with_object(context, review, 201, context.warnings)
 
     async def _update(self, context: RequestContext) -> web.StreamResponse:
         opts = options.parse_update_options(context.query)
@@ -307,7 +324,7 @@ class ResourceHandler:
         if context.resource_type.lenient:
             result = await board_requests.update(self._registry, request, obj)
         else:
-            result = await self._registry.update(request, self._codec.to_storage_version(context.resource_type, obj))
+            result = await self._registry.update(request, conversion.to_storage_version(context.resource_type, obj))
         return self._respond_with_result(context, result)
 
     async def _patch(self, context: RequestContext) -> web.StreamResponse:
@@ -327,7 +344,7 @@ class ResourceHandler:
             versioned = self._codec.to_versioned(context.resource_type, current)
             obj, patch_warnings = patcher.apply(versioned, opts.field_validation, request.subresource)
             context.warnings.extend(patch_warnings)
-            return self._codec.to_storage_version(context.resource_type, obj)
+            return conversion.to_storage_version(context.resource_type, obj)
 
         try:
             result = await self._registry.patch(request, apply_patch)
@@ -406,7 +423,10 @@ class ResourceHandler:
         return self._respond(context.accepted, response_format.encode_list(resource_type, page), 200, context.warnings)
 
     async def _handle_subresource(self, context: RequestContext, accept: str) -> web.StreamResponse:
-        name, verb = context.info.subresource, context.info.verb
+        name = context.info.subresource
+        verb = context.info.verb
+        if context.resource_type.custom is not None and verb == "patch":
+            _check_patch_type(context)  # The scale subresource would otherwise accept a strategic merge patch.
         if name == "log":
             negotiation.check_log_accept(accept)
             return await serve_log(context, self._registry, self._broadcaster, self.streams)

@@ -9,19 +9,19 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
+from functools import partial
 
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.paths import Query
+from kube32_sim.apimachinery.paths import Endpoint, Query, RequestTarget
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
-from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.options import Limits, format_flag_name
 
-HandlerFunc = Callable[[RequestContext, str], Awaitable[web.StreamResponse]]
 QUEUE_LENGTH_PER_SEAT = 25  # generous, because the connection limit also bounds the queue
 QUEUE_TIMEOUT_DIVISOR = 4  # a request can queue for a quarter of its timeout, as in upstream
 MAX_INFLIGHT_BODY_BYTES = 256 << 20  # total for bodies that arrive after their headers
@@ -206,13 +206,22 @@ class InflightLimiter:
         """Return the number of in-flight requests by `request_kind` metric label."""
         return {"mutating": self.writes.seats_in_use, "readOnly": self.reads.seats_in_use}
 
-    async def run(self, context: RequestContext, accept: str, handler: HandlerFunc) -> web.StreamResponse:
-        """Run `handler` within the limits. Raise a 429 ApiError on overload, or a 504 on timeout."""
+    def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
+        """Apply the limits to an endpoint's handler. It then raises a 429 ApiError on overload, or a 504 on timeout."""
+        if is_long_running(endpoint, target):
+            return handler
+        limited = partial(self._run, handler, self.reads if endpoint.verb in READ_VERBS else self.writes)
+        if endpoint.verb != "get":
+            return limited
         # A plain GET of one object returns immediately, so it needs no seat.
-        if (context.info.verb == "get" and not context.query) or is_long_running(context):
-            return await handler(context, accept)
-        seats = self.reads if context.info.verb in READ_VERBS else self.writes
-        deadline, reserved, seated = self._start_deadline(context), 0, False
+        return lambda context, accept: limited(context, accept) if context.query else handler(context, accept)
+
+    async def _run(
+        self, handler: HandlerFunc, seats: ConcurrencyLimiter, context: RequestContext, accept: str
+    ) -> web.StreamResponse:
+        deadline = self._start_deadline(context)
+        reserved = 0
+        seated = False
         try:
             if seats is self.writes and not context.request.content.is_eof():
                 reserved = self.body_budget.reserve(context.request)
@@ -262,9 +271,8 @@ def parse_timeout(query: Query) -> float:
     )
 
 
-def is_long_running(context: RequestContext) -> bool:
+def is_long_running(endpoint: Endpoint, target: RequestTarget) -> bool:
     """Return whether a request is exempt from the timeout and concurrency limits."""
-    info = context.info
-    if info.verb == "watch" or info.subresource in ("log", "exec", "attach"):
+    if endpoint.verb == "watch" or endpoint.subresource in ("log", "exec", "attach"):
         return True
-    return info.subresource == "advance" and not context.resource_type.is_stored
+    return endpoint.subresource == "advance" and not target.resource_type.is_stored

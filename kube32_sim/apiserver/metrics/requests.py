@@ -33,11 +33,7 @@ class RequestMetrics:
 
     def record(self, info: RequestInfo | None, method: str, code: int, seconds: float) -> None:
         """Record a completed request and its latency. `info` is None for an unknown path."""
-        if info is None:
-            key: object = (method, code)
-        else:
-            scope = (not info.namespace, not info.name)
-            key = (code, info.kind, info.verb, info.group, info.version, info.plural, info.subresource, scope)
+        key = (code, method if info is None else info.endpoint)
         series = self._series.get(key)
         if series is None:
             series = self._series[key] = self._create_series(info, method, code)

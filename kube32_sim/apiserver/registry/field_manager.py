@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import cache, lru_cache
-from typing import Any
+from typing import Any, NamedTuple
 
 import orjson
 
@@ -315,22 +315,39 @@ def _set_managed_fields(obj: JsonObject, owners: ManagedFields) -> None:
         obj["metadata"].pop("managedFields", None)
 
 
+class _OwnershipRules(NamedTuple):
+    """The parts of a `ManagedWrite` that depend only on the resource type and subresource."""
+
+    shape: Shape
+    field_filter: update.FieldFilter
+    versions: TableVersionConverter
+
+
 class FieldManager:
     """Tracker of field ownership for creates, updates and server-side applies."""
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
+        self._rules: dict[tuple[ResourceType, str], _OwnershipRules] = table.create_cache()
 
     def _build_write(self, writer: ManagerInfo) -> ManagedWrite:
         resource_type = writer.resource_type
+        key = (resource_type, writer.subresource)
+        rules = self._rules.get(key)
+        if rules is None:
+            rules = self._rules[key] = _OwnershipRules(
+                shape=get_resource_shape(resource_type),
+                field_filter=update.get_field_filter(resource_type, writer.subresource),
+                versions=TableVersionConverter(self._table, resource_type),
+            )
         return ManagedWrite(
             writer.manager or UNKNOWN_MANAGER,
             writer.subresource,
             writer.now,
             resource_type.api_version,
-            get_resource_shape(resource_type),
-            update.get_field_filter(resource_type, writer.subresource),
-            TableVersionConverter(self._table, resource_type),
+            rules.shape,
+            rules.field_filter,
+            rules.versions,
         )
 
     def _decode_owners(self, resource_type: ResourceType, entries: Any) -> ManagedFields:

@@ -90,7 +90,9 @@ def ensure_no_resource_version(request: WriteRequest, metadata: JsonObject) -> N
 
     Do nothing in a dry run, because upstream performs this check only when it stores the object.
     """
-    if not request.dry_run and parse_revision(metadata.pop("resourceVersion", "")):
+    if request.dry_run or "resourceVersion" not in metadata:
+        return
+    if parse_revision(metadata.pop("resourceVersion")):
         raise errors.bad_request("resourceVersion should not be set on objects to be created")
 
 

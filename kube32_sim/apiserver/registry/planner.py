@@ -24,19 +24,14 @@ class Planner:
         dynamic_admission: DynamicAdmission,
         hooks: Sequence[KindHook],
     ) -> None:
-        self._table = table
         self._config = config
         self._dynamic_admission = dynamic_admission
         self._hooks = hooks
-        self._plans: dict[tuple[ResourceType, str, str], WritePlan] = {}
-        self._table_generation = table.generation
+        self._plans: dict[tuple[ResourceType, str, str], WritePlan] = table.create_cache()
         store.subscribe(lambda event: self._plans.clear(), ADMISSION_CONFIGURATIONS)
 
     def get_plan(self, resource_type: ResourceType, operation: str, subresource: str = "") -> WritePlan:
         """Return the plan for a CREATE, UPDATE or DELETE. `subresource` is the one that admission sees."""
-        if self._table_generation != self._table.generation:
-            self._table_generation = self._table.generation
-            self._plans.clear()
         key = (resource_type, operation, subresource)
         plan = self._plans.get(key)
         if plan is None:

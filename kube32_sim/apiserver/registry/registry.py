@@ -336,7 +336,8 @@ class Registry:
     def _begin(self, request: WriteRequest, operation: str, subresource: str) -> Write:
         warnings: list[str] = []
         plan = self.planner.get_plan(request.resource_type, operation, subresource)
-        return Write(request, plan, self.build_write_context(request, warnings.extend), warnings)
+        context = self._build_context(request, warnings.extend, now="")  # Each attempt sets the time.
+        return Write(request, plan, context, warnings)
 
     def _begin_create(self, request: WriteRequest, obj: JsonObject) -> Write:
         self.reject_if_computed(request.resource_type, "create")
@@ -463,20 +464,21 @@ class Registry:
     def build_manager_info(self, request: WriteRequest) -> ManagerInfo:
         return ManagerInfo(request.resource_type, request.manager, request.subresource, self.clock.now_rfc3339())
 
-    def build_write_context(
-        self, request: WriteRequest, warn: Callable[[Sequence[str]], None] | None = None
-    ) -> WriteContext:
+    def build_write_context(self, request: WriteRequest) -> WriteContext:
+        return self._build_context(request, request.warn, self.clock.now_rfc3339())
+
+    def _build_context(self, request: WriteRequest, warn: Callable[[Sequence[str]], None], now: str) -> WriteContext:
         return WriteContext(
             resource_type=request.resource_type,
             namespace=request.namespace,
             name=request.name,
-            now=self.clock.now_rfc3339(),
+            now=now,
             cluster=self.lookup,
             dry_run=request.dry_run,
             user=request.user,
             subresource=request.subresource,
             authorizer=self.authorizer,
-            warn=warn or request.warn,
+            warn=warn,
         )
 
     async def ensure_fresh(self, resource_type: ResourceType) -> str:
@@ -488,8 +490,11 @@ class Registry:
         if revision is not None and not await self.store.wait_for_revision(revision):
             raise errors.resource_version_too_large(revision, self.store.revision)
 
+    def is_computed(self, resource_type: ResourceType) -> bool:
+        return self._computed is not None and resource_type.group_resource in self._computed.group_resources
+
     def reject_if_computed(self, resource_type: ResourceType, verb: str) -> None:
         """Raise a 405 for a write to a computed resource."""
-        if self._computed is not None and resource_type.group_resource in self._computed.group_resources:
+        if self.is_computed(resource_type):
             reason = "they are computed from Services and Pods"
             raise errors.method_not_supported(resource_type.group, resource_type.plural, verb, reason)

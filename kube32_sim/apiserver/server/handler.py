@@ -16,7 +16,7 @@ from aiohttp import hdrs, web
 from kube32_sim.apimachinery import errors, paths
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.paths import Query, RequestInfo
+from kube32_sim.apimachinery.paths import Endpoint, Query, RequestInfo, RequestTarget
 from kube32_sim.apimachinery.redaction import is_sensitive_path
 from kube32_sim.apimachinery.remote_command import RemoteCommands
 from kube32_sim.apimachinery.serializer import negotiation
@@ -24,7 +24,6 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.util.offload import offload
-from kube32_sim.apis.builtin import get_deprecation_warning
 from kube32_sim.apiserver.authentication import impersonation, openid
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authorization import (
@@ -37,7 +36,7 @@ from kube32_sim.apiserver.authorization import (
 from kube32_sim.apiserver.endpoints import board_requests
 from kube32_sim.apiserver.endpoints.aggregation import reject_aggregated
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, has_route
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import (
     build_plain_not_found_response,
     build_response,
@@ -49,10 +48,11 @@ from kube32_sim.apiserver.endpoints.responses import (
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS, ResourceHandler
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.filters.idle import BUSY_WARNING, IdleWaiter
-from kube32_sim.apiserver.filters.inflight import HandlerFunc, InflightLimiter
+from kube32_sim.apiserver.filters.inflight import InflightLimiter
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.server.routes import Router
 from kube32_sim.apiserver.ui import is_ui_path, serve_file
 from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -75,8 +75,11 @@ def log_internal_error(log: logging.Logger, request: web.BaseRequest) -> None:
 
 log = logging.getLogger(__name__)
 
-Middleware = Callable[[HandlerFunc], HandlerFunc]
-"""Wraps the handling of authorized resource requests. Runs before the in-flight limits and the request timeout."""
+Middleware = Callable[[HandlerFunc, Endpoint, RequestTarget], HandlerFunc]
+"""Wraps the handler of one endpoint, or returns it unchanged if it has nothing to do there.
+
+The result handles authorized requests, before the in-flight limits and the request timeout apply.
+"""
 
 
 class AuditSink(Protocol):
@@ -161,13 +164,26 @@ class ApiHandler:
         self._audit = audit
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
-        handle = partial(request_filter.handle, self._handle_resource) if request_filter else self._handle_resource
-        self._chain: HandlerFunc = lambda context, accept: self.inflight.run(context, accept, handle)
-        for wrap in reversed(middleware):
-            self._chain = wrap(self._chain)
+        self._middleware = middleware
+        self._router = Router(registry.table, self._build_handler)
+
+    def _build_handler(self, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
+        """Build the handler chain of an endpoint, from the inside out."""
+        verb_handler = self._resource_handler.select_handler(endpoint, target)
+        is_advance = endpoint.subresource == "advance" and not target.resource_type.is_stored
+        idle_waiter = None if is_advance else self._idle_waiter  # An advance waits for all work by itself.
+        handler: HandlerFunc = partial(self._handle_resource, verb_handler, idle_waiter)
+        if self._filter is not None:
+            handler = partial(self._filter.handle, handler)
+        handler = self.inflight.wrap(handler, endpoint, target)
+        for wrap in reversed(self._middleware):
+            handler = wrap(handler, endpoint, target)
+        return handler
 
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
-        accept, holder, started = request.headers.get(hdrs.ACCEPT, ""), _RequestInfoHolder(), stopwatch()
+        started = stopwatch()
+        accept = request.headers.get(hdrs.ACCEPT, "")
+        holder = _RequestInfoHolder()
         try:
             try:
                 response = await self._dispatch(request, accept, holder)
@@ -177,7 +193,7 @@ class ApiHandler:
                 response = self._build_error_response(error, accept)
             except web.HTTPRequestEntityTooLarge:
                 response = self._build_error_response(build_body_too_large_error(self._max_body_bytes), accept)
-            if type(response) is web.Response:
+            if type(response) is web.Response:  # Subclasses are streamed or already encoded.
                 if hdrs.WARNING in response.headers:
                     board_requests.limit_warnings(request, response)
                 await encode_response(request, response)
@@ -219,19 +235,21 @@ class ApiHandler:
             return await self._handle_non_resource(request, info, query, accept)
         if request.method == "HEAD":
             return build_response(b"", 405)
-        if paths.uses_plain_text_not_found(self._registry.table, info):
+        route = self._router.find(info)
+        if route is None:
             reject_aggregated(self._registry.store, info)
             return build_plain_not_found_response()
-        context = RequestContext(request, info, query, user, paths.resolve(self._registry.table, info))
+        context = RequestContext(request, info, query, user, route.target)
         holder.info = info
-        deprecation = get_deprecation_warning(context.resource_type)
-        warnings = [] if deprecation is None else [deprecation]
+        warnings = route.warnings
         for text in warnings:
             context.stream_headers.add(*build_warning_header(text))
         try:
-            authorize_create_on_update(self._registry, context)
-            response = await self._chain(context, accept)
+            if route.may_create:
+                authorize_create_on_update(self._registry, context)
+            response = await route.handler(context, accept)
         except ApiError as error:
+            # The error may reveal an earlier write, such as an object that already exists.
             if context.info.verb not in READ_VERBS and not isinstance(error, StoreUnavailableError):
                 await self._registry.store.wait_until_durable(self._registry.store.revision)
             error.headers = (*error.headers, *build_warning_headers((*warnings, *context.warnings, *error.warnings)))
@@ -243,40 +261,38 @@ class ApiHandler:
             response.headers.extend([("Warning", value) for value in later])
         return response
 
-    async def _handle_resource(self, context: RequestContext, accept: str) -> web.StreamResponse:
+    async def _handle_resource(
+        self, handler: HandlerFunc, idle_waiter: IdleWaiter | None, context: RequestContext, accept: str
+    ) -> web.StreamResponse:
         """Handle a resource request and return the response once the state that it exposes is durable.
 
         A read is retried if it saw a write that was later rolled back. The outcome is reported to the audit sink, if
         enabled.
         """
+        store = self._registry.store
         while True:
             try:
-                await self._wait_for_turn(context)
-                response = await self._resource_handler(context, accept)
+                if context.info.verb not in READ_VERBS:
+                    await store.wait_until_writable()
+                if idle_waiter is not None and not await idle_waiter.wait(context):
+                    context.stale_reason = BUSY_WARNING
+                response = await handler(context, accept)
             except ApiError as error:
                 if await self._resource_handler.wait_for_durable_error(context, error):
                     if self._audit is not None and self._audit.is_enabled:
                         await self._audit.record(context, error.code, None)
                     raise
                 continue
-            if await self._resource_handler.wait_for_durable_response(context, response):
+            if not store.defers_durability or await self._resource_handler.wait_for_durable_response(context, response):
                 if self._audit is not None and self._audit.is_enabled:
                     await self._audit.record(context, response.status, response)
                 return response
 
-    async def _wait_for_turn(self, context: RequestContext) -> None:
-        if context.info.verb not in READ_VERBS:
-            await self._registry.store.wait_until_writable()
-        if context.info.subresource == "advance" and not context.resource_type.is_stored:
-            return  # An advance waits for all work by itself.
-        if not await self._idle_waiter.wait(context):
-            context.stale_reason = BUSY_WARNING
-
     async def _handle_non_resource(
         self, request: web.BaseRequest, info: RequestInfo, query: Query, accept: str
     ) -> web.Response:
-        address, key = self._non_resource_handler.discovery.address, self._registry.signing_key
-        document = openid.serve_document(info.path, request.method, address, key)
+        address = self._non_resource_handler.discovery.address
+        document = openid.serve_document(info.path, request.method, address, self._registry.signing_key)
         if document is not None:
             return document
         if info.kind == "other" or (

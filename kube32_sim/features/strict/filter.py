@@ -8,8 +8,7 @@ from kube32_sim.apimachinery import errors, options
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
-from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
-from kube32_sim.apiserver.filters.inflight import HandlerFunc
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.documents import Kube32DocumentHandler

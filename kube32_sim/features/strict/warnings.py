@@ -2,47 +2,46 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Iterator
+from collections.abc import Iterator
 
 import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery.leniency import omits_probe_handler
+from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apis.core.pod.validation.containers import PROBES
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apis.unreconciled_kinds import WARNING_PREFIX
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
-from kube32_sim.apiserver.filters.inflight import HandlerFunc
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, describe_ignored_fields
 
 
-def wrap_with_warnings(blobs: BlobStore, handler: HandlerFunc) -> HandlerFunc:
+def wrap_with_warnings(
+    blobs: BlobStore, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
+) -> HandlerFunc:
     """Wrap a request handler so that it warns about differences from real kube32."""
+    if endpoint.verb in READ_VERBS or not target.resource_type.is_stored:
+        return handler
+    has_pod_spec = not endpoint.subresource and target.resource_type.group_resource in IGNORED_FIELDS
 
     async def handle_write(context: RequestContext, accept: str) -> web.StreamResponse:
         response = await handler(context, accept)
+        if surface.is_exempt(context.request, context.info):
+            return response
         if isinstance(response, web.Response) and isinstance(response.body, bytes):
             data = await context.request.read() if surface.has_object_body(context) else b""
             messages = _find_differences(context, data, response.body)
-            has_pod_spec = not context.info.subresource and context.resource_type.group_resource in IGNORED_FIELDS
             if data and has_pod_spec and b"wasm" in response.body:
                 messages += _find_wasm_config_errors(blobs, response.body, "dryRun" in context.query)
             if messages:
                 _add_warning(response, messages)
         return response
 
-    # Not a coroutine function, so that reads pay for no extra coroutine.
-    def handle(context: RequestContext, accept: str) -> Awaitable[web.StreamResponse]:
-        info = context.info
-        if info.verb in READ_VERBS or not context.resource_type.is_stored or surface.is_exempt(context.request, info):
-            return handler(context, accept)
-        return handle_write(context, accept)
-
-    return handle
+    return handle_write
 
 
 def _find_differences(context: RequestContext, data: bytes, result: bytes) -> list[str]:

@@ -12,9 +12,8 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.watch import WatchStream
-from kube32_sim.apiserver.filters.inflight import HandlerFunc
 from kube32_sim.features.strict import surface
 from kube32_sim.storage.interface import CompactedError, Store
 from kube32_sim.storage.objects import StoredObject
