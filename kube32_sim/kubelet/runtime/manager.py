@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
-from kube32_sim.kubelet.runtime.container import Container, ProbeResult, Sandbox
+from kube32_sim.kubelet.runtime.container import Container
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
+from kube32_sim.kubelet.runtime.shell.process import ShellHost
+from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.logs import LogStore
 
@@ -28,6 +28,7 @@ class ContainerRuntime:
         self.strict = strict
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
         self.pods: dict[str, PodRuntime] = {}
+        self._shell_host = ShellHost()
 
     def follow_store(self, store: Store) -> None:
         """Read the ContainerBehaviors directly from a store, so that each applies as soon as it is written."""
@@ -43,25 +44,11 @@ class ContainerRuntime:
         pod = self.pods.get(pod_uid)
         return None if pod is None else pod.containers.get(name)
 
-    def create_sandbox(self, pod: PodRuntime) -> Sandbox:
-        return _NoSandbox()
+    def create_sandbox(self, pod: PodRuntime) -> PodSandbox:
+        return PodSandbox(pod, pod.client, self.clock, self._shell_host)
 
     def _on_behaviors_changed(self, changed: list[ContainerBehavior]) -> None:
         # Probes, and pulls that are in progress, are all that a change can affect in an existing container.
         if any(behavior.probes or behavior.exec or behavior.image_pull for behavior in changed):
             for pod in self.pods.values():
                 pod.wake()
-
-
-class _NoSandbox:
-    def start(self, container: Container) -> None:
-        container.fall_back("no shell is available")
-
-    def stop(self, container: Container) -> None:
-        return
-
-    async def run_probe(self, container: Container, command: Sequence[str], timeout: float) -> ProbeResult:
-        return ProbeResult(success=True)
-
-    def close(self) -> None:
-        return

@@ -120,6 +120,7 @@ class PodRuntime:
             spec = self.pod["spec"]
             for skipped in (*(spec.get("initContainers") or ()), *spec["containers"][1:]):
                 self.add_finished(skipped["name"], restart_count=0, started_at=self.clock.now())
+                self.containers[skipped["name"]].fallback_reason = "a board runs only the first container"
 
     # The lifecycle's questions.
 

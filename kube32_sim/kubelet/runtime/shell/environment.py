@@ -1,0 +1,174 @@
+"""Build a container's environment variables, and expand `$(VAR)` references."""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from collections.abc import Mapping
+from typing import Literal
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import Client, Resource
+from kube32_sim.kubelet.runtime.container import PodHandle
+from kube32_sim.kubelet.runtime.shell.commands import PROGRAM_DIRECTORIES
+
+_REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
+_SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
+_SERVICES = Resource("", "v1", "services")
+
+DataResource = Literal["configmaps", "secrets"]
+
+
+def expand_references(text: str, variables: Mapping[str, str]) -> str:
+    """Replace `$(NAME)` with the variable's value and `$$` with `$`. Keep references to undefined variables."""
+    return _REFERENCE.sub(lambda match: "$" if match[1] is None else variables.get(match[1], match[0]), text)
+
+
+def get_hostname(pod: JsonObject) -> str:
+    spec = pod["spec"]
+    if spec.get("hostNetwork"):
+        return str(spec.get("nodeName", ""))
+    return str(spec.get("hostnameOverride") or spec.get("hostname") or get_name(pod))[:63].rstrip("-.")
+
+
+def get_security_setting(pod: JsonObject, container: JsonObject, name: str) -> int:
+    """Return `runAsUser` or `runAsGroup`. The image's own user is unknown, so the default is root."""
+    for context in (container.get("securityContext"), pod["spec"].get("securityContext")):
+        if context and context.get(name) is not None:
+            return int(context[name])
+    return 0
+
+
+class PodData:
+    """Reads the values that a pod's environment variables and volumes refer to."""
+
+    def __init__(self, owner: PodHandle, client: Client) -> None:
+        self._owner = owner
+        self._client = client
+
+    async def read_keys(self, resource: DataResource, name: str) -> dict[str, bytes] | None:
+        """Return the decoded entries of a ConfigMap or Secret, or None if it cannot be read."""
+        try:
+            obj = await self._client.get(Resource("", "v1", resource), self._owner.pod["metadata"]["namespace"], name)
+        except ApiError:
+            return None
+        data = obj.get("data") or {}
+        if resource == "secrets":
+            return {key: base64.b64decode(value or "") for key, value in data.items()}
+        binary = {key: base64.b64decode(value or "") for key, value in (obj.get("binaryData") or {}).items()}
+        return {key: (value or "").encode(errors="replace") for key, value in data.items()} | binary
+
+    async def read_downward_value(self, source: JsonObject, container_name: str = "") -> str:
+        """Return the value of the `fieldRef` or `resourceFieldRef` in `source`."""
+        if source.get("fieldRef"):
+            return self._read_field(source["fieldRef"]["fieldPath"])
+        reference = source.get("resourceFieldRef")
+        return await self._read_resource(reference, container_name) if reference else ""
+
+    def _read_field(self, path: str) -> str:
+        pod = self._owner.pod
+        if match := _SUBSCRIPT.fullmatch(path):
+            return str((pod["metadata"].get(match[1]) or {}).get(match[2], ""))
+        if path in ("status.podIP", "status.podIPs"):
+            return self._owner.pod_ip
+        if path in ("status.hostIP", "status.hostIPs"):
+            return self._owner.host_ip
+        value = get_nested(pod, path) or ""
+        if isinstance(value, dict):
+            return "\n".join(f"{key}={json.dumps(value[key], ensure_ascii=False)}" for key in sorted(value))
+        return str(value)
+
+    async def _read_resource(self, reference: JsonObject, container_name: str) -> str:
+        spec = self._owner.pod["spec"]
+        name = reference.get("containerName") or container_name
+        containers = (*spec["containers"], *(spec.get("initContainers") or ()))
+        resources = next((each.get("resources") or {} for each in containers if each["name"] == name), {})
+        section, _, resource = reference["resource"].partition(".")
+        amount = (resources.get(section) or {}).get(resource)
+        if amount is None and section == "limits":
+            amount = await self._read_allocatable(spec["nodeName"], resource)
+        divisor = quantity.parse(reference.get("divisor") or "1").nanos or quantity.parse("1").nanos
+        return str(-(-quantity.parse(amount or "0").nanos // divisor))  # rounded up
+
+    async def _read_allocatable(self, node_name: str, resource: str) -> str | None:
+        try:
+            node = await self._client.get(Resource("", "v1", "nodes"), "", node_name)
+        except ApiError:
+            return None
+        allocatable: dict[str, str] = get_nested(node, "status.allocatable") or {}
+        return allocatable.get(resource)
+
+    async def read_environment(self, container: JsonObject) -> tuple[dict[str, str], str]:
+        """Return a container's variables, and the name of a required Secret or ConfigMap that is missing, or "".
+
+        A pod can start without a Secret that the simulator assumes to exist, but then its values are unknown.
+        """
+        variables = await self._read_service_variables()
+        missing = ""
+        for source in container.get("envFrom") or ():
+            reference = source.get("configMapRef") or source.get("secretRef") or {}
+            resource: DataResource = "configmaps" if source.get("configMapRef") else "secrets"
+            keys = await self.read_keys(resource, reference.get("name", ""))
+            if keys is None and not reference.get("optional"):
+                missing = reference.get("name", "")
+            for key, data in (keys or {}).items():
+                variables[source.get("prefix", "") + key] = data.decode(errors="replace")
+        for variable in container.get("env") or ():
+            source = variable.get("valueFrom")
+            if not source:
+                variables[variable["name"]] = expand_references(variable.get("value") or "", variables)
+            elif reference := source.get("configMapKeyRef") or source.get("secretKeyRef"):
+                resource = "configmaps" if source.get("configMapKeyRef") else "secrets"
+                keys = await self.read_keys(resource, reference.get("name", "")) or {}
+                if reference["key"] in keys:
+                    variables[variable["name"]] = keys[reference["key"]].decode(errors="replace")
+                elif not reference.get("optional"):
+                    missing = reference.get("name", "")
+            else:
+                variables[variable["name"]] = await self.read_downward_value(source, container["name"])
+        return variables, missing
+
+    async def _read_service_variables(self) -> dict[str, str]:
+        """Return the variables that give the addresses of the API server and of the Services in the pod's namespace."""
+        pod = self._owner.pod
+        services: list[JsonObject] = []
+        try:
+            services.append(await self._client.get(_SERVICES, "default", "kubernetes"))
+            if pod["spec"].get("enableServiceLinks", True):
+                services += (await self._client.list(_SERVICES, pod["metadata"]["namespace"])).items
+        except ApiError:
+            pass  # A node's credentials may not allow this, and few scripts read these variables.
+        variables: dict[str, str] = {}
+        for service in services:
+            variables |= _format_service_variables(service)
+        return variables
+
+
+def _format_service_variables(service: JsonObject) -> dict[str, str]:
+    address = service["spec"].get("clusterIP")
+    ports = service["spec"].get("ports")
+    if address in (None, "", "None") or not ports:
+        return {}
+    prefix = get_name(service).upper().replace("-", "_")
+    variables = {f"{prefix}_SERVICE_HOST": address, f"{prefix}_SERVICE_PORT": str(ports[0]["port"])}
+    for port in ports:
+        if port.get("name"):
+            variables[f"{prefix}_SERVICE_PORT_{port['name'].upper().replace('-', '_')}"] = str(port["port"])
+        protocol = port.get("protocol", "TCP")
+        url = f"{protocol.lower()}://{address}:{port['port']}"
+        variables.setdefault(f"{prefix}_PORT", url)
+        link = f"{prefix}_PORT_{port['port']}_{protocol}"
+        variables[link] = url
+        variables[f"{link}_PROTO"] = protocol.lower()
+        variables[f"{link}_PORT"] = str(port["port"])
+        variables[f"{link}_ADDR"] = address
+    return variables
+
+
+def get_runtime_variables(hostname: str, user: int) -> dict[str, str]:
+    """Return the variables that a container runtime sets unless the container does."""
+    return {"PATH": ":".join(PROGRAM_DIRECTORIES), "HOSTNAME": hostname, "HOME": "/" if user else "/root"}

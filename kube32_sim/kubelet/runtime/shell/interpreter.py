@@ -1,0 +1,295 @@
+"""Run one command with bashkit, in the calling thread."""
+
+from __future__ import annotations
+
+import logging
+import math
+import re
+import shlex
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import cache
+
+import bashkit
+from bashkit import BuiltinContext, BuiltinResult
+
+from kube32_sim.kubelet.runtime.shell import analysis
+from kube32_sim.kubelet.runtime.shell.commands import (
+    PROGRAMS,
+    SHELL_BUILTINS,
+    describe_unknown_program,
+    get_program_name,
+    parse_shell_invocation,
+)
+from kube32_sim.kubelet.runtime.shell.execution import Abandoned, Execution, Exited, Outcome, Sleep
+from kube32_sim.kubelet.runtime.shell.file_bridge import export_files
+from kube32_sim.kubelet.runtime.shell.script_files import RAW_OUTPUT, STAGED_INPUT, ScriptFiles
+from kube32_sim.kubelet.runtime.shell.script_input import INPUT_FUNCTIONS, STAGE_COMMAND, ScriptInput
+from kube32_sim.kubelet.runtime.shell.utilities import Utilities, Utility
+
+log = logging.getLogger(__name__)
+
+MAX_NESTED_SHELLS = 4
+MAX_VARIABLE_BYTES = 4 << 20
+TIMEOUT_EXIT_CODE = 124
+_CONTINUE_COMMAND = "__continue"
+_NOT_FOUND_HINT = "The sandbox has no other programs. A ContainerBehavior can answer this command (spec.exec).\n"
+_NOT_FOUND = re.compile(r": (\S+): command not found.*")
+# Messages with which bashkit reports its own gaps, and errors that the image's variables would have prevented.
+_SANDBOX_ERROR = re.compile(
+    r"^(?:error: (?:unexpected argument|invalid value)"
+    r"|[\w./-]{1,200}: .{0,200}(?:not (?:yet )?(?:implemented|supported)|(?:invalid|unrecognized|unknown|unsupported) "
+    r"(?:option|predicate|command)|limit.{0,30}(?:exceeded|reached)|exceeds limit|output truncated|syntax error"
+    r"|Resource temporarily unavailable|bad substitution)"
+    r"|[\w./-]{1,200}: line \d+: [A-Z][A-Z0-9_]{0,100}: ).{0,200}",
+    re.MULTILINE,
+)
+
+
+@cache
+def _list_withheld_programs() -> frozenset[str]:
+    return frozenset(bashkit.Bash().capabilities().builtins) - PROGRAMS - SHELL_BUILTINS
+
+
+def run_command(execution: Execution) -> None:
+    """Run an execution to its end. This is the body of its thread."""
+    try:
+        outcome = Interpreter(execution).run()
+    except BaseException as error:  # A panic in bashkit is not an Exception.
+        if execution.outcome is None:
+            log.warning("the sandbox failed to run %s", shlex.join(execution.command)[:200], exc_info=True)
+        outcome = Abandoned(f"the sandbox failed: {error!r}")
+    execution.finish(outcome)
+
+
+class Interpreter:
+    """The shell of one execution, and the nested shells that utilities such as `timeout` start."""
+
+    def __init__(self, execution: Execution) -> None:
+        self._execution = execution
+        self._files = ScriptFiles(execution)
+        self._input = ScriptInput(execution, self._files)
+        self._utilities = Utilities(execution, self._files, self).list_by_name()
+        self._shells: list[bashkit.Bash] = []
+        self._deadline = math.inf
+        self._sleep_is_final = False
+        self._continued = False
+        self._status = 0
+
+    def run(self) -> Outcome:
+        execution = self._execution
+        context = execution.context
+        invocation = parse_shell_invocation(execution.command)
+        direct = shlex.join([get_program_name(execution.command[0]), *execution.command[1:]])
+        with self._open_shell(context.variables, context.files.working_directory) as shell:
+            if invocation is not None and invocation.script is None and not invocation.operands:
+                return self._run_input(shell, invocation.options)
+            script = direct if invocation is None or invocation.script is None else invocation.script
+            if not execution.interactive:
+                self._check(shell, script)
+            execution.endless = analysis.is_endless(script)
+            execution.trapped_signals = analysis.list_trapped_signals(script)
+            execution.repeatable &= "RANDOM" not in script
+            self._sleep_is_final = analysis.ends_with_only_sleep(script)
+            # bashkit redirects output only when a command ends, so this is unsuitable for commands that wait.
+            raw_output = execution.interactive and not analysis.has_waits(script)
+            if execution.has_stdin:
+                raw_output &= invocation is None
+            if script == "cat":
+                return self._copy_input()
+            if invocation is not None and invocation.script is not None:
+                script = _format_set(invocation.options) + script
+            if execution.has_stdin:
+                script = INPUT_FUNCTIONS + script
+            # Only a child shell can have its own `$0`. Other scripts stay at the top, where we can reach their traps.
+            if invocation is not None and invocation.script is not None and invocation.operands:
+                script = shlex.join(["bash", "-c", script, *invocation.operands])
+            if raw_output:
+                script = f"eval {shlex.quote(script)} >{RAW_OUTPUT}"
+            outcome = self._execute(shell, f"RANDOM={execution.seed % 32768}; {script}")
+            return self._run_trap(shell) if execution.received_signal and execution.outcome is None else outcome
+
+    def sleep(self, seconds: float) -> bool:
+        execution = self._execution
+        self._files.check_lookups()
+        execution.repeatable = False
+        until = min(execution.time + seconds, self._deadline)
+        if (until == math.inf and not execution.trapped_signals) or (self._sleep_is_final and seconds > 0):
+            execution.end(Exited(0, delay=seconds))  # Nothing follows, so the shell need not stay in memory.
+        elif seconds > 0 or execution.sent_signals:
+            execution.cpu_seconds = time.thread_time()
+            execution.suspend(Sleep(until))
+            self._files.expire_volumes()
+        if execution.received_signal:
+            self._cancel_shells(self._shells)
+        elif until == self._deadline < math.inf:
+            self._cancel_shells(self._shells[1:])
+        return execution.outcome is None and not execution.received_signal and until < self._deadline
+
+    def run_nested(
+        self, command: Sequence[str], caller: BuiltinContext, *, original: bool = False, timeout: float = math.inf
+    ) -> BuiltinResult:
+        execution = self._execution
+        if len(self._shells) > MAX_NESTED_SHELLS or (timeout < math.inf and self._deadline < math.inf):
+            execution.exceed_limit("nested commands")
+            return BuiltinResult(exit_code=1)
+        self._files.staged_input = (caller.stdin or "").encode()
+        script = shlex.join(command) + ("" if caller.stdin is None else f" <{STAGED_INPUT}")
+        outer_deadline = self._deadline
+        deadline = self._deadline = min(outer_deadline, execution.time + timeout)
+        chunks: list[tuple[str, str]] = []  # The result of a cancelled shell has no output.
+
+        def execute() -> bashkit.ExecResult:
+            with self._open_shell(caller.env, caller.cwd, original=command[0] if original else "") as shell:
+                return shell.execute_sync(script, on_output=lambda stdout, stderr: chunks.append((stdout, stderr)))
+
+        # bashkit cannot be entered twice in one thread.
+        with ThreadPoolExecutor(max_workers=1) as pool:
+            result = pool.submit(execute).result()
+        self._deadline = outer_deadline
+        stdout = "".join(chunk[0] for chunk in chunks)
+        stderr = "".join(chunk[1] for chunk in chunks)
+        self._check_messages(stderr)
+        if execution.time >= deadline:
+            return BuiltinResult(stdout, stderr, TIMEOUT_EXIT_CODE)
+        if not execution.received_signal:
+            self._check_error(result)
+        return BuiltinResult(stdout, stderr, result.exit_code)
+
+    @contextmanager
+    def _open_shell(self, variables: Mapping[str, str], directory: str, original: str = "") -> Iterator[bashkit.Bash]:
+        utilities: dict[str, Utility] = dict.fromkeys(_list_withheld_programs(), self._report_unknown_program)
+        utilities |= self._utilities
+        utilities |= {STAGE_COMMAND: self._input.stage, _CONTINUE_COMMAND: self._note_continued}
+        utilities.pop(original, None)
+        # The interactive profile has no limits on commands, iterations or real time, which would end endless loops.
+        shell = bashkit.Bash(
+            hostname=self._execution.context.hostname,
+            cwd=directory,
+            env=variables,
+            max_memory=MAX_VARIABLE_BYTES,
+            custom_builtins=utilities,
+            profile=bashkit.ExecutionProfile.Interactive,
+        )
+        self._shells.append(shell)
+        self._execution.on_abort.append(shell.cancel)
+        if self._execution.outcome is not None:
+            shell.cancel()
+        try:
+            with export_files(self._files) as capsule:
+                shell.mount("/", bashkit.FileSystem.from_capsule(capsule))
+                yield shell
+        finally:
+            self._shells.pop()
+            self._execution.on_abort.pop()
+            if not self._shells:
+                self._utilities = {}  # They refer to this object, and the shell holds three file descriptors.
+
+    def _check(self, shell: bashkit.Bash, script: str) -> None:
+        if reason := analysis.ScriptChecker(shell, self._files, self._execution.context).find_obstacle(script):
+            self._execution.abandon(reason)
+
+    def _execute(self, shell: bashkit.Bash, script: str) -> Outcome:
+        result = shell.execute_sync(script, on_output=self._print)
+        self._files.check_lookups()
+        if not self._execution.received_signal:
+            self._check_error(result)
+        return Exited(result.exit_code % 256)
+
+    def _execute_part(self, shell: bashkit.Bash, script: str) -> Outcome | None:
+        """Run some commands in a shell that stays open. Return None unless they exit the shell."""
+        self._continued = False
+        outcome = self._execute(shell, f"{script}\n{_CONTINUE_COMMAND} $?")
+        return None if self._continued else outcome
+
+    def _run_input(self, shell: bashkit.Bash, options: list[str]) -> Outcome:
+        """Read commands from the standard input, and run each as soon as it is complete."""
+        self._execution.repeatable = False
+        self._execute(shell, f"RANDOM={self._execution.seed % 32768}; {INPUT_FUNCTIONS}")
+        pending = ""
+        while line := self._input.read_lines(1):
+            pending += line.decode(errors="replace")
+            if not _is_complete(shell, pending):
+                continue
+            # bashkit resets the options and `$?` for each call.
+            restore = f"(exit {self._status}); " if "$?" in pending or "exit" in pending else ""
+            if outcome := self._execute_part(shell, restore + _format_set(options) + pending):
+                return outcome
+            variables = shell.shell_state().variables
+            options = [f"-{flag}" for flag in "eu" if variables.get(f"SHOPT_{flag}") == "1"]
+            pending = ""
+        return self._execute(shell, pending) if pending else Exited(self._status)
+
+    def _copy_input(self) -> Outcome:
+        """Run `cat` without bashkit, which cannot print binary data as it arrives."""
+        while data := self._input.read_available():
+            self._execution.print(data)
+        return Exited(0)
+
+    def _run_trap(self, shell: bashkit.Bash) -> Outcome:
+        """Run the trap for the signal that interrupted the script. bashkit cannot continue the script afterwards."""
+        name = self._execution.received_signal
+        self._execution.received_signal = ""
+        self._execution.trapped_signals = frozenset()
+        traps = {analysis.normalize_signal(key): value for key, value in shell.shell_state().traps.items()}
+        shell.clear_cancel()
+        outcome = self._execute_part(shell, traps[name]) if name in traps else None
+        return outcome or Abandoned(f"the sandbox cannot continue a script after SIG{name}", self._execution.endless)
+
+    def _note_continued(self, call: BuiltinContext) -> str:
+        self._continued = True
+        self._status = int(call.argv[0]) if call.argv and call.argv[0].isdigit() else 0
+        return ""
+
+    def _report_unknown_program(self, call: BuiltinContext) -> BuiltinResult:
+        if not self._execution.interactive:
+            self._execution.abandon(describe_unknown_program(call.name))
+        return BuiltinResult(stderr=f"sh: {call.name}: command not found\n", exit_code=127)
+
+    def _print(self, stdout: str, stderr: str) -> None:
+        execution = self._execution
+        self._files.check_lookups()
+        if stderr:
+            self._check_messages(stderr)
+        if "command not found" in stderr and execution.interactive:
+            stderr = _NOT_FOUND.sub(r": \1: not found", stderr) + _NOT_FOUND_HINT
+        execution.print(stdout.encode())
+        execution.print(stderr.encode(), "stderr")
+
+    def _check_messages(self, stderr: str) -> None:
+        if self._execution.interactive:
+            return
+        if match := _NOT_FOUND.search(stderr[:4096]):
+            self._execution.abandon(describe_unknown_program(match[1]))
+        elif match := _SANDBOX_ERROR.search(stderr[-4096:]):
+            reason = f"the sandbox's shell reported: {match[0]}"
+            self._execution.end(Abandoned(reason, endless=self._execution.endless and "limit" in match[0]))
+
+    def _check_error(self, result: bashkit.ExecResult) -> None:
+        if result.error:
+            endless = self._execution.endless and "limit" in result.error
+            self._execution.end(Abandoned(f"the sandbox's shell reported: {result.error}", endless))
+
+    @staticmethod
+    def _cancel_shells(shells: Sequence[bashkit.Bash]) -> None:
+        for shell in shells:
+            shell.cancel()
+
+
+def _format_set(options: list[str]) -> str:
+    return f"set {shlex.join(options)}; " if options else ""
+
+
+def _is_complete(shell: bashkit.Bash, script: str) -> bool:
+    """Return whether a script does not end inside a quotation, a compound command or a here-document."""
+    delimiters = re.findall(r"(?<!<)<<-? ?['\"]?(\w+)", script)
+    lines = {line.strip() for line in script.splitlines()}
+    if script.endswith("\\\n") or not lines.issuperset(delimiters):
+        return False
+    try:
+        shell.analyze(script)
+    except bashkit.BashError:
+        return False
+    return True

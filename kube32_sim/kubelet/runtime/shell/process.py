@@ -1,0 +1,228 @@
+"""Drive a script's thread from the event loop, and enforce the limits on CPU time and live shells."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import sys
+import threading
+import time
+from collections.abc import Awaitable, Callable
+from itertools import groupby
+from operator import itemgetter
+
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, yield_to_loop
+from kube32_sim.kubelet.runtime.shell.execution import (
+    Abandoned,
+    Execution,
+    Exited,
+    Outcome,
+    ReadInput,
+    RefreshVolume,
+    Request,
+    Sleep,
+)
+from kube32_sim.kubelet.runtime.shell.files import Volume
+from kube32_sim.storage.logs import Stream
+
+BLOCKING_SECONDS = 0.05  # real time for which the event loop waits for a script before it serves others
+POLL_SECONDS = 0.005
+MAX_CPU_SECONDS = 2.0  # between two waits
+MAX_CPU_SHARE = 0.01  # of the cluster's time, in addition to `MAX_CPU_SECONDS`
+MAX_LIVE_SHELLS = 5000
+MAX_REPLAYED_WAITS = 200  # of a loop without an exit
+_DESCRIPTORS_PER_SHELL = 3
+_RESERVED_DESCRIPTORS = 200
+
+_live_threads: set[threading.Thread] = set()  # of all clusters, which share the process's file descriptors
+
+
+def _can_start_shell() -> bool:
+    """Return whether there is room for another shell, raising the soft limit on open files if necessary."""
+    if len(_live_threads) >= MAX_LIVE_SHELLS or sys.platform == "win32":
+        return len(_live_threads) < MAX_LIVE_SHELLS
+    import resource  # Windows has no such module.
+
+    # Leave as many descriptors for connections as the shells take.
+    needed = 2 * _DESCRIPTORS_PER_SHELL * (len(_live_threads) + 1) + _RESERVED_DESCRIPTORS
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if 0 <= soft < needed:
+        try:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard))
+        except (OSError, ValueError):
+            return needed // 2 + _RESERVED_DESCRIPTORS < soft
+    return True
+
+
+class ShellHost:
+    """Lets the scripts of one cluster run in turns, so that the event loop serves requests between any two."""
+
+    def __init__(self) -> None:
+        self.turn = asyncio.Lock()
+        self.slow_scripts = 0
+
+
+class Process:
+    """A running command. `run` must be called in a task that was started with `Clock.spawn`."""
+
+    def __init__(
+        self,
+        execution: Execution,
+        *,
+        host: ShellHost,
+        clock: Clock,
+        write_output: Callable[[bytes, Stream, float], None],
+        read_input: Callable[[], Awaitable[bytes]],
+        refresh_volume: Callable[[Volume], Awaitable[None]],
+        signal_container: Callable[[str], None],
+        notify_files_changed: Callable[[], None],
+    ) -> None:
+        self.execution = execution
+        self._host = host
+        self._clock = clock
+        self._write_output = write_output
+        self._read_input = read_input
+        self._refresh_volume = refresh_volume
+        self._signal_container = signal_container
+        self._notify_files_changed = notify_files_changed
+        self._wakeup = clock.new_signal()
+        self._started_at = execution.time
+        self._thread: threading.Thread | None = None
+        self._has_waited = False
+        self._replayed_waits = 0
+
+    def send_signal(self, name: str) -> None:
+        """Interrupt the script's current or next sleep. Like any process 1, it ignores signals without a trap."""
+        if name in self.execution.trapped_signals:
+            self.execution.received_signal = name
+            self._wakeup.set()
+
+    async def run(self, deadline: float = math.inf) -> Outcome | None:
+        """Run the command until it ends. Return None if it would still be sleeping at the Unix time `deadline`."""
+        try:
+            while True:
+                request = await self._step()
+                if isinstance(request, RefreshVolume):
+                    await self._refresh_volume(request.volume)
+                    continue
+                self._publish(request)
+                if isinstance(request, ReadInput):
+                    await self._receive_input()
+                elif isinstance(request, Sleep):
+                    if request.until > deadline:
+                        return None
+                    await self._sleep(request.until)
+                else:
+                    return request
+        finally:
+            self._stop()
+
+    async def _step(self) -> Request:
+        """Let the script run until its next request.
+
+        A quick step blocks the event loop, so that it takes effect at the same point in every run.
+        """
+        execution = self.execution
+        host = self._host
+        async with host.turn:
+            await yield_to_loop()
+            if self._thread is not None:
+                execution.resume()
+            elif not self._start_thread():
+                return Abandoned("too many scripts are running at once")
+            # Many replicas of a slow script must not each block the event loop.
+            if execution.wait_for_request(POLL_SECONDS if host.slow_scripts else BLOCKING_SECONDS):
+                return execution.request
+            host.slow_scripts += 1
+        try:
+            with self._clock.track_external_wait():
+                return await self._wait_for_slow_step()
+        finally:
+            host.slow_scripts -= 1
+
+    async def _wait_for_slow_step(self) -> Request:
+        execution = self.execution
+        # Unlike elapsed time, CPU time does not depend on the load of the machine.
+        limit = time.process_time() + MAX_CPU_SECONDS
+        real_clock = RealClock()
+        while not execution.wait_for_request(0):
+            if time.process_time() > limit:
+                execution.exceed_limit("CPU time")
+                return execution.outcome or execution.request
+            await real_clock.sleep(POLL_SECONDS)
+        return execution.request
+
+    def _start_thread(self) -> bool:
+        # Importing bashkit takes 30 ms and 15 MB, and most clusters never run a script.
+        from kube32_sim.kubelet.runtime.shell.interpreter import run_command
+
+        thread = threading.Thread(target=run_command, args=(self.execution,), name="container-shell", daemon=True)
+        if not _can_start_shell():
+            return False
+        try:
+            thread.start()
+        except RuntimeError:
+            return False
+        self._thread = thread
+        _live_threads.add(thread)
+        return True
+
+    def _stop(self) -> None:
+        if self._thread is not None:
+            self.execution.end(Exited(137))
+            self.execution.resume()
+            self._thread.join(POLL_SECONDS if self._host.slow_scripts else BLOCKING_SECONDS)
+            _live_threads.discard(self._thread)
+
+    def _publish(self, request: Request) -> None:
+        execution = self.execution
+        output = execution.output
+        execution.output = []
+        # A script that is abandoned before it first waits counts as not run.
+        if self._has_waited or execution.interactive or not isinstance(request, Abandoned) or request.endless:
+            for stream, data in _merge_chunks(output):
+                self._write_output(data, stream, execution.time)
+        self._has_waited = True
+        if execution.changed_files:
+            execution.changed_files = False
+            self._notify_files_changed()
+        while execution.sent_signals:
+            self._signal_container(execution.sent_signals.pop(0))
+
+    async def _receive_input(self) -> None:
+        data = await self._read_input()
+        self.execution.stdin += data
+        self.execution.stdin_closed = not data
+        self.execution.time = self._clock.now()
+        self._started_at -= 1  # Each piece of input earns CPU time, as a second of waiting does.
+
+    async def _sleep(self, until: float) -> None:
+        execution = self.execution
+        now = self._clock.now()
+        if execution.cpu_seconds > MAX_CPU_SECONDS + MAX_CPU_SHARE * (execution.time - self._started_at):
+            execution.exceed_limit("CPU time")
+        elif until > now:
+            await self._wait_until(until)
+            execution.time = min(until, self._clock.now()) if execution.received_signal else until
+        else:
+            # The script is catching up with the clock, usually after a fork or a restart.
+            self._replayed_waits += 1
+            period = until - execution.time
+            if execution.endless and self._replayed_waits > MAX_REPLAYED_WAITS and period > 0:
+                until += (now - until) // period * period
+            execution.time = until
+
+    async def _wait_until(self, until: float) -> None:
+        if self.execution.received_signal:
+            return
+        cancel = self._clock.call_at(until, self._wakeup.set) if until < math.inf else None
+        try:
+            await self._wakeup.wait()
+        finally:
+            if cancel is not None:
+                cancel()
+
+
+def _merge_chunks(output: list[tuple[Stream, bytes]]) -> list[tuple[Stream, bytes]]:
+    """Join adjacent chunks of the same stream, because each write to a log has a cost."""
+    return [(stream, b"".join(data for _, data in chunks)) for stream, chunks in groupby(output, itemgetter(0))]

@@ -1,0 +1,382 @@
+"""The shells and files of one pod."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import posixpath
+import zlib
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import cached_property, partial
+
+from kube32_sim.apimachinery.remote_command import ProcessStreams
+from kube32_sim.apimachinery.util.clock import Clock, Signal
+from kube32_sim.client import Client
+from kube32_sim.kubelet.runtime.container import Container, PodHandle, ProbeResult
+from kube32_sim.kubelet.runtime.shell.commands import (
+    PROGRAMS,
+    describe_unknown_program,
+    get_idle_seconds,
+    get_program_name,
+    names_standard_program,
+)
+from kube32_sim.kubelet.runtime.shell.environment import (
+    PodData,
+    expand_references,
+    get_hostname,
+    get_runtime_variables,
+    get_security_setting,
+)
+from kube32_sim.kubelet.runtime.shell.execution import Abandoned, Execution, Outcome, ProcessContext
+from kube32_sim.kubelet.runtime.shell.files import ContainerFiles, is_within, normalize_path
+from kube32_sim.kubelet.runtime.shell.process import Process, ShellHost
+from kube32_sim.kubelet.runtime.shell.volumes import PodVolumes, get_termination_log_path
+from kube32_sim.storage.logs import Stream
+
+MAX_TERMINATION_MESSAGE_BYTES = 4096
+MAX_PROBE_OUTPUT_BYTES = 10 << 10
+
+
+class UnknownProgramError(Exception):
+    """The sandbox does not have the program that an `exec` names."""
+
+    def __init__(self, program: str) -> None:
+        super().__init__(describe_unknown_program(program))
+        self.program = program
+
+
+class _InputPipe:
+    """Carries the input of attached clients to a container's main process."""
+
+    def __init__(self, signal: Signal) -> None:
+        self._signal = signal
+        self._data = bytearray()
+        self._closed = False
+
+    def write(self, data: bytes) -> None:
+        """Add input. Empty data marks the end."""
+        self._data += data
+        self._closed |= not data
+        self._signal.set()
+
+    async def read(self) -> bytes:
+        while not self._data and not self._closed:
+            await self._signal.wait()
+        data = bytes(self._data)
+        self._data.clear()
+        return data
+
+
+@dataclass(slots=True)
+class _Attempt:
+    """The sandbox's state for one attempt of a container. An idle command has at most `cancel`.
+
+    Attributes:
+        variables: The container's own variables, to which `$(VAR)` can refer.
+        missing_source: A Secret or ConfigMap whose values the container needs but the cluster does not have.
+        cancel: Ends the main process.
+    """
+
+    container: Container
+    context: ProcessContext | None = None
+    variables: dict[str, str] = field(default_factory=dict)
+    missing_source: str = ""
+    process: Process | None = None
+    stdin: _InputPipe | None = None
+    cancel: Callable[[], object] | None = None
+    process_count: int = 0
+
+
+async def _read_nothing() -> bytes:
+    return b""
+
+
+class PodSandbox:
+    """Runs a pod's commands, exec probes and `exec` requests. Implements `Sandbox`."""
+
+    def __init__(self, owner: PodHandle, client: Client, clock: Clock, host: ShellHost) -> None:
+        self._owner = owner
+        self._client = client
+        self._clock = clock
+        self._host = host
+        self._attempts: dict[str, _Attempt] = {}
+        self._overrides: dict[str, bool] = {}  # whether a container counts as run, where `runs_script` does not tell
+        self._replay: asyncio.Task[None] | None = None
+
+    @cached_property
+    def _data(self) -> PodData:
+        return PodData(self._owner, self._client)
+
+    @cached_property
+    def _volumes(self) -> PodVolumes:
+        return PodVolumes(self._owner, self._data, self._clock.now, self._is_run)
+
+    def start(self, container: Container) -> None:
+        command = self._get_command(container)
+        if isinstance(command, str):
+            container.fall_back(command)
+        elif (seconds := get_idle_seconds(command)) is None:
+            task = self._clock.spawn(self._run_main(container, command), f"shell/{container.name}")
+            self._get_attempt(container).cancel = task.cancel
+        else:
+            self._exit_at(container, 0, container.started_at + seconds)
+
+    def stop(self, container: Container) -> None:
+        if not container.runs_script:
+            self._overrides[container.name] = False  # It stays unknown what this attempt wrote to the volumes.
+        attempt = self._attempts.get(container.name)
+        if attempt is None or attempt.container is not container:
+            return
+        del self._attempts[container.name]
+        if attempt.cancel is not None:
+            attempt.cancel()
+        if attempt.context is not None:
+            self._volumes.recount_usage()
+
+    def close(self) -> None:
+        for attempt in self._attempts.values():
+            if attempt.cancel is not None:
+                attempt.cancel()
+        self._attempts.clear()
+        if self._replay is not None:
+            self._replay.cancel()
+
+    async def run_probe(self, container: Container, command: Sequence[str], timeout: float) -> ProbeResult:
+        if not command or not self._may_have_program(container, command[0]):
+            return ProbeResult(success=True)
+        attempt = await self._prepare(container)
+        if attempt.missing_source:
+            return ProbeResult(success=True)
+        output = bytearray()
+        expanded = [expand_references(word, attempt.variables) for word in command]
+        process = self._create_process(attempt, expanded, lambda data, _stream, _time: output.extend(data))
+        deadline = self._clock.now() + timeout
+        outcome = await process.run(deadline)
+        if isinstance(outcome, Abandoned):
+            return ProbeResult(success=True)
+        if outcome is None or process.execution.time + outcome.delay > deadline:
+            message = f'command timed out: "{" ".join(command)}" timed out after {timeout:g}s'
+            return ProbeResult(success=False, output=message, stable=False)
+        text = output[:MAX_PROBE_OUTPUT_BYTES].decode(errors="replace")
+        return ProbeResult(success=outcome.code == 0, output=text, stable=process.execution.repeatable)
+
+    async def exec(self, container: Container, command: Sequence[str], streams: ProcessStreams) -> int:
+        """Run a command in a running container and return its exit code.
+
+        Raises:
+            UnknownProgramError: The command starts with neither a standard utility nor a file in the container.
+        """
+        attempt = await self._prepare(container)
+        if get_program_name(command[0]) not in PROGRAMS and not await self._has_file(attempt, command[0]):
+            raise UnknownProgramError(command[0])
+
+        def write_output(data: bytes, stream: Stream, _time: float) -> None:
+            (streams.write_stdout if stream == "stdout" else streams.write_stderr)(data)
+
+        read_input = partial(_read_client_input, streams) if streams.has_stdin else None
+        outcome = await self._create_process(attempt, command, write_output, read_input, interactive=True).run()
+        assert outcome is not None
+        if isinstance(outcome, Abandoned):
+            streams.write_stderr(f"kube32-sim: {outcome.reason}\n".encode())
+            return 1
+        if outcome.delay == math.inf:
+            await self._clock.new_signal().wait()
+        elif outcome.delay:
+            await self._clock.sleep(outcome.delay)
+        return outcome.code
+
+    async def forward_stdin(self, container: Container, streams: ProcessStreams) -> None:
+        """Pass an attached client's input to the main process. With `stdinOnce`, close its input afterwards."""
+        attempt = self._get_attempt(container)
+        pipe = self._get_stdin(attempt)
+        close = container.spec.get("stdinOnce")
+        try:
+            while data := await _read_client_input(streams):
+                if attempt.process is not None or attempt.cancel is not None:
+                    pipe.write(data)
+        finally:
+            if close:
+                pipe.write(b"")
+
+    async def open_files(self, container: Container) -> ContainerFiles:
+        """Return a running container's files, with the current contents of ConfigMaps and Secrets."""
+        attempt = await self._prepare(container)
+        assert attempt.context is not None
+        for mount in attempt.context.files.mounts:
+            if mount.volume.projected:
+                await self._volumes.refresh(mount.volume)
+        return attempt.context.files
+
+    def _get_command(self, container: Container) -> list[str] | str:
+        """Return a container's command before expansion, or the reason why it cannot be run."""
+        spec = container.spec
+        command = [*(spec.get("command") or ()), *(spec.get("args") or ())]
+        if not command or (not spec.get("command") and not names_standard_program(command)):
+            return "the image's entrypoint is unknown"
+        return command if self._may_have_program(container, command[0]) else describe_unknown_program(command[0])
+
+    @staticmethod
+    def _may_have_program(container: Container, word: str) -> bool:
+        """Rule out most of the image's programs without reading anything."""
+        if get_program_name(word) in PROGRAMS or "$(" in word:
+            return True
+        mounts = [mount["mountPath"].rstrip("/") for mount in container.spec.get("volumeMounts") or ()]
+        if word.startswith("/"):
+            return any(is_within(word, mount) for mount in mounts)
+        return any("/" in word or mount.endswith(("bin", f"/{word}")) for mount in mounts)
+
+    async def _has_file(self, attempt: _Attempt, word: str) -> bool:
+        files = await self.open_files(attempt.container)
+        assert attempt.context is not None
+        directories = [files.working_directory] if "/" in word else attempt.context.variables["PATH"].split(":")
+        for directory in directories:
+            with suppress(OSError):
+                files.stat(normalize_path(posixpath.join(directory, word)))
+                return True
+        return False
+
+    def _is_run(self, name: str) -> bool:
+        """Return whether the sandbox has seen everything that a container wrote. That holds before it starts."""
+        container = self._owner.containers.get(name)
+        return self._overrides.get(name, container is None or container.runs_script)
+
+    def _get_attempt(self, container: Container) -> _Attempt:
+        attempt = self._attempts.get(container.name)
+        if attempt is None or attempt.container is not container:
+            attempt = self._attempts[container.name] = _Attempt(container)
+        return attempt
+
+    def _get_stdin(self, attempt: _Attempt) -> _InputPipe:
+        attempt.stdin = attempt.stdin or _InputPipe(self._clock.new_signal())
+        return attempt.stdin
+
+    async def _prepare(self, container: Container) -> _Attempt:
+        """Return a container's attempt, reading its environment and mounting its volumes on first use."""
+        attempt = self._get_attempt(container)
+        if attempt.context is not None:
+            return attempt
+        if container.resumed and container.running:
+            await self._restore_volumes()
+        spec = container.spec
+        attempt.variables, attempt.missing_source = await self._data.read_environment(spec)
+        files = await self._volumes.mount(container, attempt.variables)
+        pod = self._owner.pod
+        user = get_security_setting(pod, spec, "runAsUser")
+        # Another process may have prepared the attempt in the meantime, and may have written to its files.
+        attempt.context = attempt.context or ProcessContext(
+            variables=get_runtime_variables(get_hostname(pod), user) | attempt.variables,
+            files=files,
+            hostname=get_hostname(pod),
+            user=user,
+            group=get_security_setting(pod, spec, "runAsGroup"),
+        )
+        return attempt
+
+    def _create_process(
+        self,
+        attempt: _Attempt,
+        command: Sequence[str],
+        write_output: Callable[[bytes, Stream, float], None],
+        read_input: Callable[[], Awaitable[bytes]] | None = None,
+        *,
+        main: bool = False,
+        interactive: bool = False,
+    ) -> Process:
+        container = attempt.container
+        assert attempt.context is not None
+        attempt.process_count += not main
+        number = 0 if main else attempt.process_count
+        identity = f"{self._owner.pod['metadata']['uid']}/{container.name}/{container.restart_count}/{number}"
+        execution = Execution(
+            command,
+            attempt.context,
+            time=container.started_at if main else self._clock.now(),
+            seed=zlib.crc32(identity.encode()),
+            container_name=container.name if main else "",
+            interactive=interactive,
+            has_stdin=read_input is not None,
+        )
+        return Process(
+            execution,
+            host=self._host,
+            clock=self._clock,
+            write_output=write_output,
+            read_input=read_input or _read_nothing,
+            refresh_volume=self._volumes.refresh,
+            signal_container=lambda name: attempt.process.send_signal(name) if attempt.process else None,
+            notify_files_changed=self._owner.notify_files_changed,
+        )
+
+    async def _run_script(
+        self, container: Container, command: Sequence[str], write_output: Callable[[bytes, Stream, float], None]
+    ) -> tuple[Outcome, float]:
+        """Run a container's own command. Return its outcome and the Unix time of that outcome."""
+        attempt = await self._prepare(container)
+        if attempt.missing_source:
+            return Abandoned(f'the values in "{attempt.missing_source}" are unknown'), container.started_at
+        expanded = [expand_references(word, attempt.variables) for word in command]
+        read_input = self._get_stdin(attempt).read if container.running and container.spec.get("stdin") else None
+        process = self._create_process(attempt, expanded, write_output, read_input, main=True)
+        attempt.process = process
+        try:
+            outcome = await process.run(math.inf if container.running else self._clock.now())
+        finally:
+            attempt.process = None
+        return outcome or Abandoned("the script did not end"), process.execution.time
+
+    async def _run_main(self, container: Container, command: Sequence[str]) -> None:
+        outcome, time = await self._run_script(container, command, container.write)
+        self._get_attempt(container).cancel = None
+        if not isinstance(outcome, Abandoned):
+            self._exit_at(container, outcome.code, time + outcome.delay)
+            return
+        self._overrides[container.name] = False
+        self._owner.notify_files_changed()
+        if outcome.endless:
+            container.fallback_reason = outcome.reason  # The defaults would let a Job's endless loop succeed.
+        else:
+            container.fall_back(outcome.reason)
+
+    def _exit_at(self, container: Container, code: int, time: float) -> None:
+        def report() -> None:
+            container.exit(code, time, self._read_termination_message(container))
+
+        if time <= self._clock.now():
+            report()
+        elif time < math.inf:
+            self._get_attempt(container).cancel = self._clock.call_at(time, report)
+
+    def _read_termination_message(self, container: Container) -> str:
+        attempt = self._attempts.get(container.name)
+        if attempt is None or attempt.context is None:
+            return ""
+        try:
+            data = attempt.context.files.read(get_termination_log_path(container.spec))
+        except OSError:
+            return ""
+        return data[-MAX_TERMINATION_MESSAGE_BYTES:].decode(errors="replace")
+
+    async def _restore_volumes(self) -> None:
+        """After a fork or a restart, run the containers that had ended again, for what they wrote to the volumes."""
+        self._replay = self._replay or self._clock.spawn(self._replay_ended_containers(), "shell/replay")
+        await asyncio.shield(self._replay)
+
+    async def _replay_ended_containers(self) -> None:
+        for container in list(self._owner.containers.values()):
+            if container.running or not container.resumed or not container.spec.get("volumeMounts"):
+                continue
+            if container.fallback_reason:
+                continue
+            command = self._get_command(container)
+            if isinstance(command, str):
+                continue
+            self._overrides[container.name] = True
+            outcome, _ = await self._run_script(container, command, lambda _data, _stream, _time: None)
+            self._overrides[container.name] = not isinstance(outcome, Abandoned)
+
+
+async def _read_client_input(streams: ProcessStreams) -> bytes:
+    data = await streams.read_stdin()
+    return data.replace(b"\r\n", b"\n").replace(b"\r", b"\n") if streams.tty else data

@@ -1,0 +1,109 @@
+"""Give a script its standard input piece by piece, since some clients never signal the end of the input.
+
+bashkit only takes input that is complete. Each utility that may read it is therefore wrapped in a shell function,
+which waits for as much input as that call needs and passes it on in a file.
+"""
+
+from __future__ import annotations
+
+import re
+
+from bashkit import BuiltinContext, BuiltinResult
+
+from kube32_sim.kubelet.runtime.shell.execution import Execution, ReadInput
+from kube32_sim.kubelet.runtime.shell.script_files import STAGED_INPUT, ScriptFiles
+
+STAGE_COMMAND = "__stage_input"
+MAX_INPUT_BYTES = 32 << 20
+
+_ALWAYS_READING = ("read", "mapfile", "readarray", "tee", "tr", "xargs", "envsubst")
+_FILTERS = """
+    base64 cksum cut dd gunzip gzip head hexdump md5sum od rev sha1sum sha256sum sort tail uniq wc xxd
+""".split()  # noqa: SIM905
+_FILTERS_WITH_PROGRAM = ("awk", "grep", "sed")
+_LINE_COUNT = re.compile(r"-(?:n ?)?(\d+)")
+_BYTE_COUNT = re.compile(r"-c ?(\d+)")
+
+# `cat` is the only one that passes input on as it arrives.
+INPUT_FUNCTIONS = (
+    f'cat() {{ if {STAGE_COMMAND} cat "$@"; then command cat "$@" <{STAGED_INPUT}; '
+    f'while {STAGE_COMMAND} more; do command cat <{STAGED_INPUT}; done; else command cat "$@"; fi; }}; '
+) + "".join(
+    f'{name}() {{ if {STAGE_COMMAND} {name} "$@"; then command {name} "$@" <{STAGED_INPUT}; '
+    f'else command {name} "$@"; fi; }}; '
+    for name in (*_ALWAYS_READING, *_FILTERS, *_FILTERS_WITH_PROGRAM)
+)
+
+
+class ScriptInput:
+    """The standard input of one execution."""
+
+    def __init__(self, execution: Execution, files: ScriptFiles) -> None:
+        self._execution = execution
+        self._files = files
+
+    def read_lines(self, count: int) -> bytes:
+        """Return up to `count` lines. The result is empty at the end of the input."""
+        buffer = self._execution.stdin
+        while buffer.count(b"\n") < count and self._wait():
+            pass
+        lines = buffer.split(b"\n", count)
+        return self._take(len(buffer) - (len(lines[-1]) if len(lines) > count else 0))
+
+    def read_bytes(self, count: int) -> bytes:
+        while len(self._execution.stdin) < count and self._wait():
+            pass
+        return self._take(count)
+
+    def read_available(self) -> bytes:
+        while not self._execution.stdin and self._wait():
+            pass
+        return self._take(MAX_INPUT_BYTES)
+
+    def stage(self, call: BuiltinContext) -> BuiltinResult:
+        """Put the input for the command in `call.argv` into a file. Fail if it does not read the script's input."""
+        name, *arguments = call.argv or [""]
+        if name != "more" and (call.stdin is not None or not _reads_input(name, arguments)):
+            return BuiltinResult(exit_code=1)
+        options = " ".join(arguments)
+        if name in ("cat", "more") and set(arguments) <= {"-"}:
+            data = self.read_available()
+        elif name == "read":
+            data = self.read_lines(1)
+        elif name == "head" and (match := _BYTE_COUNT.fullmatch(options)):
+            data = self.read_bytes(int(match[1]))
+        elif name == "head" and (match := _LINE_COUNT.fullmatch(options or "-10")):
+            data = self.read_lines(int(match[1]))
+        else:
+            data = self.read_bytes(MAX_INPUT_BYTES + 1)
+        self._files.staged_input = data
+        return BuiltinResult(exit_code=int(name == "more" and not data))
+
+    def _take(self, size: int) -> bytes:
+        data = bytes(self._execution.stdin[:size])
+        del self._execution.stdin[:size]
+        return data
+
+    def _wait(self) -> bool:
+        """Wait for more input. Return False if there will be none."""
+        execution = self._execution
+        if len(execution.stdin) > MAX_INPUT_BYTES:
+            execution.exceed_limit("input")
+        self._files.check_lookups()
+        if execution.stdin_closed or execution.outcome is not None:
+            return False
+        execution.suspend(ReadInput())
+        self._files.expire_volumes()
+        return True
+
+
+def _reads_input(name: str, arguments: list[str]) -> bool:
+    if name in _ALWAYS_READING or "-" in arguments or "/dev/stdin" in arguments:
+        return True
+    if name == "dd":
+        return not any(argument.startswith("if=") for argument in arguments)
+    # Numbers and single characters are the values of options such as `-n` and `-d`.
+    words = [word for word in arguments if not word.startswith("-")]
+    if name in _FILTERS_WITH_PROGRAM:
+        words = words[1:]
+    return not any(not word.isdigit() and (len(word) > 1 or word.isalpha()) for word in words)
