@@ -31,7 +31,9 @@ from kube32_sim.storage.interface import Store
 log = logging.getLogger(__name__)
 
 LOAD_BATCH_SIZE = 128  # pods loaded into the scheduler cache between yields to the event loop
-CONTROLLER_MANAGER, SCHEDULER = "kube-controller-manager", "kube-scheduler"  # field manager names
+# Field manager names.
+CONTROLLER_MANAGER = "kube-controller-manager"
+SCHEDULER = "kube-scheduler"
 
 
 def _build_system_user(component: str) -> User:
@@ -81,7 +83,7 @@ def build_node_timeouts(
     not_ready, eviction = options.node_timeouts
     return NodeTimeouts(
         not_ready=not_ready,
-        eviction=max(0.0, eviction - not_ready),
+        eviction=max(0.0, eviction - not_ready),  # --eviction-timeout includes the not-ready timeout.
         interval=options.lease_check_interval,
         find_local_lease=find_local_lease,
         real_clock=RealClock() if options.clock == "ticking" else None,
@@ -92,7 +94,8 @@ class MeteredBinder:
     """A `hooks.Binder` that records metrics for scheduling attempts made during pod creation."""
 
     def __init__(self, scheduler: Scheduler, metrics: SchedulingMetrics) -> None:
-        self._scheduler, self._metrics = scheduler, metrics
+        self._scheduler = scheduler
+        self._metrics = metrics
 
     def bind_on_create(self, pod: dict[str, object], now: str) -> object:
         started = stopwatch()
@@ -116,9 +119,15 @@ class SchedulerControllerMetrics(ControllerMetrics):
 
     def record(self, actions: Sequence[object], seconds: float, *, done: bool) -> None:
         super().record(actions, seconds, done=done)
-        if actions:
-            binds = any(isinstance(action, Create) for action in actions)
-            self._scheduling.record("error" if not done else "scheduled" if binds else "unschedulable", seconds)
+        if not actions:
+            return
+        if not done:
+            result = "error"
+        elif any(isinstance(action, Create) for action in actions):  # a Binding
+            result = "scheduled"
+        else:
+            result = "unschedulable"
+        self._scheduling.record(result, seconds)
 
 
 class ControllerManager:

@@ -12,7 +12,7 @@ import socket
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from contextvars import Context, copy_context
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from kube32_sim.apimachinery.types import Work
 from kube32_sim.apimachinery.users import build_node_user
@@ -34,9 +34,6 @@ from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
-
-if TYPE_CHECKING:
-    from kube32_sim.kubelet.process import KubeletGroup
 
 log = logging.getLogger(__name__)
 
@@ -70,7 +67,11 @@ class LocalKubelets:
         """Prepare the kubelets without starting them."""
         self._runtime = runtime
         self._profile = profile
-        self._options, self._store, self._client, self._clock, self._ids = options, store, client, clock, ids
+        self._options = options
+        self._store = store
+        self._client = client
+        self._clock = clock
+        self._ids = ids
         self._kubelets: KubeletGroup | None = None
         self._pending: dict[str, None] = {}  # names of nodes that need a kubelet
         self._context = Context()  # the leader term's context; store callbacks run outside it
@@ -110,8 +111,11 @@ class LocalKubelets:
 
     def _ensure_kubelet_group(self) -> KubeletGroup:
         if self._kubelets is None:
-            options, client = self._options, self._client
-            nodes, node_types = list_local_nodes(options, self._store), self._profile.load_node_types()
+            options = self._options
+            client = self._client
+            nodes = list_local_nodes(options, self._store)
+            node_types = self._profile.load_node_types()
+            first_board = next((name for name, kind in nodes if node_types[kind].chip), "")
             self._kubelets = KubeletGroup(
                 lambda name: client.with_identity(KUBELET, build_node_user(name), shared_results=True),
                 self._clock,
@@ -121,7 +125,7 @@ class LocalKubelets:
                 node_types,
                 rules=self._profile.kubelet,
                 runtime=self._runtime,
-                control_plane=next((name for name, kind in nodes if node_types[kind].chip), ""),
+                control_plane=first_board,
             )
         return self._kubelets
 
@@ -129,7 +133,7 @@ class LocalKubelets:
         if event.type == "DELETED" or not _has_runs_as_annotation(event.stored):
             return
         if event.previous is None or not _has_runs_as_annotation(event.previous):
-            if not self._pending:
+            if not self._pending:  # Otherwise, a task that will take this node is already waiting.
                 task = self._context.run(self._clock.spawn, self._start_pending(), "kubelets for imported nodes")
                 self._starting.add(task)
                 task.add_done_callback(self._starting.discard)
@@ -138,7 +142,8 @@ class LocalKubelets:
     async def _start_pending(self) -> None:
         while self._pending:
             await self._store.wait_until_writable()  # A kubelet must find all of its imported pods.
-            names, self._pending = self._pending, {}
+            names = self._pending
+            self._pending = {}
             nodes = (self._store.get(NODE_RESOURCE, name) for name in names)
             await self._ensure_kubelet_group().start_imported(
                 stored.get_object() for stored in nodes if stored is not None
@@ -153,7 +158,10 @@ class LazyComponents:
     """A fork's controllers and kubelets, started on the first write or clock advance."""
 
     def __init__(self, manager: ControllerManager, kubelets: LocalKubelets, store: Store, clock: Clock) -> None:
-        self._controllers, self._kubelets, self._store, self._clock = manager, kubelets, store, clock
+        self._controllers = manager
+        self._kubelets = kubelets
+        self._store = store
+        self._clock = clock
         self._cancel_timer: Callable[[], None] = lambda: None
         self._unsubscribe: Callable[[], None] = lambda: None
         self._start_task: asyncio.Task[None] | None = None
@@ -170,7 +178,8 @@ class LazyComponents:
     def _cancel_triggers(self) -> None:
         self._cancel_timer()
         self._unsubscribe()
-        self._cancel_timer = self._unsubscribe = lambda: None
+        self._cancel_timer = lambda: None
+        self._unsubscribe = lambda: None
 
     async def _run(self) -> None:
         self._controllers.start()
@@ -198,8 +207,12 @@ class LeaderTerm:
         clock: Clock,
     ) -> None:
         """Create a term that awaits `on_start` first and runs `background` alongside the controllers."""
-        self._controllers, self._kubelets, self._recorder, self._clock = manager, kubelets, recorder, clock
-        self._on_start, self._background = on_start, background
+        self._controllers = manager
+        self._kubelets = kubelets
+        self._recorder = recorder
+        self._clock = clock
+        self._on_start = on_start
+        self._background = background
         self._background_task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
@@ -225,11 +238,11 @@ class LeaderTerm:
 
 def build_election_config(election: LeaderElectionOptions) -> LeaderElectionConfig:
     return LeaderElectionConfig(
-        election.leader_elect_resource_namespace,
-        election.leader_elect_resource_name,
-        int(election.leader_elect_lease_duration),
-        election.leader_elect_renew_deadline,
-        election.leader_elect_retry_period,
+        namespace=election.leader_elect_resource_namespace,
+        name=election.leader_elect_resource_name,
+        lease_duration=int(election.leader_elect_lease_duration),
+        renew_deadline=election.leader_elect_renew_deadline,
+        retry_period=election.leader_elect_retry_period,
     )
 
 
@@ -254,8 +267,14 @@ class LeaderCandidate:
         `recorder` receives election events, and `port` becomes part of the holder identity. `on_start`, `background`
         and `factory` are used to build each `LeaderTerm`.
         """
-        self._store, self._client, self._clock, self._recorder, self._ids = store, client, clock, recorder, ids
-        self._on_start, self._background, self._factory = on_start, background, factory
+        self._store = store
+        self._client = client
+        self._clock = clock
+        self._recorder = recorder
+        self._ids = ids
+        self._on_start = on_start
+        self._background = background
+        self._factory = factory
         self._config = build_election_config(election)
         identity = f"{socket.gethostname()}:{port}_{ids.generate_uid()}"
         self.elector = LeaderElector(
@@ -277,8 +296,9 @@ class LeaderCandidate:
         No replica runs controllers or in-process kubelets in the meantime.
         """
         identity = f"{self.elector.identity}_{self._ids.generate_suffix()}{BORROWER_SUFFIX}"
-        client, clock, ids = self._client.with_identity(COMPONENT), self._clock, self._ids
-        return await LeaderElector(client, clock, ids, self._config, identity, self._create_term).run_with_lease(work)
+        client = self._client.with_identity(COMPONENT)
+        borrower = LeaderElector(client, self._clock, self._ids, self._config, identity, self._create_term)
+        return await borrower.run_with_lease(work)
 
     def _on_event(self, event: Event) -> None:
         if event.stored.key == f"{self._config.namespace}/{self._config.name}":
@@ -286,7 +306,15 @@ class LeaderCandidate:
 
     async def _create_term(self) -> LeaderTerm:
         recorder = create_recorder(self._client, self._clock)
-        return LeaderTerm(*self._factory(recorder), recorder, self._on_start, self._background, self._clock)
+        manager, kubelets = self._factory(recorder)
+        return LeaderTerm(
+            manager=manager,
+            kubelets=kubelets,
+            recorder=recorder,
+            on_start=self._on_start,
+            background=self._background,
+            clock=self._clock,
+        )
 
     def _record_event(self, message: str) -> None:
         """Log a leadership change and record an event for the Lease, as client-go does."""

@@ -143,7 +143,8 @@ def build_unknown_status_update(
 
     If the node has no Ready condition, the missing conditions are added and `missing_fields` is merged into them.
     """
-    node, expired = observed.node, observed.expires
+    node = observed.node
+    expired = observed.expires
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = format_rfc3339(now)
     conditions = [old | unknown if old.get("type") in affected else old for old in get_conditions(node)]
@@ -210,16 +211,16 @@ class NodeMonitorBase(Controller):
         if lease is None:
             return
         spec = lease.get("spec") or {}
-        time, duration = spec.get("renewTime") or "", spec.get("leaseDurationSeconds") or None
+        time = spec.get("renewTime") or ""
+        duration = spec.get("leaseDurationSeconds") or None
         old = self._renewals.get(name)
         if old is not None and time in ("", old.time):
             self._renewals[name] = old._replace(duration=duration)
         else:
             if self._has_reconciled:
                 self._note_sign_of_life(name)
-            self._renewals[name] = LeaseRenewal(
-                time, duration, self._get_renewal_time(parse_optional_time(time)), self._has_reconciled
-            )
+            at = self._get_renewal_time(parse_optional_time(time))
+            self._renewals[name] = LeaseRenewal(time=time, duration=duration, at=at, fresh=self._has_reconciled)
 
     def _get_renewal_time(self, reported: float | None) -> float:
         """Return the Unix time to record for a Lease renewal.
@@ -235,13 +236,16 @@ class NodeMonitorBase(Controller):
 
         A change that only extends the deadline of a healthy node does not.
         """
-        health, renewal = self._nodes.get(name), self._renewals.get(name)
+        health = self._nodes.get(name)
+        renewal = self._renewals.get(name)
         if health is None or health.watched or renewal is None:
             return True
         return renewal.at + self._get_lease_duration(renewal) < health.deadline
 
     def _get_lease_duration(self, renewal: LeaseRenewal | None) -> float:
-        return (renewal.duration if renewal is not None else None) or self._timeouts.not_ready
+        if renewal is not None and renewal.duration:
+            return renewal.duration
+        return self._timeouts.not_ready
 
     def handle_heartbeat(self, event: Any) -> bool:
         """Record a renewal, and return whether the node needs to be reconciled."""
@@ -252,8 +256,10 @@ class NodeMonitorBase(Controller):
         old = self._renewals.get(name)
         if old is None:
             self._observe_lease(name, stored.get_object())
-        else:
-            self._renewals[name] = LeaseRenewal(event.heartbeat, old.duration, event.time, self._has_reconciled)
+        else:  # A heartbeat changes only renewTime, so the Lease need not be decoded.
+            self._renewals[name] = LeaseRenewal(
+                time=event.heartbeat, duration=old.duration, at=event.time, fresh=self._has_reconciled
+            )
         health = self._nodes.get(name)
         return health is None or health.watched
 
@@ -263,13 +269,14 @@ class NodeMonitorBase(Controller):
         if node is None:
             self._nodes.pop(key, None)
             self._last_seen.pop(key, None)
-            if lister.get(LEASES, LEASE_NAMESPACE, key) is None:
+            if lister.get(LEASES, LEASE_NAMESPACE, key) is None:  # Otherwise, the node may register again.
                 self._renewals.pop(key, None)
             return ReconcileResult()
         uid = node["metadata"].get("uid", "")
         health = self._nodes.get(key)
         if health is None or health.uid != uid:
-            health = self._nodes[key] = _NodeHealth(uid, self._started)
+            health = _NodeHealth(uid, grace_start=self._started)
+            self._nodes[key] = health
             if not is_marked_unknown(node):
                 self._note_sign_of_life(key)
         down = self._is_down(node)
@@ -283,12 +290,13 @@ class NodeMonitorBase(Controller):
         elif health.lost_at is not None:
             health.lost_at = min(health.lost_at, now)  # the clock may have been set back
         elif not is_marked_unknown(node) or (key in self._renewals and self._renewals[key].fresh):
+            # Count from the expiry, but do not let a late check shorten the eviction delay.
             health.lost_at = max(expires, now - self._timeouts.interval)
         since = health.lost_at
-        if since is None:
+        if since is None:  # For example, the node failed before this controller started.
             since = parse_optional_time(get_ready_condition(node).get("lastTransitionTime"))
         pods = lister.list_by_field(PODS, "spec.nodeName", key) if lost or down else ()
-        result = self._reconcile_node(NodeObservation(node, expires, since, pods), now)
+        result = self._reconcile_node(NodeObservation(node=node, expires=expires, unknown_since=since, pods=pods), now)
         health.watched = down or lost
         if real_time_left > 0:
             result = ReconcileResult(result.actions, requeue_on=partial(self._call_after_real_time, real_time_left))
@@ -359,8 +367,9 @@ class NodeMonitorBase(Controller):
         times = [] if created is None or created > now else [created]
         renewal = self._renewals.get(name)
         if not unknown:
-            if renewal is not None and renewal.at > now:
-                renewal = self._renewals[name] = renewal._replace(at=now)
+            if renewal is not None and renewal.at > now:  # The clock was set back.
+                renewal = renewal._replace(at=now)
+                self._renewals[name] = renewal
             stalled = now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval
             if health.grace_start > now or (stalled and self._get_next_renewal_time(name) != inf):
                 health.grace_start = now

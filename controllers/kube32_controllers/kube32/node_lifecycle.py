@@ -55,7 +55,7 @@ def _build_taint_patch(node: JsonObject, effects: dict[str, JsonObject], cause: 
     old = (node.get("spec") or {}).get("taints") or []
     others = [taint for taint in old if taint.get("key") != UNREACHABLE]
     new = [*others, *effects.values()]
-    if sorted(map(repr, new)) == sorted(map(repr, old)):
+    if sorted(map(repr, new)) == sorted(map(repr, old)):  # A different order is not worth a write.
         return ()
     return (Patch(NODES, "", node["metadata"]["name"], {"spec": {"taints": new or None}}, cause=cause),)
 
@@ -120,23 +120,26 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     """
     node = observed.node
     if now < observed.expires:
-        return ReconcileResult(_plan_recovery(node) if has_unreachable_taint(node) else (), observed.expires)
+        recovery = _plan_recovery(node) if has_unreachable_taint(node) else ()
+        return ReconcileResult(recovery, requeue_at=observed.expires)
     unknown = is_marked_unknown(node)
     since = now if observed.unknown_since is None else min(now, observed.unknown_since)
     due = since + eviction_timeout
-    taints = _build_desired_taints(node, now >= due, now)
-    name, effects = node["metadata"]["name"], " and ".join(taints)
+    taints = _build_desired_taints(node, execute=now >= due, now=now)
+    name = node["metadata"]["name"]
+    effects = " and ".join(taints)
     cause = build_node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
-    actions = (
-        *(() if unknown else (build_unknown_status_update(observed, now),)),
-        *_build_taint_patch(node, taints, cause),
-    )
+    actions: list[Action] = []
+    if not unknown:
+        actions.append(build_unknown_status_update(observed, now))
+    actions += _build_taint_patch(node, taints, cause)
+    # An Unknown node without taints means that an earlier pass stopped before it recorded the event.
     if not unknown or not has_unreachable_taint(node):
-        actions += (build_status_event(node, "NodeNotReady", "Warning", " (lease not renewed)"),)
+        actions.append(build_status_event(node, "NodeNotReady", "Warning", " (lease not renewed)"))
     added = _get_toleration_start(taints.get(NO_EXECUTE), due, now)
     pod_actions, next_eviction = _plan_pod_actions(observed, added, now)
     requeue_at = next_eviction if NO_EXECUTE in taints else due
-    return ReconcileResult(actions + pod_actions, None if requeue_at == inf else requeue_at)
+    return ReconcileResult((*actions, *pod_actions), None if requeue_at == inf else requeue_at)
 
 
 class NodeLifecycleController(NodeMonitorBase):

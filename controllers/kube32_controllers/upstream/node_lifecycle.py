@@ -48,7 +48,10 @@ NOT_READY = "node.kubernetes.io/not-ready"
 UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 EVICTION_COMPONENT = "taint-eviction-controller"
-DEFAULT_GRACE_PERIOD, STARTUP_GRACE_PERIOD, TAINT_INTERVAL = 50.0, 60.0, 10.0  # seconds
+# kube-controller-manager's defaults, in seconds.
+DEFAULT_GRACE_PERIOD = 50.0  # --node-monitor-grace-period
+STARTUP_GRACE_PERIOD = 60.0  # --node-startup-grace-period
+TAINT_INTERVAL = 10.0  # the inverse of --node-eviction-rate
 _KUBELET_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 _CONDITION_TAINTS = {
     ("Ready", "False"): NOT_READY,
@@ -81,6 +84,10 @@ def _is_ready(node: JsonObject) -> bool:
     return get_ready_condition(node).get("status") == "True"
 
 
+def _get_heartbeat_time(node: JsonObject) -> str | None:
+    return get_ready_condition(node).get("lastHeartbeatTime")
+
+
 def _build_pod_condition_update(pod: JsonObject, condition: JsonObject) -> Update:
     status = with_condition(pod.get("status") or {}, condition)
     return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")
@@ -94,13 +101,12 @@ class NodeMonitor(NodeMonitorBase):
         self._reported_at: dict[str, float] = {}
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        if resource == NODES:  # `keys` also gets the previous version of a node, so heartbeats can be compared.
+        if resource == NODES:  # This method also gets the previous version of a node, so heartbeats can be compared.
             name = obj["metadata"]["name"]
-            if (node := lister.get(NODES, "", name)) is None:
+            node = lister.get(NODES, "", name)
+            if node is None:
                 self._reported_at.pop(name, None)
-            elif get_ready_condition(node).get("lastHeartbeatTime") != get_ready_condition(obj).get(
-                "lastHeartbeatTime"
-            ):
+            elif _get_heartbeat_time(node) != _get_heartbeat_time(obj):
                 self._reported_at[name] = self._now()
                 self._note_sign_of_life(name)
         return super().map_to_keys(resource, obj, lister)
@@ -112,10 +118,13 @@ class NodeMonitor(NodeMonitorBase):
         return not _is_ready(node)
 
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
-        node, ready = observed.node, get_ready_condition(observed.node)
+        node = observed.node
+        ready = get_ready_condition(observed.node)
         reported_at = self._reported_at.get(node["metadata"]["name"], -inf)
-        expires = max(observed.expires, reported_at + self._timeouts.not_ready if reported_at <= now else -inf)
-        if not ready:
+        expires = observed.expires
+        if reported_at <= now:  # Upstream also counts a status report as a heartbeat.
+            expires = max(expires, reported_at + self._timeouts.not_ready)
+        if not ready:  # A node that has never reported gets the startup grace period instead.
             expires += _scale_period(STARTUP_GRACE_PERIOD, self._timeouts) - self._timeouts.not_ready
         actions: list[Action] = []
         if now >= expires and ready.get("status") != "Unknown":
@@ -125,11 +134,10 @@ class NodeMonitor(NodeMonitorBase):
             )
             if _is_ready(node):
                 actions.append(build_status_event(node, "NodeNotReady"))
-            actions += _mark_pods_not_ready(observed.pods, now, now)
+            actions += _mark_pods_not_ready(observed.pods, lost_at=now, now=now)
         elif is_marked_unknown(node):
-            actions += _mark_pods_not_ready(
-                observed.pods, parse_optional_time(ready.get("lastTransitionTime")) or now, now
-            )
+            lost_at = parse_optional_time(ready.get("lastTransitionTime")) or now
+            actions += _mark_pods_not_ready(observed.pods, lost_at=lost_at, now=now)
         return ReconcileResult(tuple(actions), expires if now < expires else None)
 
 
@@ -163,12 +171,14 @@ class NodeTaintController(Controller):
         self._zones = ZoneRateLimiter(max(timeouts.interval, _scale_period(TAINT_INTERVAL, timeouts)))
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        name, any_ready = get_name(obj), self._zones.has_ready_node
+        name = get_name(obj)
+        any_ready = self._zones.has_ready_node
         node = lister.get(NODES, "", name)
         self._zones.observe(name, node, ready=_is_ready(node or {}))
-        return (
-            (name,) if any_ready == self._zones.has_ready_node else [other.name for other in lister.select(NODES, "")]
-        )
+        if any_ready == self._zones.has_ready_node:
+            return (name,)
+        # The last ready node failed or the first one recovered, which changes the taints of all nodes.
+        return [other.name for other in lister.select(NODES, "")]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
@@ -178,13 +188,16 @@ class NodeTaintController(Controller):
         desired = [(taint, NO_SCHEDULE) for state, taint in _CONDITION_TAINTS.items() if state in states]
         if (node.get("spec") or {}).get("unschedulable"):
             desired.append((UNSCHEDULABLE, NO_SCHEDULE))
-        ready, requeue_at = get_ready_condition(node), None
+        ready = get_ready_condition(node)
+        requeue_at = None
         old = {(taint["key"], taint["effect"]): taint for taint in _get_taints(node)}
-        if self._zones.has_ready_node and (failure := _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))):
+        failure = _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))
+        if failure and self._zones.has_ready_node:
             due = (parse_optional_time(ready.get("lastTransitionTime")) or 0) + self._delay
             if self._delay and now < due:
                 requeue_at = due
             elif (NOT_READY, NO_EXECUTE) not in old and (UNREACHABLE, NO_EXECUTE) not in old:
+                # Only the first NoExecute taint is rate limited. One replaces the other at once.
                 requeue_at = self._zones.acquire(key, now)
             if requeue_at is None:
                 desired.append((failure, NO_EXECUTE))
@@ -196,6 +209,7 @@ class NodeTaintController(Controller):
         added = " and ".join(":".join(pair) for pair in new if pair not in old)
         reason = "Tainted" if UNREACHABLE in added else "TaintsUpdated"
         message = f"node {key} was tainted {added}" if added else f"a taint of node {key} no longer applies"
+        # The patch replaces the whole list, so it must fail if a client has changed the taints meanwhile.
         patch = {
             "metadata": {"resourceVersion": node["metadata"]["resourceVersion"]},
             "spec": {"taints": list(new.values()) or None},
@@ -221,33 +235,34 @@ class TaintEvictionController(Controller):
         return (node,) if node in self._first_seen else ()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        node, previous = lister.get(NODES, "", key) or {}, self._first_seen.pop(key, {})
+        node = lister.get(NODES, "", key) or {}
+        previous = self._first_seen.pop(key, {})
         taints = [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
         pending = self._pending.pop(key, ())
         if not taints:
-            return ReconcileResult(
-                tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending if node)
-            )
-        seen = self._first_seen[key] = {
+            if not node:  # The pod garbage collector deletes the pods of a deleted node.
+                return ReconcileResult()
+            return ReconcileResult(tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending))
+        seen = {
             taint["key"]: min(now, previous.get(taint["key"]) or _get_node_failure_taint_time(taint) or now)
             for taint in taints
         }
+        self._first_seen[key] = seen
         out_of_service = not _is_ready(node) and any(taint["key"] == OUT_OF_SERVICE for taint in _get_taints(node))
         actions: list[Action] = []
         requeue_at = inf
         for pod in lister.list_by_field(PODS, "spec.nodeName", key):
             if pod_state.is_terminating(pod):
-                actions += _plan_force_deletion(pod, node) if out_of_service else ()
+                if out_of_service:
+                    actions += _plan_force_deletion(pod, node)
                 continue
             bound_at = min(now, _get_binding_time(pod))
-            due, taint_key = min(
-                (
-                    max(seen[taint["key"]], bound_at)
-                    + compute_tolerated_seconds(pod, taint["key"], taint.get("value", "")),
-                    taint["key"],
-                )
-                for taint in taints
-            )
+            deadlines = []
+            for taint in taints:
+                start = max(seen[taint["key"]], bound_at)  # A pod that arrives later still gets its full toleration.
+                tolerated = compute_tolerated_seconds(pod, taint["key"], taint.get("value", ""))
+                deadlines.append((start + tolerated, taint["key"]))
+            due, taint_key = min(deadlines)
             if due <= now:
                 actions += _plan_eviction(pod, node, taint_key, now)
             elif due < inf:
@@ -287,7 +302,7 @@ def _build_eviction_event(reference: JsonObject, action: str) -> Emit:
 
 
 def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float) -> Iterator[Action]:
-    namespace, name, uid = (pod["metadata"][field] for field in ("namespace", "name", "uid"))
+    metadata = pod["metadata"]
     message = f"the pod does not tolerate {taint_key}:{NO_EXECUTE} on node {node['metadata']['name']} any longer"
     reason = "Evicted" if taint_key == UNREACHABLE else "TaintManagerEviction"
     cause = Cause(EVICTION_COMPONENT, reason, message, build_object_ref("Node", node))
@@ -295,5 +310,13 @@ def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float
     target = build_disruption_condition(
         "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", format_rfc3339(now)
     )
-    yield _build_pod_condition_update(pod, target | {"observedGeneration": pod["metadata"].get("generation")})
-    yield Delete(PODS, namespace, name, uid, continue_on_error=True, success_event=event, cause=cause)
+    yield _build_pod_condition_update(pod, target | {"observedGeneration": metadata.get("generation")})
+    yield Delete(
+        PODS,
+        metadata["namespace"],
+        metadata["name"],
+        metadata["uid"],
+        continue_on_error=True,
+        success_event=event,
+        cause=cause,
+    )
