@@ -236,6 +236,7 @@ def test_evicted_pod_is_unbound_and_reset_to_pending():
         "phase": "Pending",
         "reason": "Evicted",
         "message": "why",
+        "hostIP": "1.1.1.1",
         "qosClass": "Burstable",
         "conditions": [
             {
