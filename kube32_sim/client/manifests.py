@@ -244,9 +244,11 @@ def load_objects(source: Manifests) -> Iterator[JsonObject]:
         yield from _flatten(dict(source))
     elif isinstance(source, str | Path):
         yield from _load_text(source) if _is_inline(source) else _load_path(source)
-    else:
+    elif isinstance(source, Iterable):
         for item in source:
             yield from load_objects(item)
+    else:
+        raise TypeError(f"a manifest must be a dictionary, YAML or JSON text, or a path, not {type(source).__name__}")
 
 
 def _is_inline(source: str | Path) -> bool:

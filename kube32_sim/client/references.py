@@ -40,6 +40,8 @@ def find_type(table: ResourceTable, text: str) -> ResourceType:
     The name may have a `.GROUP`, `.VERSION` or `.VERSION.GROUP` suffix. If several types match, the first in discovery
     order is returned. Raises ValueError if no type matches.
     """
+    if not isinstance(text, str):
+        raise TypeError(f'a resource type must be a string such as "pods", not {text!r}')
     query = text.lower()
     resource_types = [resource_type for resource_type in table if resource_type.is_stored or resource_type.verbs]
     for resource_type in resource_types:
@@ -58,6 +60,10 @@ def find_type(table: ResourceTable, text: str) -> ResourceType:
 
 def parse_reference(table: ResourceTable, text: str, namespace: str = DEFAULT_NAMESPACE) -> Reference:
     """Parse `TYPE/NAME`, or `TYPE` for all objects of a type. Raise ValueError for bad syntax or an unknown type."""
+    if not isinstance(text, str):
+        raise TypeError(f'a reference must be a string such as "pod/web", not {type(text).__name__}')
+    if not isinstance(namespace, str | None):
+        raise TypeError(f"namespace must be a string, not {namespace!r}")
     kind, slash, name = text.partition("/")
     if not kind or (slash and not name) or "/" in name:
         raise ValueError(f"{text!r} is not a valid reference: use TYPE/NAME, or TYPE for all objects")

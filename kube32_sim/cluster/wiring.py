@@ -215,6 +215,11 @@ class LazyForkResource:
     @asynccontextmanager
     async def open_temporary_fork(self, name: str, port: int) -> AsyncIterator[Fork[Any]]:
         """Create a fork and delete it on exit. An empty name is replaced by a generated one."""
+        # This request is not decoded, so nothing else checks the types.
+        if not isinstance(name, str):
+            raise TypeError(f"name must be a string, not {name!r}")
+        if not isinstance(port, int) or isinstance(port, bool):
+            raise TypeError(f"port must be an integer, not {port!r}")
         resource_type = self._registry.table.get_by_path(FORKS.group, FORKS.version, FORKS.plural)
         assert resource_type is not None
         metadata = {"name": name} if name else {"generateName": "fork-"}

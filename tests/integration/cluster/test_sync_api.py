@@ -158,6 +158,24 @@ def test_patch_must_be_a_mapping(cluster: BlockingCluster) -> None:
         cluster.patch("node/esp32-node-01", [{"op": "add", "path": "/spec/unschedulable", "value": True}])
 
 
+def test_argument_of_the_wrong_type_gets_a_clear_error(cluster: BlockingCluster) -> None:
+    async def fork(**arguments: Any) -> None:
+        async with cluster.cluster.fork(**arguments):
+            pass
+
+    calls = {
+        'a reference must be a string such as "pod/web", not dict': lambda: cluster.get(POD),
+        'a resource type must be a string such as "pods"': lambda: cluster.list(PODS),
+        "namespace must be a string": lambda: cluster.get("pod/led", 3),
+        "a manifest must be a dictionary": lambda: cluster.apply(None),
+        "port must be an integer, not True": lambda: cluster.run(fork(port=True)),
+        "name must be a string, not 3": lambda: cluster.run(fork(name=3)),
+    }
+    for message, call in calls.items():
+        with pytest.raises(TypeError, match=message):
+            call()
+
+
 def test_patch_with_unknown_field_is_rejected(cluster: BlockingCluster) -> None:
     with pytest.raises(ApiError, match=r'unknown field "spec.unschedulabel"'):
         cluster.patch("node/esp32-node-01", {"metadata": {"labels": {"a": "b"}}, "spec": {"unschedulabel": True}})
