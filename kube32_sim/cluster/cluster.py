@@ -233,6 +233,7 @@ class Cluster:
                 forks=self._forks,
                 faults=self.faults,
                 journal=self.journal,
+                runtime=self.runtime,
             )
         )
 

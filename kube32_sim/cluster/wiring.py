@@ -32,6 +32,7 @@ from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.resume import list_local_nodes
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions
 
 if TYPE_CHECKING:
@@ -68,6 +69,7 @@ class SimApiDependencies:
     forks: LazyForkResource
     faults: FaultScenarioResource
     journal: Journal
+    runtime: ContainerRuntime
 
 
 def build_admission_config(options: ServeOptions) -> AdmissionConfig:
@@ -270,7 +272,7 @@ class _LazyExplanationResource:
         from kube32_sim.features.why.resource import ExplanationResource
 
         deps = self._dependencies
-        return ExplanationResource(deps.registry, deps.journal, deps.scheduler).explain(request, obj)
+        return ExplanationResource(deps.registry, deps.journal, deps.scheduler, deps.runtime).explain(request, obj)
 
 
 class _LazyPreviewResource:

@@ -56,11 +56,12 @@ class ContainerLifecycle:
     runtime: RuntimeView
     effects: Effects
     config_error: str = ""
+    _plans: dict[Attempt, RunPlan] = field(default_factory=dict, init=False)
 
     def get_next_time(self, container: ContainerState, now: float, *, may_start: bool) -> float:
         """Return the time of the next scheduled transition, or infinity. `now` is the time of the latest step."""
         if container.running is not None:
-            plan = self.runtime.get_plan(container.running)
+            plan = self._get_plan(container.running)
             ready_at = container.running.started_at + plan.ready_after
             return min(
                 _compute_exit(container.running, container.stop, plan)[0],
@@ -80,6 +81,11 @@ class ContainerLifecycle:
         if container.terminated is not None or not may_start:
             return container
         return self._step_waiting(container, now)
+
+    def _get_plan(self, attempt: Attempt) -> RunPlan:
+        if attempt not in self._plans:  # The runtime's answers do not change during one `advance` call.
+            self._plans[attempt] = self.runtime.get_plan(attempt)
+        return self._plans[attempt]
 
     def _step_waiting(self, container: ContainerState, now: float) -> ContainerState:
         image = self.spec.get("image", "")
@@ -126,7 +132,7 @@ class ContainerLifecycle:
     def _step_running(
         self, container: ContainerState, attempt: Attempt, now: float, *, may_restart: bool
     ) -> ContainerState:
-        plan = self.runtime.get_plan(attempt)
+        plan = self._get_plan(attempt)
         exits_at, code, reason = _compute_exit(attempt, container.stop, plan)
         if exits_at <= now:
             message = self.runtime.get_termination_message(attempt, code)

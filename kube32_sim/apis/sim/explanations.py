@@ -11,18 +11,10 @@ from kube32_sim.apis.sim.schema_helpers import (
     describe_object,
     describe_ref,
     describe_sim_ref,
+    describe_sim_ref_array,
     describe_string,
     describe_string_array,
 )
-
-
-def _build_ref_array_schema(name: str, description: str) -> JsonObject:
-    return {
-        "description": description,
-        "items": {"$ref": describe_sim_ref(name, "")["$ref"]},
-        "type": ["array", "null"],
-    }
-
 
 _TIME = f"{META}.MicroTime"
 _IDENTITY = {
@@ -56,6 +48,19 @@ def _build_cause_schema() -> JsonObject:
     )
 
 
+def _build_container_schema() -> JsonObject:
+    return describe_object(
+        "The sources of a container's behavior.",
+        {
+            "name": describe_string("Name of the container."),
+            "source": describe_string(
+                "The first source that applies: Annotations, ContainerBehavior, Shell or Default."
+            ),
+            "message": describe_string("All sources that apply, and the reason if the command is not run."),
+        },
+    )
+
+
 def _build_status_schema() -> JsonObject:
     return describe_object(
         "Why the pod is on its node, is pending, or was deleted.",
@@ -64,10 +69,11 @@ def _build_status_schema() -> JsonObject:
             "recordedSince": describe_ref(_TIME, "Time at which this server started recording causes."),
             "pod": describe_sim_ref("ExplainedState", "Current state of the pod."),
             "summary": describe_string("One-sentence summary of the pod's current state."),
-            "causes": _build_ref_array_schema("ExplainedCause", "The chain of causes, in chronological order."),
-            "nodes": _build_ref_array_schema(
+            "causes": describe_sim_ref_array("ExplainedCause", "The chain of causes, in chronological order."),
+            "nodes": describe_sim_ref_array(
                 "ExplainedNode", "For a pending pod, the reason why it does not fit on each node."
             ),
+            "containers": describe_sim_ref_array("ExplainedContainer", "What decides the behavior of each container."),
             "nodesLeftOut": describe_integer("Number of nodes omitted from the list."),
             "notes": describe_string_array("Additional notes, such as gaps in the recorded history."),
         },
@@ -101,6 +107,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "ExplanationStatus": _build_status_schema(),
         "ExplainedPod": describe_object("A reference to a pod.", _IDENTITY),
         "ExplainedState": describe_object("The state of a pod.", state),
+        "ExplainedContainer": _build_container_schema(),
         "ExplainedCause": _build_cause_schema(),
         "ExplainedObject": describe_object(
             "A reference to an object.", {"kind": describe_string("Kind of the object."), **_IDENTITY}

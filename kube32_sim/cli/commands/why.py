@@ -59,6 +59,8 @@ def _render(explanation: JsonObject, output: str) -> str:
     now = parse_time(status["now"])
     lines += [line for number, cause in enumerate(causes) for line in _format_cause(number, cause, pod["uid"], now)]
     lines += _format_node_reasons(status)
+    if containers := status.get("containers"):
+        lines += ["", *(f"Container {container['name']}: {container['message']}." for container in containers)]
     lines += [f"Note: {note}." for note in status.get("notes", [])]
     return "\n".join(map(escape_unprintable, lines)) + "\n"
 

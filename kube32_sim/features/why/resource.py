@@ -10,18 +10,23 @@ from typing import Any, Protocol
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_optional_time
+from kube32_sim.apis.core.node_state import get_simulated_node_type
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.apis.sim import API_VERSION, GROUP
+from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain
 from kube32_sim.features.why.journal import CREATED, PODS, Journal
 from kube32_sim.features.why.journal_index import JournalIndex
+from kube32_sim.kubelet.runtime.explain import explain_containers
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.storage.objects import StoredObject
 
 RELEVANT_REASONS = frozenset(
@@ -101,6 +106,7 @@ def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink])
 
 
 EVENTS = ("", "events")
+NODES = ("", "nodes")
 KIND = "Explanation"
 MAX_NODES = 200  # nodes listed for a pending pod
 MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy matching is slow
@@ -119,7 +125,10 @@ class SchedulingExplainer(Protocol):
 class ExplanationResource:
     """Handler of the `explanations` resource. `scheduler` is None if scheduling is disabled."""
 
-    def __init__(self, registry: Registry, journal: Journal, scheduler: SchedulingExplainer | None) -> None:
+    def __init__(
+        self, registry: Registry, journal: Journal, scheduler: SchedulingExplainer | None, runtime: ContainerRuntime
+    ) -> None:
+        self._runtime = runtime
         self._registry = registry
         self._journal = journal
         self._scheduler = scheduler
@@ -151,6 +160,8 @@ class ExplanationResource:
             status["nodes"] = nodes
         if omitted:
             status["nodesLeftOut"] = omitted
+        if pod is not None and (containers := self._explain_containers(pod)):
+            status["containers"] = containers
         notices += self._build_notices(pod)
         if not may_list and pod is not None and self._is_pending(pod):
             notices.append("per-node results require permission to list nodes")
@@ -159,6 +170,16 @@ class ExplanationResource:
         metadata = {"creationTimestamp": format_rfc3339(now)}
         spec = {"pod": {key: value for key, value in target._asdict().items() if value and key in _IDENTITY_FIELDS}}
         return {"kind": KIND, "apiVersion": API_VERSION, "metadata": metadata, "spec": spec, "status": status}
+
+    def _explain_containers(self, pod: JsonObject) -> list[JsonObject]:
+        """Explain a pod's containers, unless something other than a simulated kubelet reports on them."""
+        stored = self._registry.store.get(NODES, pod["spec"].get("nodeName", ""))
+        if stored is None:
+            return []
+        node = stored.get_object()
+        if not get_simulated_node_type(node) and RUNS_AS not in get_annotations(node):
+            return []
+        return [explanation._asdict() for explanation in explain_containers(pod, self._runtime)]
 
     def _parse_pod_ref(self, obj: JsonObject) -> ObjectRef:
         pod = (obj.get("spec") or {}).get("pod") or {}

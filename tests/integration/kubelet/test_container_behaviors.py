@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import JOBS, PODS
+from kube32_sim.client import EXPLANATIONS, JOBS, PODS
 from tests.support import objects
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.snapshots import load_objects, save_all
@@ -155,6 +155,22 @@ async def test_board_fails_a_pod_whose_pull_fails_and_ignores_probes_and_slow_st
         assert (await pods.get_container())["ready"]
         await pods.delete()
         assert [pod["metadata"]["name"] for pod in (await pods.client.list(PODS)).items] == ["bad"]
+
+
+async def test_why_names_the_source_and_why_a_command_is_not_run() -> None:
+    async with running_pod_cluster() as pods:
+        await pods.set_behavior("flaky", match={"container": "etl"}, runs=[{"duration": "30s"}])
+        await pods.create(container("etl"), container("pause"), container("server", command=["/app/server"]))
+        await pods.create(name="annotated", metadata=annotate(run_seconds="5"))
+        explanations = [
+            await pods.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": name}}}) for name in ("p", "annotated")
+        ]
+    etl, pause, server, annotated = (entry for result in explanations for entry in result["status"]["containers"])
+    sources = [entry["source"] for entry in (etl, pause, server, annotated)]
+    assert sources == ["ContainerBehavior", "Shell", "Default", "Annotations"]
+    assert etl["message"].startswith("follows ContainerBehavior flaky; ")
+    assert server["message"].startswith("its command is not run: ")
+    assert server["message"].endswith("; by default it runs until it is stopped")
 
 
 REAL_STATUS = {
