@@ -6,8 +6,9 @@ Input is decoded like a request body. Errors and watch termination behave as the
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any
 
 import orjson
@@ -66,6 +67,10 @@ class AdmissionAwareHeartbeatWriter:
         return written
 
 
+WarningHandler = Callable[[ResourceType, str, Iterable[str]], None]
+"""Receives the type and the name, if known, of a written object, and the API's warnings about it."""
+
+
 def _parse_selection(resource_type: ResourceType, namespace: str, labels: str, fields: str) -> Selection:
     return build_selection(
         resource_type, namespace, parse_label_selector(labels), compile_field_selector(fields, resource_type)
@@ -88,7 +93,9 @@ class LocalClient(HeartbeatClient):
         *,
         strict: bool = False,
         shared_results: bool = False,
+        warn: WarningHandler | None = None,
     ) -> None:
+        self._warn = warn
         self._registry = registry
         self._broadcaster = broadcaster
         self._user = user
@@ -97,11 +104,17 @@ class LocalClient(HeartbeatClient):
         self._field_manager = field_manager
 
     def with_identity(
-        self, field_manager: str, user: User | None = None, *, strict: bool = False, shared_results: bool = False
+        self,
+        field_manager: str,
+        user: User | None = None,
+        *,
+        strict: bool = False,
+        shared_results: bool = False,
+        warn: WarningHandler | None = None,
     ) -> LocalClient:
         """Return a client with a different field manager and, if `user` is given, a different user.
 
-        `strict` (see `WriteRequest`) and `shared_results` are not inherited from this client.
+        `strict` (see `WriteRequest`), `shared_results` and `warn` are not inherited from this client.
         """
         return LocalClient(
             self._registry,
@@ -110,6 +123,7 @@ class LocalClient(HeartbeatClient):
             field_manager,
             strict=strict,
             shared_results=shared_results,
+            warn=warn,
         )
 
     def _resolve_type(self, resource: Resource, verb: str = "") -> ResourceType:
@@ -125,9 +139,10 @@ class LocalClient(HeartbeatClient):
         self, resource_type: ResourceType, namespace: str, name: str, subresource: str = ""
     ) -> WriteRequest:
         scope = namespace if resource_type.namespaced else ""
-        return WriteRequest(
+        request = WriteRequest(
             resource_type, scope, name, subresource, user=self._user, manager=self._field_manager, strict=self._strict
         )
+        return request if self._warn is None else request._replace(warn=partial(self._warn, resource_type, name))
 
     @staticmethod
     def _to_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
@@ -160,7 +175,7 @@ class LocalClient(HeartbeatClient):
         return conversion.to_storage_version(resource_type, decoded)
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
-        resource_type = self._resolve_type(resource)
+        resource_type = self._resolve_type(resource, "get")
         await self._registry.ensure_fresh(resource_type)
         stored = self._registry.get(self._build_request(resource_type, namespace, name))
         if resource_type.converter is not None:
@@ -274,7 +289,7 @@ class LocalClient(HeartbeatClient):
     async def create(
         self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
     ) -> JsonObject:
-        resource_type = self._resolve_type(resource)
+        resource_type = self._resolve_type(resource, "" if subresource else "create")
         request = self._build_request(resource_type, namespace, name, subresource)
         if subresource:
             return await subresources.create(self._registry, request, obj)

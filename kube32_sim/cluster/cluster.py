@@ -54,6 +54,7 @@ from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependenc
 from kube32_sim.cluster.handler_factory import build_handlers
 from kube32_sim.cluster.leadership import LazyComponents, LeaderCandidate, LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
+from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, wait_until_quiet
 from kube32_sim.cluster.registry_factory import build_registry
 from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.wiring import (
@@ -75,6 +76,7 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
     from kube32_sim.features.fork.fork import Fork, ForkState
     from kube32_sim.features.fork.resource import ForkQuota
+    from kube32_sim.features.replay.request_log import RequestLog
 
 log = logging.getLogger(__name__)
 
@@ -109,6 +111,7 @@ class Cluster:
         self.port = 0
         self.candidate: LeaderCandidate | None = None
         self._ready = False
+        self._request_log: RequestLog | None = None
         self._stop_stack: list[Stoppable] = []
         self._blocking: BlockingCluster | None = None
 
@@ -285,6 +288,7 @@ class Cluster:
             is_ready=lambda: self._ready,
             is_leader=self._is_leader,
         )
+        self._handler = handler
         self._streams = handler.streams
         # Register the stored CRDs first, so that no request for a custom resource gets a 404 after a restart.
         await self._start_crd_controller()
@@ -454,9 +458,41 @@ class Cluster:
         """Return the number of open HTTP watches and log streams, in total or for one resource."""
         return len(self._streams) if group_resource is None else self._streams.count_streams(group_resource)
 
-    async def settle(self) -> None:
-        """Run until no more work is due at the current time."""
-        await self.clock.settle()
+    def log_requests(self) -> RequestLog:
+        """Return the log of clients' requests. Logging begins with the first call."""
+        from kube32_sim.features.replay.request_log import RequestLog  # `serve` never needs it.
+
+        if self._request_log is None:
+            self._request_log = RequestLog(self.registry.table, self.clock)
+            self._handler.observer = self._request_log
+        return self._request_log
+
+    async def settle(
+        self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
+    ) -> None:
+        """Run until no more work is due at the current time.
+
+        Args:
+            quiet: Also wait for external clients: until every open watch has received its events, and no client has
+                sent a request for this long in real time, such as `"500ms"`. Lease renewals do not count.
+            timeout: The real time to wait for that. Defaults to 30 seconds more than `quiet`.
+
+        Raises:
+            TimeoutError: Clients were not quiet in time. The message names the last request.
+        """
+        if quiet is None:
+            if timeout is not None:
+                raise ValueError("timeout limits the wait for external clients, so it requires quiet")
+            await self.clock.settle()
+            return
+        quiet_seconds = to_seconds(quiet)
+        await wait_until_quiet(
+            settle=self.clock.settle,
+            has_undelivered_events=self._streams.has_unsent_events,
+            requests=self.log_requests(),
+            quiet=quiet_seconds,
+            timeout=quiet_seconds + DEFAULT_TIMEOUT if timeout is None else to_seconds(timeout),
+        )
 
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance a virtual or ticking clock and run all work that becomes due.

@@ -1,8 +1,8 @@
 """The pytest plugin and YAML scenarios.
 
 `Kube32` is the type of the fixtures, and `matching` compares selected fields of an object. `ExecRequest` and
-`ExecResult` are for functions that answer exec. All load on first use, because pytest imports this package on every
-run, even in projects that do not use it.
+`ExecResult` are for functions that answer exec, and `ClientRequest` is what `requests` returns. These load on first
+use, because pytest imports this package on every run, even in projects that do not use it.
 
 May import every package except `cli`.
 """
@@ -13,11 +13,15 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster as Kube32
-    from kube32_sim.cluster.sync import ExecRequest, ExecResult, matching
+    from kube32_sim.cluster.sync import ClientRequest, ExecRequest, ExecResult, matching
 
-__all__ = ["ExecRequest", "ExecResult", "Kube32", "matching"]
+__all__ = ["ApiWarning", "ClientRequest", "ExecRequest", "ExecResult", "Kube32", "matching"]
 
 SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
+
+
+class ApiWarning(UserWarning):
+    """A warning from the API server, as shown in pytest's warnings summary."""
 
 
 def __getattr__(name: str) -> Any:

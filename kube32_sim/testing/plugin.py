@@ -10,15 +10,18 @@ Apart from the declarations of its options, the simulator is not imported until 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator, Mapping
+import warnings
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from kube32_sim.options import OptionError
-from kube32_sim.testing import SCENARIO_SUFFIXES
+from kube32_sim.testing import SCENARIO_SUFFIXES, ApiWarning
 from kube32_sim.testing.clients import use_kubeconfig
 from kube32_sim.testing.options import SETTINGS, build_options
 
@@ -26,6 +29,18 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
 
 NAME = "kube32"
+
+
+@dataclass(slots=True)
+class _FixtureCluster:
+    """A cluster that a fixture started, and the count of its request log when the current test began."""
+
+    fixture: str
+    cluster: BlockingCluster
+    first_request: int = 0
+
+
+_CLUSTERS = pytest.StashKey[list[_FixtureCluster]]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -36,6 +51,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     text = "kube32(**options): configure the kube32 fixture's cluster with fields of kube32_sim.ServeOptions"
     config.addinivalue_line("markers", text)
+    config.stash[_CLUSTERS] = []
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
@@ -44,6 +60,53 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     if marked and f"{NAME}_session" in names and not {NAME, f"{NAME}_factory"} & set(names):
         reason = f"@pytest.mark.{NAME} does not apply to {NAME}_session; configure that fixture with pytest settings"
         pytest.fail(f"{reason}, such as {NAME}_nodes", pytrace=False)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    """Add the state of the test's clusters to the report of a failure."""
+    report: pytest.TestReport = (yield).get_result()
+    if not report.failed:
+        return
+    for entry in item.config.stash[_CLUSTERS]:
+        if entry.cluster.is_closed or entry.fixture not in getattr(item, "fixturenames", ()):
+            continue
+        from kube32_sim.testing.report import describe_cluster
+
+        try:
+            lines = entry.cluster.run(describe_cluster(entry.cluster.cluster, entry.first_request))
+        except Exception as error:  # An exception in this hook would abort the whole run.
+            lines = [f"  cannot describe the cluster: {error!r}"]
+        if lines:
+            report.sections.append((f"kube32-sim: cluster of the {entry.fixture} fixture", "\n".join(lines)))
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_teardown(item: pytest.Item) -> None:
+    """Show the API's warnings in pytest's summary, because most clients hide them."""
+    clusters = item.config.stash[_CLUSTERS]
+    texts = []
+    for entry in clusters:
+        request_log = entry.cluster.cluster.log_requests()
+        entry.first_request = request_log.count
+        texts += request_log.pop_warnings()
+    clusters[:] = [entry for entry in clusters if not entry.cluster.is_closed]
+    for text in texts:
+        _issue_warning(item, text)
+
+
+def _issue_warning(item: pytest.Item, text: str) -> None:
+    path, line, _ = item.location
+    issue = partial(warnings.warn_explicit, text, ApiWarning, path, (line or 0) + 1)
+    try:
+        issue()
+    except ApiWarning:
+        # A blanket `-W error` is meant for Python's warnings. The same test would pass against a real cluster.
+        if any(action == "error" and category is ApiWarning for action, _, category, *_ in warnings.filters):
+            raise
+        with warnings.catch_warnings():
+            warnings.simplefilter("always")
+            issue()
 
 
 def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
@@ -60,9 +123,12 @@ def _start_cluster(
 
     settings = {name: str(request.config.getini(f"{NAME}_{name}")) for name in SETTINGS}
     try:
-        return Cluster(build_options(settings, markers, kubeconfig)).__enter__()
+        cluster = Cluster(build_options(settings, markers, kubeconfig)).__enter__()
     except OptionError as error:
         reason = str(error)
+    else:
+        request.config.stash[_CLUSTERS].append(_FixtureCluster(request.fixturename or NAME, cluster))
+        return cluster
     pytest.fail(reason, pytrace=False)
 
 

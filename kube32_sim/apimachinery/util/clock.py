@@ -411,6 +411,10 @@ class VirtualClock(Clock):
     def _on_timer_added(self, when: float) -> None:
         """Let a subclass learn the time of a new timer."""
 
+    def get_next_event_time(self) -> float:
+        """Return the Unix time of the next timer that is not periodic, or infinity if there is none."""
+        return self._due.get_next_deadline()
+
     def _get_next_timer_time(self) -> float:
         return min(self._due.get_next_deadline(), self._periodic.get_next_deadline())
 

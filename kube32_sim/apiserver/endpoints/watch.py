@@ -108,6 +108,10 @@ class StreamTracker:
         """Return the number of open streams for a group-resource."""
         return sum(stream.group_resource == group_resource for stream in self._open)
 
+    def has_unsent_events(self) -> bool:
+        """Return whether a watch has events that have not been written to its connection yet."""
+        return any(stream.has_unsent_events() for stream in self._open if isinstance(stream, WatchStream))
+
     def admit(self) -> None:
         """Raise a 429 ApiError if the limit on open streams has been reached."""
         maximum = self._limits.max_watches
@@ -343,6 +347,10 @@ class WatchStream:
                 self.terminate()
             else:
                 self._streams.record_backlog(self, unread)
+
+    def has_unsent_events(self) -> bool:
+        self._broadcaster.flush()
+        return not self._live or bool(self._unconverted) or self.get_backlog_bytes() > 0
 
     def get_backlog_bytes(self) -> int:
         """Return the number of bytes buffered for the client."""

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import sys
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Protocol
@@ -93,6 +93,15 @@ class AuditSink(Protocol):
         """Handle a completed request. `response` is None if the request was rejected."""
 
 
+class RequestObserver(Protocol):
+    """Observes every request, and the response as the client receives it."""
+
+    async def handle(
+        self, handler: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]], request: web.BaseRequest
+    ) -> web.StreamResponse:
+        """Return the response of `handler`."""
+
+
 class RequestFilter(Protocol):
     """Restricts the API that the server exposes."""
 
@@ -162,6 +171,7 @@ class ApiHandler:
         self._request_metrics = request_metrics or RequestMetrics()
         self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
         self._audit = audit
+        self.observer: RequestObserver | None = None
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
         self._middleware = middleware
@@ -180,7 +190,12 @@ class ApiHandler:
             handler = wrap(handler, endpoint, target)
         return handler
 
-    async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
+    def __call__(self, request: web.BaseRequest) -> Awaitable[web.StreamResponse]:
+        if self.observer is None:
+            return self._handle(request)
+        return self.observer.handle(self._handle, request)
+
+    async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         started = stopwatch()
         accept = request.headers.get(hdrs.ACCEPT, "")
         holder = _RequestInfoHolder()

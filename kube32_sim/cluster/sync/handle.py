@@ -108,6 +108,8 @@ class AsyncCluster:
     patch = _build_async_method(ClusterOperations.patch)
     delete = _build_async_method(ClusterOperations.delete)
     events = _build_async_method(ClusterOperations.events)
+    requests = _build_async_method(ClusterOperations.requests)
+    clear_requests = _build_async_method(ClusterOperations.clear_requests)
     fault = _build_async_method(ClusterOperations.fault)
     heal = _build_async_method(ClusterOperations.heal)
     set_behavior = _build_async_method(ClusterOperations.set_behavior)
@@ -150,6 +152,7 @@ class BlockingCluster:
 
     async def _start(self) -> None:
         await self.cluster.start()
+        self.cluster.log_requests()
         if self.cluster.clock.mode == "Real":
             return
         try:
@@ -178,6 +181,11 @@ class BlockingCluster:
             coroutine.close()
             raise RuntimeError("this cluster is closed")
         return self._loop.run(coroutine)
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether `close` has been called."""
+        return self._closed
 
     @property
     def options(self) -> ServeOptions:
@@ -219,6 +227,8 @@ class BlockingCluster:
     patch = _build_blocking_method(ClusterOperations.patch)
     delete = _build_blocking_method(ClusterOperations.delete)
     events = _build_blocking_method(ClusterOperations.events)
+    requests = _build_blocking_method(ClusterOperations.requests)
+    clear_requests = _build_blocking_method(ClusterOperations.clear_requests)
     fault = _build_blocking_method(ClusterOperations.fault)
     heal = _build_blocking_method(ClusterOperations.heal)
     set_behavior = _build_blocking_method(ClusterOperations.set_behavior)

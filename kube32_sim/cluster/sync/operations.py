@@ -7,7 +7,7 @@ requests raise `ApiError`, and invalid arguments raise `ValueError`.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
 from typing import Any, Unpack
 
@@ -47,10 +47,13 @@ from kube32_sim.cluster.sync.wait import (
     get_event_time,
     poll_real_time,
 )
+from kube32_sim.features.replay.request_log import ClientRequest
 from kube32_sim.features.strict import surface
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
 
 Objects = list[JsonObject]
+ClientRequests = list[ClientRequest]
+VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 FIELD_MANAGER = "kube32-test"
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 
@@ -65,7 +68,13 @@ class ClusterOperations:
 
     @property
     def _client(self) -> LocalClient:
-        return self.cluster.client.with_identity(FIELD_MANAGER, strict=self.cluster.options.strict)
+        return self.cluster.client.with_identity(FIELD_MANAGER, strict=self.cluster.options.strict, warn=self._warn)
+
+    def _warn(self, resource_type: ResourceType, name: str, texts: Iterable[str]) -> None:
+        subject = f"{resource_type.singular}/{name}" if name else resource_type.singular
+        for text in texts:
+            log.warning("%s: %s", subject, text)
+            self.cluster.log_requests().add_warning(subject, text)
 
     def _check_strict(self, verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = "") -> None:
         """In strict mode, raise `ApiError` if real kube32 would reject this write.
@@ -85,9 +94,20 @@ class ClusterOperations:
     def _parse_reference(self, reference: str, namespace: str) -> Reference:
         return parse_object_reference(self.cluster.registry.table, reference, namespace)
 
-    async def settle(self) -> None:
-        """Run until no more work is due at the current time."""
-        await self.cluster.settle()
+    async def settle(
+        self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
+    ) -> None:
+        """Run until no more work is due at the current time.
+
+        Args:
+            quiet: Also wait for external clients: until every open watch has received its events, and no client has
+                sent a request for this long in real time, such as `"500ms"`. Lease renewals do not count.
+            timeout: The real time to wait for that. Defaults to 30 seconds more than `quiet`.
+
+        Raises:
+            TimeoutError: Clients were not quiet in time. The message names the last request.
+        """
+        await self.cluster.settle(quiet=quiet, timeout=timeout)
 
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance the clock by `"330s"`, a number of seconds or a timedelta, and run all due work."""
@@ -151,6 +171,8 @@ class ClusterOperations:
             )
         target_namespace = self._resolve_namespace(obj, namespace) if resource_type.namespaced else ""
         self._check_strict("patch", resource_type, obj)
+        if not resource_type.is_stored:
+            return await self._apply_virtual(Reference(resource_type, target_namespace, name), obj)
         warnings: list[str] = []
         request = WriteRequest(
             resource_type,
@@ -163,9 +185,17 @@ class ClusterOperations:
         await self._wait_until_idle()
         configuration = ApplyConfiguration(orjson.dumps(obj), resource_type, field_validation.STRICT)
         await self.cluster.registry.apply(request, configuration, force=True)
-        for text in dict.fromkeys(warnings):
-            log.warning("%s/%s: %s", resource_type.singular, name, text)
+        self._warn(resource_type, name, dict.fromkeys(warnings))
         return await self._client.get(Reference(resource_type, target_namespace, name).resource, target_namespace, name)
+
+    async def _apply_virtual(self, target: Reference, obj: JsonObject) -> JsonObject:
+        """Replace an object that is not stored, and therefore has no managed fields to merge."""
+        resource_type = target.resource_type
+        if "update" in resource_type.verbs:
+            await self._wait_until_idle()
+            return await self._client.update(target.resource, target.namespace, obj)
+        remedy = "call create() instead" if "create" in resource_type.verbs else "it is read-only"
+        raise ValueError(f"a {resource_type.kind} cannot be applied; {remedy}")
 
     def _resolve_resource_type(self, obj: Mapping[str, Any]) -> ResourceType:
         group, _, version = obj["apiVersion"].rpartition("/")
@@ -191,6 +221,10 @@ class ClusterOperations:
         if not isinstance(patch, Mapping):
             raise TypeError(f"patch must be a mapping (a JSON merge patch), not {type(patch).__name__}")
         target = self._parse_reference(reference, namespace)
+        patchable = [item.name for item in target.resource_type.subresources if "patch" in item.verbs]
+        if subresource and subresource not in patchable:
+            choices = f"must be one of {', '.join(patchable)}" if patchable else "none can be patched"
+            raise ValueError(f"invalid subresource {subresource!r} of {target.resource_type.plural}: {choices}")
         await self._wait_until_idle()
         self._check_strict("patch", target.resource_type, dict(patch), subresource)
         return await self._client.patch(
@@ -233,6 +267,42 @@ class ClusterOperations:
             selector += f",involvedObject.name={target.name}"
         result = await self._client.list(EVENTS, namespace, field_selector=selector)
         return sorted(result.items, key=get_event_time)
+
+    async def requests(self, verb: str = "", reference: str = "", namespace: str | None = None) -> ClientRequests:
+        """Return the requests that clients have sent over HTTP, oldest first, as in `requests("create", "pods")`.
+
+        The result includes rejected requests, but not the work of the simulator's components or of these methods.
+
+        Args:
+            verb: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
+            reference: A type such as `pods`, or an object such as `pod/web`. Its subresources are included.
+            namespace: Defaults to all namespaces.
+
+        Raises:
+            RuntimeError: The log overflowed and lost matching requests.
+        """
+        if verb and verb not in VERBS:
+            raise ValueError(f"invalid verb {verb!r}: must be one of {', '.join(VERBS)}")
+        target = parse_reference(self.cluster.registry.table, reference) if reference else None
+
+        def is_selected(request_verb: str, group: str, plural: str) -> bool:
+            has_type = target is None or target.resource_type.group_resource == (group, plural)
+            return has_type and verb in ("", request_verb)
+
+        request_log = self.cluster.log_requests()
+        if any(is_selected(*dropped) for dropped in request_log.dropped):
+            raise RuntimeError("the request log overflowed and lost matching requests; call clear_requests() earlier")
+        return [
+            request
+            for request in request_log.list_requests()
+            if is_selected(request.verb, request.group, request.resource)
+            and (target is None or target.name in ("", request.name))
+            and namespace in (None, request.namespace)
+        ]
+
+    async def clear_requests(self) -> None:
+        """Forget the requests that clients have sent so far."""
+        self.cluster.log_requests().clear()
 
     async def fault(self, node: str, fault: str = "stopped") -> None:
         """Inject a fault into a node.

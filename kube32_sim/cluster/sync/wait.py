@@ -20,6 +20,7 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
+from kube32_sim.features.replay.request_log import RequestLog
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.options import ServeOptions
 
@@ -247,7 +248,11 @@ class RunningCluster(Protocol):
 
     async def stop(self) -> None: ...
 
-    async def settle(self) -> None: ...
+    async def settle(
+        self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
+    ) -> None: ...
+
+    def log_requests(self) -> RequestLog: ...
 
     async def advance(self, duration: str | float | timedelta) -> None: ...
 

@@ -8,6 +8,8 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.paths import RequestInfo
+from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
 from kube32_sim.apis.sim import GROUP, container_behaviors
 from kube32_sim.apiserver.endpoints import bodies
@@ -31,7 +33,9 @@ async def record(
         or info.subresource in ("log", "exec", "attach")
     ):
         return
-    body, content_type = await _read_body(context)
+    data = await context.request.read()
+    content_type = context.request.headers.get("Content-Type", "")
+    body, content_type = decode_request_body(data, content_type, info, context.resource_type)
     buffer.record(
         AuditEntry(
             time=now,
@@ -48,19 +52,19 @@ async def record(
     )
 
 
-async def _read_body(context: RequestContext) -> tuple[Any, str]:
-    """Return the request body as a JSON value, and the content type to replay it with."""
-    data = await context.request.read()
+def decode_request_body(
+    data: bytes, content_type: str, info: RequestInfo, resource_type: ResourceType
+) -> tuple[Any, str]:
+    """Return a request body as a JSON value, and the content type to replay it with. Return None if it is malformed."""
     if not data:
         return None, ""
-    content_type = sanitize_text(context.request.headers.get("Content-Type", ""))
+    content_type = sanitize_text(content_type)
     try:
-        if context.info.verb == "patch":
+        if info.verb == "patch":
             return _decode_patch(data), content_type.partition(";")[0].strip()
         encoding = negotiation.get_body_encoding(content_type)
-        if encoding == "protobuf" and context.info.verb in ("create", "update"):
-            resource_type = context.resource_type
-            if (subresource := resource_type.get_subresource(context.info.subresource)) is not None:
+        if encoding == "protobuf" and info.verb in ("create", "update"):
+            if (subresource := resource_type.get_subresource(info.subresource)) is not None:
                 resource_type = bodies.get_subresource_body_type(resource_type, subresource, data)
             obj, _ = bodies.decode_body(data, encoding, resource_type, field_validation.IGNORE)
             return {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **obj}, negotiation.JSON

@@ -43,7 +43,7 @@ def test_guide_code_blocks_pass(suite: Suite) -> None:
 
 def test_example_suites_pass(suite: Suite) -> None:
     result = suite.run("--asyncio-mode=strict", f"--rootdir={suite.home}", "-c", "pytest.ini", str(EXAMPLES))
-    result.assert_outcomes(passed=9)
+    result.assert_outcomes(passed=10)
 
 
 @pytest.mark.parametrize("cluster_class", [BlockingCluster, AsyncCluster])

@@ -1,0 +1,207 @@
+"""Keep the API requests of external clients in memory, so that tests can assert on them and failures can cite them.
+
+Unlike a recording, the log includes reads, and requests that were rejected before they reached the registry.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from aiohttp import hdrs, web
+
+from kube32_sim.apimachinery import paths
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.paths import RequestInfo
+from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.serializer import negotiation
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apiserver.endpoints import bodies
+from kube32_sim.apiserver.endpoints.request_context import sanitize_text
+from kube32_sim.features.replay.middleware import decode_request_body
+
+MAX_REQUESTS = 100_000
+MAX_BODY_BYTES = 64 << 20  # in total
+_WARNING_HEADER = re.compile(r'299 - "(.*)"')
+
+
+@dataclass(slots=True, kw_only=True)
+class ClientRequest:
+    """A request for an API resource that a client sent over HTTP.
+
+    Attributes:
+        verb: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
+        resource: The plural name, such as `pods`.
+        name: The object's name. For a create, this is the name in the body, or "" if the server generates it.
+        uri: The path and the query.
+        body: The request body as a JSON value, whatever its encoding was. None if it is empty or malformed.
+        code: The HTTP status code, or None while the request is open, as a watch is.
+        message: Why the request was rejected, or "".
+        warnings: The text of the response's Warning headers.
+        time: Unix time on the cluster's clock at which the request arrived.
+    """
+
+    verb: str
+    group: str
+    resource: str
+    subresource: str
+    namespace: str
+    name: str
+    uri: str = field(repr=False)
+    user_agent: str = field(repr=False)
+    time: float = field(repr=False)
+    body: Any = field(default=None, repr=False)
+    code: int | None = None
+    message: str = field(default="", repr=False)
+    warnings: tuple[str, ...] = field(default=(), repr=False)
+
+    def __str__(self) -> str:
+        target = "/".join(filter(None, (self.resource, self.name, self.subresource)))
+        return f"{self.verb} {target} in {self.namespace}" if self.namespace else f"{self.verb} {target}"
+
+
+@dataclass(slots=True)
+class _Entry:
+    number: int
+    request: ClientRequest
+    size: int = 0
+
+
+class RequestLog:
+    """A bounded log of the requests for API resources, oldest first. Discovery and health checks are left out.
+
+    Attributes:
+        count: The number of requests that have arrived.
+        dropped: The (verb, group, resource) of the requests that were discarded to stay within the limits.
+        latest_activity: The last request that started or ended, apart from streams that stay open and Lease renewals.
+        activity_count: Increases whenever `latest_activity` is set.
+        in_progress: The number of such requests that have not been answered yet.
+    """
+
+    def __init__(self, table: ResourceTable, clock: Clock) -> None:
+        self.count = 0
+        self.dropped: set[tuple[str, str, str]] = set()
+        self.latest_activity: ClientRequest | None = None
+        self.activity_count = 0
+        self.in_progress = 0
+        self._table = table
+        self._clock = clock
+        self._entries: deque[_Entry] = deque()
+        self._body_bytes = 0
+        self._warnings: dict[str, str] = {}  # text -> the first request that received it
+
+    def list_requests(self, after: int = 0) -> list[ClientRequest]:
+        """Return the requests that arrived after `count` had the value `after`."""
+        return [entry.request for entry in self._entries if entry.number > after]
+
+    def clear(self) -> None:
+        self._entries.clear()
+        self._body_bytes = 0
+        self.dropped.clear()
+
+    def add_warning(self, subject: str, text: str) -> None:
+        if len(self._warnings) < MAX_REQUESTS:
+            self._warnings.setdefault(text, subject)
+
+    def pop_warnings(self) -> list[str]:
+        """Return and forget the distinct warnings that clients have received, each with its first request."""
+        warnings = [f"{subject}: {text}" for text, subject in self._warnings.items()]
+        self._warnings.clear()
+        return warnings
+
+    async def handle(
+        self, handler: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]], request: web.BaseRequest
+    ) -> web.StreamResponse:
+        """Pass a request to `handler`, and log it with its outcome."""
+        try:
+            query = paths.parse_query(request.rel_url.raw_query_string)
+            info = paths.parse(request.method, request.rel_url.raw_path, query)
+        except ApiError:
+            return await handler(request)
+        if info.kind != "resource":
+            return await handler(request)
+
+        entry = self._append(request, info)
+        is_stream = info.verb == "watch" or info.subresource in ("log", "exec", "attach")
+        # Leader election and external kubelets renew Leases forever, whether or not they have work to do.
+        is_activity = info.plural != "leases"
+        is_awaited = is_activity and not is_stream
+        if is_activity:
+            self._note_activity(entry.request)
+        self.in_progress += is_awaited
+        try:
+            response = await handler(request)
+        finally:
+            self.in_progress -= is_awaited
+            if is_awaited:
+                self._note_activity(entry.request)
+        await self._record_body(entry, request, info)
+        self._record_response(entry.request, response)
+        return response
+
+    def _note_activity(self, request: ClientRequest) -> None:
+        self.latest_activity = request
+        self.activity_count += 1
+
+    def _append(self, request: web.BaseRequest, info: RequestInfo) -> _Entry:
+        self.count += 1
+        client_request = ClientRequest(
+            verb=info.verb,
+            group=info.group,
+            resource=info.plural,
+            subresource=info.subresource,
+            namespace=info.namespace,
+            name=info.name,
+            uri=request.rel_url.raw_path_qs,
+            user_agent=sanitize_text(request.headers.get(hdrs.USER_AGENT, "")),
+            time=self._clock.now(),
+        )
+        entry = _Entry(self.count, client_request)
+        self._entries.append(entry)
+        while len(self._entries) > MAX_REQUESTS or self._body_bytes > MAX_BODY_BYTES:
+            oldest = self._entries.popleft()
+            self._body_bytes -= oldest.size
+            self.dropped.add((oldest.request.verb, oldest.request.group, oldest.request.resource))
+        return entry
+
+    async def _record_body(self, entry: _Entry, request: web.BaseRequest, info: RequestInfo) -> None:
+        # The body of a request that was rejected early may never arrive, so do not wait for it.
+        if not request.body_exists or not request.content.is_eof():
+            return
+        try:
+            data = await request.read()
+            resource_type = paths.resolve(self._table, info).resource_type
+        except (ApiError, web.HTTPException, web.RequestPayloadError):
+            return
+        content_type = request.headers.get(hdrs.CONTENT_TYPE, "")
+        body, _ = decode_request_body(data, content_type, info, resource_type)
+        entry.request.body = body
+        if not info.name and isinstance(body, dict) and isinstance(body.get("metadata"), dict):
+            entry.request.name = str(body["metadata"].get("name") or "")
+        if self._entries and entry.number >= self._entries[0].number:  # The log may have been cleared meanwhile.
+            entry.size = len(data)
+            self._body_bytes += entry.size
+
+    def _record_response(self, request: ClientRequest, response: web.StreamResponse) -> None:
+        request.code = response.status
+        if response.status >= 400:
+            request.message = _read_error_message(response)
+        headers = (_WARNING_HEADER.fullmatch(value) for value in response.headers.getall(hdrs.WARNING, ()))
+        request.warnings = tuple(re.sub(r"\\(.)", r"\1", match[1]) for match in headers if match)
+        for text in request.warnings:
+            self.add_warning(str(request), text)
+
+
+def _read_error_message(response: web.StreamResponse) -> str:
+    """Return the message of a Status response, or else the HTTP reason phrase."""
+    if isinstance(response, web.Response) and isinstance(response.body, bytes):
+        try:
+            status = bodies.decode_untyped(response.body, negotiation.get_body_encoding(response.content_type))
+        except (ApiError, ValueError):
+            status = None
+        if isinstance(status, dict) and status.get("message"):
+            return str(status["message"])
+    return response.reason

@@ -1,0 +1,66 @@
+"""Describe the state of a cluster for the report of a failed test."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.client import EVENTS, PODS
+from kube32_sim.cluster.sync.wait import RunningCluster, format_event, format_pod, format_section, get_event_time
+from kube32_sim.features.replay.request_log import ClientRequest
+
+MIN_POLLS = 3  # identical reads that show that a client is waiting for a change
+DUE_HORIZON = 1800.0  # seconds; later timers, such as the expiry of Events, are not what a client waits for
+FROZEN_CLOCK_HINT = (
+    "the virtual clock stood still with work due, while a client {activity}. "
+    'Call advance() or wait_for(), or use clock="ticking" to let time pass by itself.'
+)
+
+
+async def describe_cluster(cluster: RunningCluster, first_request: int) -> list[str]:
+    """Return lines about unready pods, warning Events and rejected requests, or none if there is nothing to report.
+
+    `first_request` is the count of the cluster's request log when the test began.
+    """
+    requests = cluster.log_requests().list_requests(after=first_request)
+    pods = (await cluster.client.list(PODS)).items
+    unready = [pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded"]
+    events = (await cluster.client.list(EVENTS, field_selector="type=Warning")).items
+    rejections = Counter(
+        f"{request}: {request.code} {request.message}" for request in requests if (request.code or 0) >= 400
+    )
+
+    lines = []
+    if activity := _find_wait_on_frozen_clock(cluster, requests):
+        lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
+    lines += format_section(
+        "pods that are not ready", [f"{pod['metadata']['namespace']}/{format_pod(pod)}" for pod in unready]
+    )
+    lines += format_section(
+        "warning events", [format_event(event) for event in sorted(events, key=get_event_time)], last=True
+    )
+    lines += format_section(
+        "rejected requests",
+        [text if count == 1 else f"{text} (x{count})" for text, count in rejections.items()],
+        last=True,
+    )
+    return lines
+
+
+def _find_wait_on_frozen_clock(cluster: RunningCluster, requests: Sequence[ClientRequest]) -> str:
+    """Describe how a client waited since the clock last moved, or return "" if no wait can be blamed on the clock."""
+    clock = cluster.clock
+    if not isinstance(clock, VirtualClock) or clock.speed:
+        return ""
+    if clock.get_next_event_time() > clock.now() + DUE_HORIZON:
+        return ""
+    reads = Counter(
+        str(request) for request in requests if request.time == clock.now() and request.verb in ("get", "list")
+    )
+    for request, count in reads.most_common(1):
+        if count >= MIN_POLLS:
+            return f"kept polling ({request}, {count} times)"
+    watches = (request for request in requests if request.time == clock.now() and request.verb == "watch")
+    return next((f"waited for changes ({request})" for request in watches), "")

@@ -1,0 +1,98 @@
+"""Test what the plugin adds to pytest's failure reports and warnings summary."""
+
+from __future__ import annotations
+
+from tests.support.plugin import Suite
+
+pytest_plugins = ["pytester"]
+
+FAILURES = """
+import contextlib
+import pytest
+from kubernetes import client, config
+
+def pod(name, **container):
+    containers = [{"name": "main", "image": "app:1", **container}]
+    return {"metadata": {"name": name}, "spec": {"restartPolicy": "Never", "containers": containers}}
+
+@pytest.mark.kube32(profile="kubernetes", clock="virtual")
+def test_stuck(kube32):
+    api = client.CoreV1Api(config.new_client_from_config())
+    api.create_namespaced_pod("default", pod("huge", resources={"requests": {"cpu": "900"}}))
+    with contextlib.suppress(client.ApiException):
+        api.create_namespaced_pod("nowhere", pod("lost"))
+    assert False
+
+@pytest.mark.kube32(profile="kubernetes", clock="virtual")
+def test_frozen(kube32):
+    api = client.CoreV1Api(config.new_client_from_config())
+    kube32.set_behavior(duration="30s", exit_code=0)
+    api.create_namespaced_pod("default", pod("batch"))
+    assert any(api.read_namespaced_pod("batch", "default").status.phase == "Succeeded" for _ in range(5))
+
+@pytest.mark.kube32(clock="virtual")
+def test_unrelated(kube32):
+    api = client.CoreV1Api(config.new_client_from_config())
+    kube32.advance("1m")
+    assert any(api.list_namespaced_pod("default").items for _ in range(5))
+
+def test_earlier_rejection(kube32_session):
+    with contextlib.suppress(client.ApiException):
+        client.CoreV1Api(config.new_client_from_config()).read_node("missing")
+
+def test_later_failure(kube32_session):
+    assert False
+"""
+
+WARNINGS = """
+import pytest
+from kubernetes import client, config
+
+@pytest.mark.kube32(profile="kubernetes")
+def test_client(kube32):
+    with config.new_client_from_config() as api_client:
+        for _ in range(2):
+            client.CoreV1Api(api_client).list_namespaced_endpoints("default")
+
+def test_fixture(kube32):
+    policy = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "deny"}}
+    kube32.create(policy | {"spec": {"podSelector": {}}})
+"""
+
+
+def test_failure_report_describes_the_cluster(suite: Suite) -> None:
+    suite.write(test_app=FAILURES)
+    result = suite.run("--tb=short")
+    result.assert_outcomes(failed=4, passed=1)
+    result.stdout.fnmatch_lines(
+        [
+            "*test_stuck*",
+            "*kube32-sim: cluster of the kube32 fixture*",
+            "  pods that are not ready:",
+            "    default/huge Pending: 0/2 nodes are available: 2 Insufficient cpu*",
+            "  warning events:",
+            "    * Warning FailedScheduling pod/huge: *",
+            "  rejected requests:",
+            '    create pods/lost in nowhere: 404 namespaces "nowhere" not found',
+            "*test_frozen*",
+            "  hint: the virtual clock stood still with work due, while a client kept polling (get pods/batch in *",
+        ]
+    )
+    assert result.stdout.str().count("hint:") == 1
+    assert result.stdout.str().count("kube32-sim: cluster of") == 2
+
+
+def test_api_warnings_appear_in_the_summary_without_failing_the_test(suite: Suite) -> None:
+    suite.write(test_app=WARNINGS)
+    result = suite.run("-W", "error::UserWarning")
+    result.assert_outcomes(passed=2)
+    assert result.stdout.str().count("ApiWarning: list endpoints in default: v1 Endpoints is deprecated") == 1
+    result.stdout.fnmatch_lines(["*ApiWarning: networkpolicy*: kube32-sim stores NetworkPolicies but *"])
+
+
+def test_api_warnings_can_be_ignored_or_made_errors(suite: Suite) -> None:
+    suite.write(test_app=WARNINGS)
+    filters = ("-W", "error::kube32_sim.testing.ApiWarning", "-W", "ignore:list endpoints")
+    result = suite.run(*filters)
+    result.assert_outcomes(passed=2, errors=1)
+    assert "Endpoints is deprecated" not in result.stdout.str()

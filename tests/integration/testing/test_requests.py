@@ -1,0 +1,134 @@
+"""Test the log of clients' requests, and waiting for clients to be quiet."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+from kubernetes import client, config, watch
+
+from kube32_sim.features.replay import request_log
+from kube32_sim.testing import Kube32
+
+pytestmark = pytest.mark.kube32(clock="virtual")
+
+
+@pytest.fixture
+def api(kube32: Kube32) -> Iterator[client.CoreV1Api]:
+    with config.new_client_from_config() as api_client:
+        yield client.CoreV1Api(api_client)
+
+
+def config_map(name: str) -> dict[str, object]:
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"color": "red"}}
+
+
+@contextmanager
+def repeating(send: object) -> Iterator[None]:
+    """Call a function in a loop, in another thread."""
+    stop = threading.Event()
+
+    def run() -> None:
+        while not stop.is_set():
+            send()
+
+    with ThreadPoolExecutor() as pool:
+        future = pool.submit(run)
+        try:
+            yield
+        finally:
+            stop.set()
+        future.result()
+
+
+def test_requests_hold_the_body_and_outcome_of_reads_and_writes(kube32: Kube32, api: client.CoreV1Api) -> None:
+    kube32.create(config_map("by-fixture"))
+    api.create_namespaced_config_map("default", config_map("a"))
+    api.patch_namespaced_config_map("a", "default", {"data": {"color": "blue"}})
+    with pytest.raises(client.ApiException):
+        api.read_namespaced_pod_status("gone", "kube-system")
+
+    create, patch, get = kube32.requests()
+    assert (str(create), create.code, create.body) == ("create configmaps/a in default", 201, config_map("a"))
+    assert patch.body == {"data": {"color": "blue"}}
+    assert (get.subresource, get.code, get.message) == ("status", 404, 'pods "gone" not found')
+
+
+def test_requests_are_filtered_and_cleared(kube32: Kube32, api: client.CoreV1Api) -> None:
+    api.create_namespaced_config_map("default", config_map("a"))
+    api.create_namespaced_config_map("kube-system", config_map("b"))
+    api.list_node()
+    assert [request.name for request in kube32.requests("create")] == ["a", "b"]
+    assert [request.name for request in kube32.requests(reference="cm/b")] == ["b"]
+    assert [request.name for request in kube32.requests("create", "configmaps", "default")] == ["a"]
+    assert kube32.requests("create", "nodes") == []
+    kube32.clear_requests()
+    assert kube32.requests() == []
+
+
+def test_misspelled_verb_or_type_is_rejected_instead_of_matching_nothing(kube32: Kube32) -> None:
+    with pytest.raises(ValueError, match="invalid verb 'POST': must be one of get, list"):
+        kube32.requests("POST")
+    with pytest.raises(ValueError, match="unknown resource type 'podz'"):
+        kube32.requests("create", "podz")
+
+
+@pytest.mark.kube32(authorization_mode="RBAC")
+def test_forbidden_request_is_logged(kube32: Kube32, api: client.CoreV1Api) -> None:
+    api.api_client.set_default_header("Impersonate-User", "robot")
+    with pytest.raises(client.ApiException):
+        api.list_node()
+    (request,) = kube32.requests()
+    assert request.code == 403
+    assert 'User "robot" cannot list resource "nodes"' in request.message
+
+
+def test_overflow_is_reported_if_it_lost_matching_requests(
+    kube32: Kube32, api: client.CoreV1Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(request_log, "MAX_REQUESTS", 2)
+    api.list_node()
+    api.list_node()
+    api.create_namespaced_config_map("default", config_map("a"))
+    assert len(kube32.requests("create")) == 1
+    with pytest.raises(RuntimeError, match="overflowed"):
+        kube32.requests("list", "nodes")
+
+
+def test_quiet_settle_waits_for_a_chain_of_reactions(kube32: Kube32, api: client.CoreV1Api) -> None:
+    def control() -> None:
+        for event in watch.Watch().stream(api.list_namespaced_config_map, "default", timeout_seconds=60):
+            name = event["object"].metadata.name
+            if len(name) == 20:
+                return
+            api.create_namespaced_config_map("default", config_map(f"{name}x"))
+
+    with ThreadPoolExecutor() as pool:
+        controller = pool.submit(control)
+        kube32.wait_for_watch("configmaps")
+        assert [request.code for request in kube32.requests("watch")] == [None]
+        kube32.create(config_map("x"))
+        kube32.settle(quiet="1s")
+        assert len(kube32.list("configmaps")) == 20
+        controller.result()
+
+
+def test_quiet_settle_names_a_client_that_never_stops(kube32: Kube32, api: client.CoreV1Api) -> None:
+    api.list_node()
+    expected = "clients were not quiet for 1m0s within 100ms: the last request was list nodes, from OpenAPI-Generator"
+    with repeating(api.list_node), pytest.raises(TimeoutError, match=expected):
+        kube32.settle(quiet="1m", timeout="100ms")
+
+
+def test_quiet_settle_ignores_leases(kube32: Kube32, api: client.CoreV1Api) -> None:
+    with repeating(client.CoordinationV1Api(api.api_client).list_lease_for_all_namespaces):
+        kube32.settle(quiet="200ms")
+    assert kube32.requests("list", "leases")
+
+
+def test_settle_timeout_requires_quiet(kube32: Kube32) -> None:
+    with pytest.raises(ValueError, match="requires quiet"):
+        kube32.settle(timeout=5)

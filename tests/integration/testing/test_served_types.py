@@ -1,0 +1,73 @@
+"""Check that each fixture method works, or fails clearly, for every served type."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+
+import pytest
+
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.client import ApiError
+from kube32_sim.testing import Kube32
+
+
+def iter_calls(kube32: Kube32, resource_type: ResourceType) -> Iterator[Callable[[], object]]:
+    kind = f"{resource_type.plural}.{resource_type.version}.{resource_type.group}".rstrip(".")
+    obj = {"apiVersion": resource_type.api_version, "kind": resource_type.kind, "metadata": {"name": "probe"}}
+    yield partial(kube32.create, obj)
+    yield partial(kube32.apply, obj)
+    yield partial(kube32.list, kind)
+    for reference in (f"{kind}/probe", f"{kind}/cluster"):
+        yield partial(kube32.get, reference)
+        yield partial(kube32.patch, reference, {"metadata": {"labels": {"a": "b"}}})
+        yield partial(kube32.patch, reference, {}, subresource="status")
+        yield partial(kube32.patch, reference, {}, subresource="advance")
+        yield partial(kube32.events, reference)
+        yield partial(kube32.requests, "get", reference)
+        yield partial(kube32.logs, reference)
+        yield partial(kube32.assert_object, reference, {})
+        yield partial(kube32.wait_for, reference, "create", timeout=0)
+        yield partial(kube32.delete, reference)
+
+
+@pytest.mark.filterwarnings("ignore::kube32_sim.testing.ApiWarning")
+@pytest.mark.parametrize("profile", ["kube32", pytest.param("kubernetes", marks=pytest.mark.slow)])
+def test_methods_raise_only_documented_errors(kube32_factory: Callable[..., Kube32], profile: str) -> None:
+    kube32 = kube32_factory(profile=profile, clock="virtual")
+    unexpected = []
+    for resource_type in list(kube32.cluster.registry.table):
+        for call in iter_calls(kube32, resource_type):
+            try:
+                call()
+            except ApiError as error:
+                if error.code == 500:
+                    unexpected.append(f"{call.func.__name__}{call.args}: {error!r}")
+            except (ValueError, TimeoutError):
+                pass
+            except Exception as error:
+                if "does not exist" not in str(error):  # from assert_object
+                    unexpected.append(f"{call.func.__name__}{call.args}: {error!r}")
+    assert unexpected == []
+
+
+@pytest.mark.kube32(clock="virtual")
+def test_fault_scenario_can_be_applied_repeatedly(kube32: Kube32) -> None:
+    for code in (503, 429):
+        rule = {"name": "busy", "match": {"verbs": ["list"]}, "effect": {"status": code}}
+        scenario = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "FaultScenario", "metadata": {"name": "cluster"}}
+        kube32.apply(scenario | {"spec": {"rules": [rule]}})
+        assert kube32.get("faultscenario/cluster")["spec"]["rules"][0]["effect"]["status"] == code
+
+
+@pytest.mark.kube32(clock="virtual")
+def test_applying_a_review_suggests_create(kube32: Kube32) -> None:
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview", "metadata": {"name": "me"}}
+    with pytest.raises(ValueError, match=r"a SelfSubjectReview cannot be applied; call create\(\) instead"):
+        kube32.apply(review)
+
+
+@pytest.mark.kube32(clock="virtual")
+def test_patching_an_unknown_subresource_lists_the_valid_ones(kube32: Kube32) -> None:
+    with pytest.raises(ValueError, match=r"invalid subresource 'state' of nodes: must be one of .*status"):
+        kube32.patch("node/esp32-node-01", {}, subresource="state")
