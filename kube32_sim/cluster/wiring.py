@@ -33,6 +33,7 @@ from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.resume import list_local_nodes
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.runtime.sources import may_run_script
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions
 
 if TYPE_CHECKING:
@@ -85,6 +86,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         unreconciled_warnings=profile.has_controllers,
         controllers=frozenset(profile.controllers),
         annotation_warnings=profile.has_controllers,
+        may_run_script=partial(may_run_script, strict=profile.api.strict),
         quota_by_status=profile.api.quota_in_admission,
         quota_recount=options.store_config.kind == "etcd",
         max_object_bytes=options.limits.max_object_bytes,

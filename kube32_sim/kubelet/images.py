@@ -20,15 +20,14 @@ NEVER_PULL = "ErrImageNeverPull"
 PULL_ERROR_SECONDS = 2.0  # time until the next sync of a real kubelet replaces ErrImagePull with ImagePullBackOff
 MAX_NAME_LENGTH = 255
 
-# The grammar of the OCI distribution specification's image references.
+# The grammar of the OCI distribution specification's image references. The patterns are compiled on first use.
 _HOST_LABEL = r"[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?"
-_REGISTRY = re.compile(rf"(?:{_HOST_LABEL}(?:\.{_HOST_LABEL})*|\[[a-fA-F0-9:]+\])(?::[0-9]+)?")
+_REGISTRY = rf"(?:{_HOST_LABEL}(?:\.{_HOST_LABEL})*|\[[a-fA-F0-9:]+\])(?::[0-9]+)?"
 _PATH_COMPONENT = r"[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*"
-_REPOSITORY = re.compile(
-    rf"(?P<path>{_PATH_COMPONENT}(?:/{_PATH_COMPONENT})*)"
+_REPOSITORY = (
+    rf"{_PATH_COMPONENT}(?:/{_PATH_COMPONENT})*"
     r"(?::\w[\w.-]{0,127})?"
-    r"(?:@(?:sha256:[a-f0-9]{64}|sha384:[a-f0-9]{96}|sha512:[a-f0-9]{128}))?",
-    re.ASCII,
+    r"(?:@(?:sha256:[a-f0-9]{64}|sha384:[a-f0-9]{96}|sha512:[a-f0-9]{128}))?"
 )
 
 RecordEvent = Callable[[str, str, str], None]  # receives the type, reason and message
@@ -48,9 +47,8 @@ def check_image_name(image: str) -> str:
         return f"invalid reference format: repository name ({path}) must be lowercase"
     if len(path) > MAX_NAME_LENGTH:
         return f"repository name must not be more than {MAX_NAME_LENGTH} characters"
-    if len(registry) > MAX_NAME_LENGTH or not _REGISTRY.fullmatch(registry) or not _REPOSITORY.fullmatch(repository):
-        return "invalid reference format"
-    return ""
+    is_registry_valid = len(registry) <= MAX_NAME_LENGTH and re.fullmatch(_REGISTRY, registry)
+    return "" if is_registry_valid and re.fullmatch(_REPOSITORY, repository, re.ASCII) else "invalid reference format"
 
 
 def get_wait_end(waiting: Waiting, pull: ImagePull | None) -> float:

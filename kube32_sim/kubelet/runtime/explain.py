@@ -8,7 +8,7 @@ from typing import Literal, NamedTuple
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apis.sim import annotations
+from kube32_sim.apis.sim.annotations import EXIT_CODE, LOG, READY_AFTER_SECONDS, RUN_SECONDS
 from kube32_sim.kubelet.runtime import sources
 from kube32_sim.kubelet.runtime.container import Container
 from kube32_sim.kubelet.runtime.container_ids import is_imported
@@ -18,7 +18,7 @@ from kube32_sim.kubelet.runtime.pod_runtime import IMPORTED_REASON
 
 Source = Literal["Annotations", "ContainerBehavior", "Shell", "Default"]
 
-_ANNOTATIONS = (annotations.RUN_SECONDS, annotations.EXIT_CODE, annotations.READY_AFTER_SECONDS, annotations.LOG)
+_ANNOTATIONS = (RUN_SECONDS, EXIT_CODE, READY_AFTER_SECONDS, LOG)
 
 
 class ContainerExplanation(NamedTuple):
@@ -67,7 +67,7 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
         clauses.append(("Shell", _describe_script(spec, container)))
     else:
         text = f"its command is not run: {obstacle}"
-        has_duration = (kind == "container" and annotations.RUN_SECONDS in applied) or (
+        has_duration = (kind == "container" and RUN_SECONDS in applied) or (
             behavior is not None and any(run.duration is not None for run in behavior.runs)
         )
         clauses.append(("Default", text if has_duration else f"{text}; {_describe_default(pod, spec, kind, obstacle)}"))

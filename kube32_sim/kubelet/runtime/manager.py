@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.container import Container
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
-from kube32_sim.kubelet.runtime.shell.process import ShellHost
-from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.logs import LogStore
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.shell.process import ShellHost
+    from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
 
 
 class ContainerRuntime:
@@ -28,7 +32,7 @@ class ContainerRuntime:
         self.strict = strict
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
         self.pods: dict[str, PodRuntime] = {}
-        self._shell_host = ShellHost()
+        self._shell_host: ShellHost | None = None
 
     def follow_store(self, store: Store) -> None:
         """Read the ContainerBehaviors directly from a store, so that each applies as soon as it is written."""
@@ -45,6 +49,12 @@ class ContainerRuntime:
         return None if pod is None else pod.containers.get(name)
 
     def create_sandbox(self, pod: PodRuntime) -> PodSandbox:
+        # Importing the shell takes several milliseconds, and many clusters never run a command.
+        from kube32_sim.kubelet.runtime.shell.process import ShellHost
+        from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
+
+        if self._shell_host is None:
+            self._shell_host = ShellHost()
         return PodSandbox(pod, pod.client, self.clock, self._shell_host)
 
     def _on_behaviors_changed(self, changed: list[ContainerBehavior]) -> None:

@@ -12,7 +12,16 @@ from typing import NamedTuple, TypeVar
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim import annotations
+from kube32_sim.apis.sim.annotations import (
+    EXIT_CODE,
+    FOREVER,
+    LOG,
+    READY_AFTER_SECONDS,
+    RUN_SECONDS,
+    is_job_or_hook_pod,
+    parse_exit_code,
+    parse_seconds,
+)
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, Run
 from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.runtime.interface import ContainerKind, RunPlan
@@ -54,11 +63,11 @@ def parse_annotations(pod: JsonObject) -> AnnotatedRun:
     values = pod["metadata"].get("annotations")
     if not values:
         return NOT_ANNOTATED
-    run_seconds = values.get(annotations.RUN_SECONDS, "")
+    run_seconds = values.get(RUN_SECONDS, "")
     return AnnotatedRun(
-        duration=inf if run_seconds == annotations.FOREVER else annotations.parse_seconds(run_seconds),
-        exit_code=annotations.parse_exit_code(values.get(annotations.EXIT_CODE, "")),
-        ready_after=annotations.parse_seconds(values.get(annotations.READY_AFTER_SECONDS, "")),
+        duration=inf if run_seconds == FOREVER else parse_seconds(run_seconds),
+        exit_code=parse_exit_code(values.get(EXIT_CODE, "")),
+        ready_after=parse_seconds(values.get(READY_AFTER_SECONDS, "")),
     )
 
 
@@ -93,7 +102,7 @@ def get_default_duration(pod: JsonObject, spec: JsonObject, kind: ContainerKind)
     """
     if kind != "container":
         return 0.0 if kind == "init" else inf
-    if annotations.is_job_or_hook_pod(pod["metadata"]):
+    if is_job_or_hook_pod(pod["metadata"]):
         return TASK_SECONDS
     if spec.get("stdinOnce") and pod["spec"].get("restartPolicy", "Always") != "Always":
         return STDIN_ONCE_SECONDS
@@ -109,9 +118,19 @@ def find_command_obstacle(pod: JsonObject, spec: JsonObject, kind: ContainerKind
         return "WebAssembly images have no shell"
     if strict:
         return "--strict runs no shell"
-    if not spec.get("command") and not spec.get("args") and not is_pause_container(spec):
-        return "it has no command, and the image's entrypoint is unknown"
-    return ""
+    if is_pause_container(spec):
+        return ""
+    if not spec.get("command") and not spec.get("args"):
+        return "the image's entrypoint is unknown"
+    from kube32_sim.kubelet.runtime.shell.commands import get_command  # Importing the shell takes several milliseconds.
+
+    command = get_command(spec)
+    return command if isinstance(command, str) else ""
+
+
+def may_run_script(pod: JsonObject, spec: JsonObject, *, strict: bool) -> bool:
+    """Return whether the shell will try to run the command of a pod's regular container."""
+    return not is_pause_container(spec) and not find_command_obstacle(pod, spec, "container", strict=strict)
 
 
 def is_pause_container(spec: JsonObject) -> bool:
@@ -120,7 +139,7 @@ def is_pause_container(spec: JsonObject) -> bool:
 
 
 def get_annotated_log(pod: JsonObject) -> str | None:
-    return get_annotations(pod).get(annotations.LOG)
+    return get_annotations(pod).get(LOG)
 
 
 def _first(*values: T | None) -> T | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from typing import Any
 
+import aiohttp
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -171,6 +172,31 @@ async def test_why_names_the_source_and_why_a_command_is_not_run() -> None:
     assert etl["message"].startswith("follows ContainerBehavior flaky; ")
     assert server["message"].startswith("its command is not run: ")
     assert server["message"].endswith("; by default it runs until it is stopped")
+
+
+@pytest.mark.parametrize(
+    ("fields", "warns"),
+    [({"command": ["sh", "-c", "exit 1"]}, False), ({"image": "etl:1"}, False), ({"command": ["python"]}, True)],
+)
+async def test_pod_gets_a_warning_only_if_no_source_can_end_it(fields: JsonObject, warns: bool) -> None:
+    async with running_pod_cluster() as pods, aiohttp.ClientSession(pods.cluster.url) as session:
+        await pods.set_behavior(match={"image": "etl:*"}, runs=[{"exitCode": 1}])
+        pod = objects.pod("p", spec={"containers": [container(**fields)], "restartPolicy": "Never"})
+        async with session.post("/api/v1/namespaces/default/pods", json=pod) as response:
+            assert response.status == 201
+            assert ("run until the pod is deleted" in response.headers.get("Warning", "")) == warns
+
+
+async def test_script_decides_what_a_behavior_leaves_open(pods: PodCluster) -> None:
+    await pods.set_behavior(runs=[{"duration": "30s"}])
+    command = ["sh", "-c", "echo hi; exit 3"]
+    await pods.create(
+        container(command=command, terminationMessagePolicy="FallbackToLogsOnError"), restartPolicy="Never"
+    )
+    await pods.advance(29)
+    assert await pods.get_state() == "Running"
+    await pods.advance(1)
+    assert (await pods.get_container())["state"]["terminated"].items() >= {"exitCode": 3, "message": "hi\n"}.items()
 
 
 REAL_STATUS = {

@@ -222,6 +222,24 @@ async def test_startup_probe_holds_back_the_liveness_probe(pods: PodCluster) -> 
     assert "Unhealthy: Liveness probe failed: down" in await pods.count_events()
 
 
+async def test_exec_probe_is_run_again_after_the_files_change(pods: PodCluster) -> None:
+    command = ["sh", "-c", "touch /tmp/healthy; sleep 32; rm /tmp/healthy; sleep 600"]
+    probe = {"exec": {"command": ["cat", "/tmp/healthy"]}, "initialDelaySeconds": 5, "periodSeconds": 5}
+    await pods.create(container(command=command, livenessProbe=probe))
+    await pods.advance(44)
+    assert (await pods.get_container())["restartCount"] == 0
+    await pods.advance(1)
+    assert (await pods.get_container())["restartCount"] == 1
+
+
+async def test_fallback_of_an_init_script_does_not_backdate_later_containers(pods: PodCluster) -> None:
+    await pods.create(initContainers=[container("init", command=["sh", "-c", "sleep 20; cat /app/version"])])
+    await pods.advance(25)
+    init_finished = (await pods.get_container("init"))["state"]["terminated"]["finishedAt"]
+    assert (await pods.get_container())["state"] == {"running": {"startedAt": init_finished}}
+    assert init_finished.endswith(":20Z")
+
+
 @pytest.mark.parametrize("ready", [True, False])
 async def test_steady_probes_need_no_syncs(pods: PodCluster, ready: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     await pods.set_behavior(probes={"readiness": ready})

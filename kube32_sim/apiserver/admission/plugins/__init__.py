@@ -161,6 +161,8 @@ def _select_simulation_warnings(
         collectors.append(
             lambda obj, old, context: sim_annotations.collect_warnings(group_resource, resource_type.kind, obj, old)
         )
+    if config.annotation_warnings and group_resource == _PODS and verb == "create":
+        collectors.append(lambda obj, old, context: sim_annotations.collect_completion_warnings(obj, context, config))
     if config.unreconciled_warnings and verb == "create":
         collectors.append(
             lambda obj, old, context: unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers)

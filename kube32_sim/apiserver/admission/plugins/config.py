@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, field
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import DEFAULT_LIMITS
 
 
@@ -22,6 +24,7 @@ class AdmissionConfig:
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
         controllers: Names of the running controllers, whose kinds need no such warning.
         annotation_warnings: Warn about invalid simulator annotations, and about pods that never exit without one.
+        may_run_script: Tells whether the command of a pod's container will be run, so that it may exit.
         resource_quota: Enforce ResourceQuotas.
         quota_by_status: Read limits and usage from each quota's status instead of counting objects.
         quota_recount: Count objects even with `quota_by_status`, because the status can lag other replicas' writes.
@@ -38,6 +41,9 @@ class AdmissionConfig:
     unreconciled_warnings: bool = False
     controllers: frozenset[str] = frozenset()
     annotation_warnings: bool = False
+    may_run_script: Callable[[JsonObject, JsonObject], bool] = field(
+        default=lambda pod, container: False, compare=False
+    )
     resource_quota: bool = True
     quota_by_status: bool = False
     quota_recount: bool = False

@@ -1,15 +1,19 @@
 """Warn about simulator annotations that are misspelled, malformed, misplaced or missing.
 
-Only Job and Helm hook pods exit by themselves, so other run-to-completion pods need `run-seconds`. The annotations are
-defined in `apis/sim/annotations.py`.
+The annotations are defined in `apis/sim/annotations.py`.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS, RUN_SECONDS, is_job_or_hook_pod, validate_sim_annotations
+from kube32_sim.apis.sim.container_behaviors import PLURAL, parse_container_behavior
+from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 
 _PODS = ("", "pods")
@@ -19,9 +23,7 @@ _KINDS = {_PODS: "Pod", ("", "nodes"): "Node"}
 def collect_warnings(group_resource: tuple[str, str], kind: str, obj: JsonObject, old: JsonObject | None) -> list[str]:
     """Return the warnings for a new object, or the warnings that an update introduces."""
     problems = _collect_annotation_warnings(group_resource, kind, obj)
-    if old is None:
-        return problems + _collect_completion_warnings(group_resource, obj)
-    if not problems:
+    if old is None or not problems:
         return problems
     old_problems = _collect_annotation_warnings(group_resource, kind, old)
     return [problem for problem in problems if problem not in old_problems]
@@ -47,18 +49,18 @@ def _collect_annotation_warnings(group_resource: tuple[str, str], kind: str, obj
     return misplaced + [f"{field_path}: {problem}" for problem in template_problems]
 
 
-def _collect_completion_warnings(group_resource: tuple[str, str], obj: JsonObject) -> list[str]:
-    """Return a warning if a standalone run-to-completion pod lacks `run-seconds` and will never exit."""
-    if group_resource != _PODS or obj["metadata"].get("ownerReferences") or is_job_or_hook_pod(obj["metadata"]):
-        return []
-    return [f"{RUN_SECONDS} is not set: the containers run until the pod is deleted"] if _never_completes(obj) else []
-
-
-def _never_completes(pod: JsonObject) -> bool:
-    """Return whether a run-to-completion pod will run forever (see `kubelet/behavior.py`)."""
+def collect_completion_warnings(pod: JsonObject, context: WriteContext, config: AdmissionConfig) -> list[str]:
+    """Return a warning if nothing will make a new, standalone run-to-completion pod exit."""
+    metadata = pod["metadata"]
     spec = pod.get("spec") or {}
     if spec.get("restartPolicy") not in ("Never", "OnFailure") or spec.get("activeDeadlineSeconds") is not None:
-        return False
-    if RUN_SECONDS in ((pod.get("metadata") or {}).get("annotations") or {}):
-        return False
-    return any(not container.get("stdinOnce") for container in spec.get("containers") or ())
+        return []
+    if metadata.get("ownerReferences") or is_job_or_hook_pod(metadata) or RUN_SECONDS in get_annotations(pod):
+        return []
+    behaviors = [parse_container_behavior(obj) for obj in context.cluster.list((GROUP, PLURAL))]
+    for container in spec.get("containers") or ():
+        behavior = next((behavior for behavior in behaviors if behavior.matches(pod, container)), None)
+        has_duration = behavior is not None and behavior.get_run(0).duration is not None
+        if not (has_duration or container.get("stdinOnce") or config.may_run_script(pod, container)):
+            return [f"{RUN_SECONDS} is not set: the containers run until the pod is deleted"]
+    return []

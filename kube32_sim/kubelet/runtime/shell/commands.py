@@ -10,6 +10,9 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.runtime.shell.files import is_within
+
 SHELLS = frozenset({"sh", "bash", "ash", "dash"})
 PROGRAM_DIRECTORIES = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
 
@@ -67,6 +70,24 @@ def names_standard_program(args: Sequence[str]) -> bool:
     if args[0] == "test":
         return len(args) > 2 and (re.fullmatch("-[a-z]", args[1]) is not None or args[2] in ("=", "!=", "-eq"))
     return get_program_name(args[0]) in PROGRAMS and args[0] not in _COMMON_SUBCOMMANDS
+
+
+def get_command(spec: JsonObject) -> list[str] | str:
+    """Return a container's command before expansion, or the reason why it cannot be run."""
+    command = [*(spec.get("command") or ()), *(spec.get("args") or ())]
+    if not command or (not spec.get("command") and not names_standard_program(command)):
+        return "the image's entrypoint is unknown"
+    return command if may_have_program(spec, command[0]) else describe_unknown_program(command[0])
+
+
+def may_have_program(spec: JsonObject, word: str) -> bool:
+    """Rule out most of the image's programs without reading anything."""
+    if get_program_name(word) in PROGRAMS or "$(" in word:
+        return True
+    mounts = [mount["mountPath"].rstrip("/") for mount in spec.get("volumeMounts") or ()]
+    if word.startswith("/"):
+        return any(is_within(word, mount) for mount in mounts)
+    return any("/" in word or mount.endswith(("bin", f"/{word}")) for mount in mounts)
 
 
 def parse_shell_invocation(command: Sequence[str]) -> ShellInvocation | None:

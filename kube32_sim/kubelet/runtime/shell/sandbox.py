@@ -18,9 +18,10 @@ from kube32_sim.kubelet.runtime.container import Container, PodHandle, ProbeResu
 from kube32_sim.kubelet.runtime.shell.commands import (
     PROGRAMS,
     describe_unknown_program,
+    get_command,
     get_idle_seconds,
     get_program_name,
-    names_standard_program,
+    may_have_program,
 )
 from kube32_sim.kubelet.runtime.shell.environment import (
     PodData,
@@ -30,7 +31,7 @@ from kube32_sim.kubelet.runtime.shell.environment import (
     get_security_setting,
 )
 from kube32_sim.kubelet.runtime.shell.execution import Abandoned, Execution, Outcome, ProcessContext
-from kube32_sim.kubelet.runtime.shell.files import ContainerFiles, is_within, normalize_path
+from kube32_sim.kubelet.runtime.shell.files import ContainerFiles, normalize_path
 from kube32_sim.kubelet.runtime.shell.process import Process, ShellHost
 from kube32_sim.kubelet.runtime.shell.volumes import PodVolumes, get_termination_log_path
 from kube32_sim.storage.logs import Stream
@@ -114,7 +115,7 @@ class PodSandbox:
         return PodVolumes(self._owner, self._data, self._clock.now, self._is_run)
 
     def start(self, container: Container) -> None:
-        command = self._get_command(container)
+        command = get_command(container.spec)
         if isinstance(command, str):
             container.fall_back(command)
         elif (seconds := get_idle_seconds(command)) is None:
@@ -144,7 +145,7 @@ class PodSandbox:
             self._replay.cancel()
 
     async def run_probe(self, container: Container, command: Sequence[str], timeout: float) -> ProbeResult:
-        if not command or not self._may_have_program(container, command[0]):
+        if not command or not may_have_program(container.spec, command[0]):
             return ProbeResult(success=True)
         attempt = await self._prepare(container)
         if attempt.missing_source:
@@ -208,24 +209,6 @@ class PodSandbox:
             if mount.volume.projected:
                 await self._volumes.refresh(mount.volume)
         return attempt.context.files
-
-    def _get_command(self, container: Container) -> list[str] | str:
-        """Return a container's command before expansion, or the reason why it cannot be run."""
-        spec = container.spec
-        command = [*(spec.get("command") or ()), *(spec.get("args") or ())]
-        if not command or (not spec.get("command") and not names_standard_program(command)):
-            return "the image's entrypoint is unknown"
-        return command if self._may_have_program(container, command[0]) else describe_unknown_program(command[0])
-
-    @staticmethod
-    def _may_have_program(container: Container, word: str) -> bool:
-        """Rule out most of the image's programs without reading anything."""
-        if get_program_name(word) in PROGRAMS or "$(" in word:
-            return True
-        mounts = [mount["mountPath"].rstrip("/") for mount in container.spec.get("volumeMounts") or ()]
-        if word.startswith("/"):
-            return any(is_within(word, mount) for mount in mounts)
-        return any("/" in word or mount.endswith(("bin", f"/{word}")) for mount in mounts)
 
     async def _has_file(self, attempt: _Attempt, word: str) -> bool:
         files = await self.open_files(attempt.container)
@@ -369,7 +352,7 @@ class PodSandbox:
                 continue
             if container.fallback_reason:
                 continue
-            command = self._get_command(container)
+            command = get_command(container.spec)
             if isinstance(command, str):
                 continue
             self._overrides[container.name] = True
