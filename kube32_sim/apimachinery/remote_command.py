@@ -7,6 +7,8 @@ from typing import Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
 
+KILLED_EXIT_CODE = 137  # of a command whose container exits
+
 
 class ProcessStreams(Protocol):
     """The standard streams of a process in a container."""

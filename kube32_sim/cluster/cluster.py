@@ -157,7 +157,7 @@ class Cluster:
             self.logs.restore(deps.logs)
         self.runtime = ContainerRuntime(self.clock, self.logs, strict=self.profile.api.strict)
         self.runtime.follow_store(self.store)
-        self.executor = ContainerExecutor(self.clock)
+        self.executor = ContainerExecutor(self.runtime)
         virtual_resources = self._register_virtual_resources(scheduler, deps.fork_quota)
         self.client = LocalClient(self.registry, self.broadcaster)
         self.recorder = create_recorder(self.client, self.clock)

@@ -11,7 +11,7 @@ from aiohttp import hdrs, web
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
-from kube32_sim.apimachinery.remote_command import RemoteCommandError, RemoteCommands
+from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, RemoteCommandError, RemoteCommands
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.channels import ChannelConnection, StreamOptions
@@ -24,7 +24,6 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.storage.logs import LogChunk
 from kube32_sim.storage.watch import WatchBroadcaster
 
-KILLED_EXIT_CODE = 137  # of a command whose container exits
 SUCCESS: JsonObject = {"metadata": {}, "status": "Success"}
 WEBSOCKET_REQUIRED = (
     "the simulator serves exec and attach only over WebSockets, not SPDY: use kubectl 1.31 or newer, or in client-go, "
@@ -79,6 +78,7 @@ class RemoteCommandHandler:
         connections.check_node_assigned(self._registry, pod)
         run = logs.get_current_run(pod, container)
         if run is not None:
+            connections.check_node_reachable(self._registry, pod)
             self._commands.check_supported(pod, container, action)
         if hdrs.UPGRADE not in context.request.headers:
             raise errors.bad_request("Upgrade request required")

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.ip_validation import parse_ip_sloppy
+from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.apiserver.admission.request import CONNECT
 from kube32_sim.apiserver.endpoints.bodies import build_body_type
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -81,6 +83,15 @@ def check_node_assigned(registry: Registry, pod: JsonObject) -> None:
     if not pod["spec"].get("nodeName"):
         raise errors.bad_request(f"pod {pod['metadata']['name']} does not have a host assigned")
     check_node_exists(registry, pod)
+
+
+def check_node_reachable(registry: Registry, pod: JsonObject) -> None:
+    """Raise a 503 ApiError if an injected fault has cut off the pod's node."""
+    name = pod["spec"]["nodeName"]
+    node = registry.store.get(("", "nodes"), name)
+    fault = None if node is None else parse_fault(get_annotations(node.get_object()).get(FAULT, ""))
+    if fault is not None and fault.silences_node:
+        raise errors.service_unavailable(f"error dialing backend: the node {name} is {fault.kind}")
 
 
 def _is_reachable(pod: JsonObject) -> bool:

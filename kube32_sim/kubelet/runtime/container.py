@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from math import inf
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.storage.logs import Stream
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.shell.files import ContainerFiles
 
 
 class ProbeResult(NamedTuple):
@@ -171,6 +175,15 @@ class Sandbox(Protocol):
 
     async def run_probe(self, container: Container, command: Sequence[str], timeout: float) -> ProbeResult:
         """Run an exec probe for at most `timeout` seconds. A probe that cannot be run succeeds."""
+
+    async def exec(self, container: Container, command: Sequence[str], streams: ProcessStreams) -> int:
+        """Run a command in a running container and return its exit code."""
+
+    async def forward_stdin(self, container: Container, streams: ProcessStreams) -> None:
+        """Pass an attached client's input to the container's script."""
+
+    async def open_files(self, container: Container) -> ContainerFiles:
+        """Return the files of a running container."""
 
     def close(self) -> None:
         """Release everything, because the pod was removed or its kubelet is stopping."""

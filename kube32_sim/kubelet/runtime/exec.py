@@ -7,15 +7,18 @@ import shlex
 from collections.abc import Awaitable, Callable, Sequence
 from copy import deepcopy
 
-from kube32_sim.apimachinery.remote_command import ProcessStreams, RemoteCommandError
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.kubelet.admission import is_wasm_container
+from kube32_sim.kubelet.runtime.container import Container, Sandbox
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction, ExecFunctionCall, ExecResult
+from kube32_sim.kubelet.runtime.interface import find_container
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 
 log = logging.getLogger(__name__)
 
 NOT_FOUND_EXIT_CODE = 127
-REMEDY = "to answer it, add an exec entry to a ContainerBehavior, or use the pytest fixture's on_exec"
 
 
 class ContainerExecutor:
@@ -26,8 +29,8 @@ class ContainerExecutor:
         start_kubelets: Set while the start of the kubelets is deferred, as it is in a new fork.
     """
 
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
+    def __init__(self, runtime: ContainerRuntime) -> None:
+        self._runtime = runtime
         self.start_kubelets: Callable[[], Awaitable[None]] | None = None
         self._function_error: Exception | None = None
         self.functions: list[ExecFunction] = []
@@ -38,22 +41,64 @@ class ContainerExecutor:
             self.start_kubelets = None
 
     def check_supported(self, pod: JsonObject, container: str, action: str) -> None:
-        pass
+        if self._runtime.get_pod(pod["metadata"]["uid"]) is None:
+            raise errors.not_implemented(
+                f"{action} is not supported: this server does not simulate the node {pod['spec']['nodeName']}; "
+                "the node has an external kubelet or none, or another replica is the leader"
+            )
 
     async def exec(self, pod: JsonObject, container: str, command: Sequence[str], streams: ProcessStreams) -> int:
+        spec, _ = find_container(pod, container)
         result = await self._ask_functions(pod, container, command, streams)
+        if result is None:
+            result = self._ask_behavior(pod, spec, command)
         if result is not None:
             result.write_to(streams)
             return result.exit_code
-        message = f'exec: "{command[0]}": executable file not found in $PATH: the container is simulated; {REMEDY}'
-        raise RemoteCommandError(message, NOT_FOUND_EXIT_CODE)
+        if is_wasm_container(pod, spec):
+            raise _build_not_found_error(command[0], "a WebAssembly image has no shell")
+        return await self._run_in_shell(pod, container, command, streams)
+
+    def _ask_behavior(self, pod: JsonObject, spec: JsonObject, command: Sequence[str]) -> ExecResult | None:
+        behavior = self._runtime.behaviors.find(pod, spec)
+        answer = None if behavior is None else behavior.find_exec_answer(command)
+        return None if answer is None else ExecResult(answer.stdout, answer.stderr, answer.exit_code)
+
+    async def _run_in_shell(self, pod: JsonObject, name: str, command: Sequence[str], streams: ProcessStreams) -> int:
+        # Importing the shell and tarfile would slow down the start of every cluster.
+        from kube32_sim.kubelet.runtime.shell.sandbox import UnknownProgramError
+        from kube32_sim.kubelet.runtime.tar import parse_tar_command, run_tar
+
+        found = self._find_sandbox(pod, name)
+        if found is None:
+            raise RemoteCommandError(f'container "{name}" is not running', KILLED_EXIT_CODE)
+        sandbox, container = found
+        if tar_command := parse_tar_command(command):
+            try:
+                await run_tar(tar_command, await sandbox.open_files(container), streams)
+            finally:
+                container.owner.notify_files_changed()
+            return 0
+        try:
+            return await sandbox.exec(container, command, streams)
+        except UnknownProgramError:
+            raise _build_not_found_error(command[0], "a simulated container has only standard utilities") from None
+
+    def _find_sandbox(self, pod: JsonObject, name: str) -> tuple[Sandbox, Container] | None:
+        """Return a container and its sandbox, or None if the container has exited since its status was written."""
+        pod_runtime = self._runtime.get_pod(pod["metadata"]["uid"])
+        container = None if pod_runtime is None else pod_runtime.containers.get(name)
+        if pod_runtime is None or container is None or not container.running:
+            return None
+        sandbox = pod_runtime.get_sandbox()
+        return None if sandbox is None else (sandbox, container)
 
     async def _ask_functions(
         self, pod: JsonObject, container: str, command: Sequence[str], streams: ProcessStreams
     ) -> ExecResult | None:
         for function in self.functions[::-1]:
             try:
-                result = await ExecFunctionCall(function, streams, self._clock).run(
+                result = await ExecFunctionCall(function, streams, self._runtime.clock).run(
                     deepcopy(pod), container, [*command]
                 )
             except Exception as error:
@@ -71,4 +116,14 @@ class ContainerExecutor:
             raise self._function_error
 
     async def forward_stdin(self, pod: JsonObject, container: str, streams: ProcessStreams) -> None:
-        pass
+        if found := self._find_sandbox(pod, container):
+            sandbox, running = found
+            await sandbox.forward_stdin(running, streams)
+
+
+def _build_not_found_error(program: str, reason: str) -> RemoteCommandError:
+    return RemoteCommandError(
+        f'exec: "{program}": executable file not found in $PATH: {reason}; '
+        "to answer this command, add an exec entry to a ContainerBehavior, or use the pytest fixture's on_exec",
+        NOT_FOUND_EXIT_CODE,
+    )

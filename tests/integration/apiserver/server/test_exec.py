@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import io
 import json
+import tarfile
 import threading
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
@@ -15,11 +17,11 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apiserver.endpoints import channels
-from kube32_sim.client import PODS
+from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing import ExecResult
-from tests.support.objects import container, pod
+from tests.support.objects import container, node, pod
 from tests.support.waiting import eventually
 from tests.support.wire import connected
 
@@ -288,3 +290,126 @@ async def test_websocket_needs_the_create_permission(verbs, agent, problem) -> N
         await ClusterOperations(cluster).apply([role, binding])
         headers = {"Impersonate-User": "jo", "User-Agent": agent}
         assert problem in (await get_error(cluster, build_path("a"), **headers))[1]
+
+
+async def test_function_precedes_behavior_and_behavior_precedes_shell(cluster, http) -> None:
+    rules = [{"command": "echo a*", "stdout": "rule", "stderr": "!", "exit_code": 2}]
+    await ClusterOperations(cluster).set_behavior(exec=rules)
+    cluster.executor.functions.append(lambda request: "function" if request.command[1] == "aa" else None)
+    assert (await run(http, "echo", "aa")).stdout == b"function"
+    output = await run(http, "echo", "ab")
+    assert (output.stdout, output.stderr, output.exit_code) == (b"rule", b"!", 2)
+    assert (await run(http, "echo", "b")).stdout == b"b\n"
+
+
+async def test_sleeping_command_follows_the_virtual_clock(cluster, http) -> None:
+    async with http.ws_connect(build_path("sh", "-c", "echo a; sleep 600; echo b"), protocols=[V4]) as socket:
+        assert [await socket.receive_bytes() for _ in range(2)] == [b"\x01", b"\x01a\n"]
+        await cluster.advance("599s")
+        assert cluster.watchers() == 1
+        await cluster.advance("1s")
+        assert await read_output(socket) == Output(b"b\n", b"", SUCCESS)
+
+
+@pytest.mark.slow
+async def test_endless_output_is_limited(cluster, http) -> None:
+    async with http.ws_connect(build_path("sh", "-c", "while true; do echo y; done"), protocols=[V4]) as socket:
+        assert (await read_output(socket)).exit_code != 0
+
+
+async def test_attach_feeds_stdin_and_replays_the_output_of_a_stdin_once_container(cluster, http) -> None:
+    script = "echo ready; read word; echo $word >&2; cat; exit 3"
+    await start_pod(cluster, "q", command=["sh", "-c", script], stdin=True, stdinOnce=True)
+    async with http.ws_connect(build_path(name="q", stdin=True), protocols=[V5]) as socket:
+        await socket.send_bytes(b"\x00one\ntwo\n")
+        await socket.send_bytes(b"\xff\x00")
+        assert await read_output(socket) == Output(b"ready\ntwo\n", b"one\n", SUCCESS)
+    status = (await cluster.client.get(PODS, "default", "q"))["status"]
+    assert status["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
+
+
+async def test_attach_shows_only_new_output_of_other_containers(cluster, http) -> None:
+    await start_pod(cluster, "q", command=["sh", "-c", "echo a; sleep 5; echo b"])
+    async with http.ws_connect(build_path(name="q"), protocols=[V4]) as socket:
+        await socket.receive()
+        await cluster.advance("5s")
+        assert await read_output(socket) == Output(b"b\n", b"", SUCCESS)
+
+
+def build_archive(name: str, data: bytes, mode: str = "w") -> bytes:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode=mode) as archive:
+        info = tarfile.TarInfo(name)
+        info.size = len(data)
+        archive.addfile(info, io.BytesIO(data))
+    return buffer.getvalue()
+
+
+async def extract(http: aiohttp.ClientSession, archive: bytes, *command: str, name: str = "p") -> Output:
+    """Send an archive with version 4 of the protocol, which cannot close stdin."""
+    async with http.ws_connect(build_path("tar", *command, name=name, stdin=True), protocols=[V4]) as socket:
+        await socket.send_bytes(b"\x00" + archive)
+        return await read_output(socket)
+
+
+@pytest.mark.parametrize(("options", "mode"), [("xvf", "w"), ("-xzvf", "w:gz")])
+async def test_tar_stops_at_the_end_of_the_archive(http, options, mode) -> None:
+    data = bytes(2048) + b"\xff"
+    assert await extract(http, build_archive("a/b", data, mode), options, "-", "-C", "/tmp") == Output(
+        b"a/b\n", b"", SUCCESS
+    )
+    with tarfile.open(fileobj=io.BytesIO((await run(http, "tar", "czf", "-", "-C", "/tmp", "a")).stdout)) as archive:
+        assert archive.getnames() == ["a", "a/b"]
+        assert archive.extractfile("a/b").read() == data
+
+
+async def test_tar_reports_errors(cluster, http) -> None:
+    await start_pod(cluster, "q", command=["sleep", "infinity"])
+    assert b"invalid archive" in (await extract(http, b"x" * 512, "xf", "-")).stderr
+    missing_directory = await extract(http, build_archive("a", b""), "xf", "-", "-C", "/tmp/none", name="q")
+    assert missing_directory.stderr == b"tar: /tmp/none: No such file or directory\n"
+    image_file = await run(http, "tar", "cf", "-", "/app/data")
+    assert image_file.exit_code == 2
+    assert b"does not have its image's files" in image_file.stderr
+
+
+async def test_fork_inherits_logs_and_answers_exec(cluster) -> None:
+    await start_pod(cluster, "q", command=["sh", "-c", "echo a; sleep 5; echo b; sleep infinity"])
+    async with cluster.fork() as fork, aiohttp.ClientSession(fork.url) as session:
+        assert await ClusterOperations(fork).logs("q") == "a\n"
+        assert (await run(session, "echo", "hi", name="q")).stdout == b"hi\n"
+        await fork.advance("5s")
+        assert await ClusterOperations(fork).logs("q") == "a\nb\n"
+    assert await ClusterOperations(cluster).logs("q") == "a\n"
+
+
+async def test_unreachable_node_fails_the_request(cluster) -> None:
+    await ClusterOperations(cluster).fault("linux-0", "partitioned")
+    assert await get_error(cluster, build_path("ls")) == (503, "error dialing backend: the node linux-0 is partitioned")
+
+
+async def test_pod_of_external_kubelet_is_rejected() -> None:
+    running = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": 0, "state": {"running": {}}}
+    async with Cluster(nodes=0, clock="virtual") as cluster:
+        await cluster.client.create(NODES, "", node("desk"))
+        await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+        patch = {"status": {"containerStatuses": [running]}}
+        await cluster.client.patch(PODS, "default", "p", patch, subresource="status")
+        code, message = await get_error(cluster, build_path("ls"))
+    assert code == 501
+    assert "this server does not simulate the node desk" in message
+
+
+async def test_webassembly_container_has_no_shell() -> None:
+    async with Cluster(clock="virtual") as cluster, aiohttp.ClientSession(cluster.url) as session:
+        await start_pod(cluster, "p", image="wasm://blinky")
+        await cluster.advance("5s")
+        assert b"a WebAssembly image has no shell" in (await run(session, "sh")).stderr
+
+
+async def test_strict_mode_rejects_exec() -> None:
+    async with Cluster(clock="virtual", strict=True) as cluster:
+        await start_pod(cluster, "p", image="wasm://blinky")
+        code, message = await get_error(cluster, build_path("sh"))
+    assert code == 404
+    assert "exec" in message

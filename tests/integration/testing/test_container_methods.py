@@ -1,0 +1,123 @@
+"""Tests for the fixture methods and scenario steps that control containers and read their logs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim.client import ApiError
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
+from kube32_sim.testing.scenarios.parser import ScenarioValidationError, parse_scenario
+from kube32_sim.testing.scenarios.runner import run
+from tests.support.objects import container, pod, with_kind
+
+JOB = {
+    "apiVersion": "batch/v1",
+    "kind": "Job",
+    "metadata": {"name": "etl"},
+    "spec": {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}}},
+}
+
+
+@pytest.fixture
+def cluster() -> Iterator[Kube32]:
+    with Cluster(profile="kubernetes", clock="virtual", nodes=1) as started:
+        yield started
+
+
+def test_keyword_arguments_become_a_container_behavior(cluster: Kube32) -> None:
+    behavior = cluster.set_behavior(
+        "slow",
+        image="etl:*",
+        labels="app=etl",
+        pull_duration=10,
+        duration=timedelta(minutes=1, milliseconds=500),
+        exit_code=2,
+        ready_after="5s",
+        probes={"liveness": False},
+        exec=[{"command": "ls*", "exit_code": 1}],
+    )
+    assert behavior["metadata"]["name"] == "slow"
+    assert behavior["spec"] == {
+        "match": {"image": "etl:*", "labelSelector": "app=etl"},
+        "imagePull": {"duration": "10s"},
+        "runs": [{"duration": "60.5s", "exitCode": 2}],
+        "readyAfter": "5s",
+        "probes": {"liveness": False},
+        "exec": [{"command": "ls*", "exitCode": 1}],
+    }
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error", "message"),
+    [
+        ({"exitcode": 1}, TypeError, "unknown argument 'exitcode'; valid arguments: .*exit_code"),
+        ({"runs": [{}], "log": "a"}, ValueError, "runs cannot be combined with log"),
+        ({"runs": [{"exit": 1}]}, ApiError, r"spec.runs\[0\].exit"),
+        ({"duration": -1}, ApiError, r"spec.runs\[0\].duration"),
+    ],
+)
+def test_invalid_arguments_create_nothing(cluster: Kube32, arguments, error, message) -> None:
+    with pytest.raises(error, match=message):
+        cluster.set_behavior(**arguments)
+    assert cluster.list("containerbehaviors") == []
+
+
+def test_later_behavior_takes_precedence(cluster: Kube32) -> None:
+    cluster.set_behavior(log="first\n")
+    cluster.set_behavior(image="etl:*", log="second\n")
+    cluster.create(JOB)
+    cluster.wait_for("job/etl", "condition=Complete")
+    assert cluster.logs("job/etl") == "second\n"
+
+
+def test_logs_selects_the_container_and_the_attempt(cluster: Kube32) -> None:
+    cluster.set_behavior(container="a", log="from a\n")
+    cluster.set_behavior(container="b", runs=[{"exit_code": 1, "log": "crashed\n"}, {"log": "up\n"}])
+    annotations = {"kubectl.kubernetes.io/default-container": "b"}
+    spec = {"containers": [container(name="a"), container(name="b")]}
+    cluster.create(with_kind("Pod", pod("p", spec=spec, annotations=annotations)))
+    cluster.advance("1m")
+    assert cluster.logs("p") == "up\n"
+    assert cluster.logs("pod/p", previous=True) == "crashed\n"
+    assert cluster.logs("pod/p", container="a") == "from a\n"
+    with pytest.raises(ValueError, match="node/linux-0 has no logs"):
+        cluster.logs("node/linux-0")
+
+
+def build_scenario(*steps: Any) -> Any:
+    spec = {"cluster": {"profile": "kubernetes", "nodes": 1}, "steps": list(steps)}
+    return parse_scenario({"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Scenario", "spec": spec}, Path("a.yaml"))
+
+
+async def test_scenario_sets_a_behavior_and_checks_logs() -> None:
+    scenario = build_scenario(
+        {"behavior": {"image": "etl:*", "runs": [{"exitCode": 1, "log": "no\n"}, {"exitCode": 0, "log": "yes\n"}]}},
+        {"create": JOB},
+        {"wait": {"object": "job/etl", "for": "condition=Complete"}},
+        {"assert": {"logs": "job/etl", "equals": "yes\n", "contains": "es"}},
+        {"assert": {"logs": "job/etl", "contains": ["yes", "no"]}},
+    )
+    failures = [outcome.failure_message for outcome in (await run(scenario)).outcomes]
+    assert not any(failures[:4])
+    assert failures[4] == "logs of job/etl: the log does not contain 'no'; found 'yes\\n'"
+
+
+@pytest.mark.parametrize(
+    ("step", "message"),
+    [
+        ({"behavior": {"exitcode": 1}}, "behavior.exitcode: unknown field; did you mean exitCode?"),
+        ({"behavior": {"runs": [], "log": "a"}}, "behavior: runs cannot be combined with log"),
+        ({"assert": {"logs": "pod/p"}}, "assert: nothing to check"),
+        ({"assert": {"logs": "pod/p", "equals": 1}}, "assert.equals: must be a string"),
+    ],
+)
+def test_invalid_scenario_step_is_rejected(step: dict[str, Any], message: str) -> None:
+    with pytest.raises(ScenarioValidationError) as caught:
+        build_scenario(step)
+    assert message in str(caught.value)
