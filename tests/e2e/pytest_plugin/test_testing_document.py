@@ -43,7 +43,13 @@ def test_guide_code_blocks_pass(suite: Suite) -> None:
 
 def test_example_suites_pass(suite: Suite) -> None:
     result = suite.run("--asyncio-mode=strict", f"--rootdir={suite.home}", "-c", "pytest.ini", str(EXAMPLES))
-    result.assert_outcomes(passed=10)
+    result.assert_outcomes(passed=15)
+
+
+def test_pod_guide_quotes_its_example() -> None:
+    snippets = blocks((CLONE / "docs/how-to/pods.md").read_text(encoding="utf-8"), "python")
+    assert len(snippets) > 4
+    assert [snippet for snippet in snippets if snippet not in example_sources()] == []
 
 
 @pytest.mark.parametrize("cluster_class", [BlockingCluster, AsyncCluster])
