@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from pathlib import Path
 
 import kr8s.asyncio
 import kubernetes
@@ -12,9 +13,11 @@ import pytest
 from kubernetes.stream import stream
 from kubernetes_asyncio.stream import WsApiClient
 
+from tests.support import programs
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl
 from tests.support.objects import container, pod
+from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT, until
 
 pytestmark = pytest.mark.filterwarnings("ignore:Kubernetes version .* is not supported. Supported versions for kr8s")
@@ -22,11 +25,10 @@ FAILING = ["sh", "-c", "echo $MODE; echo oops >&2; exit 3"]
 BINARY = bytes(range(256)) * 1200
 
 
-@pytest.fixture
-def kubectl(kubectl: Kubectl) -> Kubectl:
-    if kubectl.minor < 31:
-        pytest.skip("this kubectl offers only SPDY")
-    return kubectl
+@pytest.fixture(params=[34, pytest.param(32, marks=pytest.mark.slow)], ids="1.{}".format)
+def kubectl(request: pytest.FixtureRequest, full_server: Server, namespace: str, tmp_path: Path) -> Kubectl:
+    """Return each kubectl version that uses WebSockets."""
+    return Kubectl(full_server.kubeconfig, tmp_path, namespace, programs.KUBECTL[request.param].path(), request.param)
 
 
 @pytest.fixture
