@@ -546,7 +546,7 @@ class Cluster:
         await self.stop()
 
     def __enter__(self) -> BlockingCluster:
-        from kube32_sim.cluster.sync import BlockingCluster
+        from kube32_sim.cluster.sync import BlockingCluster  # `serve` never needs it.
 
         self._blocking = BlockingCluster(self)
         return self._blocking

@@ -23,6 +23,7 @@ from kube32_sim.apis.kube32 import GROUP as KUBE32_GROUP
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor, Enabled
+from kube32_sim.kubelet.usage import is_reporting_usage, simulate_pod_usage
 
 KUBE32 = ("kube32",)
 UPSTREAM = ("kubernetes",)
@@ -144,8 +145,6 @@ def _create_cron_job(context: ControllerContext) -> Controller:
 
 def _create_autoscaler(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
-
-    from kube32_sim.kubelet.usage import is_reporting_usage, simulate_pod_usage
 
     return AutoscalerController(context.table, simulate_pod_usage, is_reporting_usage)
 

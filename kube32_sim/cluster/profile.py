@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
-from typing import TYPE_CHECKING
 
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.cluster.controller_descriptor import ControllerDescriptor, Enabled, select_controllers
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
+from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types, load_node_types
 from kube32_sim.options import (
     DEFAULT_KUBELET_RULES,
     KUBELET_RULES_BY_PROFILE,
@@ -20,9 +20,6 @@ from kube32_sim.options import (
     OptionError,
     ServeOptions,
 )
-
-if TYPE_CHECKING:
-    from kube32_sim.kubelet.node_types import NodeType
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,12 +86,6 @@ class Profile:
         return any(row.enabled is not Enabled.ALWAYS for row in self.controllers.values())
 
 
-def _load_builtin_node_types() -> Mapping[str, NodeType]:
-    from kube32_sim.kubelet.node_types import get_builtin_node_types
-
-    return get_builtin_node_types()
-
-
 KUBE32 = Profile(
     name="kube32",
     api=ApiRules(
@@ -109,7 +100,7 @@ KUBE32 = Profile(
         kube32_group=True,
     ),
     scheduler="kube32",
-    load_node_types=_load_builtin_node_types,
+    load_node_types=get_builtin_node_types,
 )
 
 KUBERNETES = Profile(
@@ -127,7 +118,7 @@ KUBERNETES = Profile(
     replica_sets=True,
     scheduler="kubernetes",
     kubelet=KUBELET_RULES_BY_PROFILE["kubernetes"],
-    load_node_types=_load_builtin_node_types,
+    load_node_types=get_builtin_node_types,
 )
 
 
@@ -164,7 +155,5 @@ def resolve_profile(options: ServeOptions) -> Profile:
         # The other schedulers bind pods that the upstream kubelet would reject.
         profile = replace(profile, kubelet=profile.kubelet._replace(checks_placement=False))
     if options.board_file is not None:
-        from kube32_sim.kubelet.node_types import load_node_types
-
         profile = replace(profile, load_node_types=cache(partial(load_node_types, options.board_file)))
     return profile

@@ -86,7 +86,8 @@ class AsyncCluster:
     """Awaitable versions of the `BlockingCluster` methods, for callers that run their own asyncio loop."""
 
     def __init__(self, operations: ClusterOperations, loop: BackgroundLoop) -> None:
-        self.operations, self._loop = operations, loop
+        self.operations = operations
+        self._loop = loop
 
     async def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine in the cluster's event loop and await its result in the current loop."""
@@ -148,7 +149,8 @@ class BlockingCluster:
         self.client = BlockingClient(self)
 
     def __repr__(self) -> str:
-        return f"<cluster at {self.url}, {self.options.clock} clock{', closed' * self._closed}>"
+        closed = ", closed" if self._closed else ""
+        return f"<cluster at {self.url}, {self.options.clock} clock{closed}>"
 
     async def _start(self) -> None:
         await self.cluster.start()

@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apis import sim
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX, parse_fault
 from kube32_sim.apiserver.endpoints import bodies
@@ -81,11 +82,15 @@ class ClusterOperations:
 
         Size limits are checked separately, by the registry.
         """
-        group, plural = resource_type.group, resource_type.plural
+        group = resource_type.group
+        plural = resource_type.plural
         if not self.cluster.options.strict or group == sim.GROUP:
             return
         info = RequestInfo("resource", verb, path="", group=group, plural=plural, subresource=subresource)
-        if error := surface.check_resource(info) or (resource_type.is_stored and surface.check_body(info, body)):
+        error = surface.check_resource(info)
+        if error is None and resource_type.is_stored:
+            error = surface.check_body(info, body)
+        if error is not None:
             raise error
 
     async def _wait_until_idle(self) -> None:
@@ -131,7 +136,8 @@ class ClusterOperations:
             fields: A field selector such as `spec.nodeName=esp32-node-01`.
         """
         resource_type = find_type(self.cluster.registry.table, kind)
-        target_namespace = namespace or "" if resource_type.namespaced else ""
+        _check_selectors(labels=labels, fields=fields)
+        target_namespace = (namespace or "") if resource_type.namespaced else ""
         resource = Reference(resource_type, target_namespace, "").resource
         await self._wait_until_idle()
         result = await self._client.list(resource, target_namespace, label_selector=labels, field_selector=fields)
@@ -139,13 +145,14 @@ class ClusterOperations:
 
     async def create(self, obj: Mapping[str, Any], namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Create an object and return the stored version. Unknown fields are rejected, as by `kubectl create`."""
-        (manifest,) = load_objects(obj)
-        resource_type, target_namespace = (
-            self._resolve_resource_type(manifest),
-            self._resolve_namespace(manifest, namespace),
-        )
+        manifests = tuple(load_objects(obj))
+        if len(manifests) != 1:
+            raise ValueError(f"create() takes one object, not {len(manifests)}; call it for each, or use apply()")
+        manifest = manifests[0]
+        resource_type = self._resolve_resource_type(manifest)
+        target_namespace = self._resolve_namespace(manifest, namespace)
         self._check_strict("create", resource_type, manifest)
-        if resource_type.schema:
+        if resource_type.schema:  # The in-process client skips decoding, which is what finds unknown fields.
             bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
         await self._wait_until_idle()
         resource = Reference(resource_type, target_namespace, "").resource
@@ -161,10 +168,12 @@ class ClusterOperations:
         Returns:
             The stored objects.
         """
-        return [await self._apply(obj, namespace) for obj in tuple(load_objects(manifests))]
+        objects = tuple(load_objects(manifests))  # Read everything first, so that a syntax error applies nothing.
+        return [await self._apply(obj, namespace) for obj in objects]
 
     async def _apply(self, obj: JsonObject, namespace: str) -> JsonObject:
-        resource_type, name = self._resolve_resource_type(obj), (obj.get("metadata") or {}).get("name")
+        resource_type = self._resolve_resource_type(obj)
+        name = (obj.get("metadata") or {}).get("name")
         if not isinstance(name, str):
             raise ValueError(
                 f"{resource_type.kind}: metadata.name must be a string; to use generateName, call create()"
@@ -258,8 +267,9 @@ class ClusterOperations:
         """
         target = parse_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
         await self._wait_until_idle()
-        target_namespace = "" if target is not None and not target.resource_type.namespaced else namespace or ""
-        return await self._list_events(target_namespace, target)
+        if target is not None and not target.resource_type.namespaced:
+            namespace = None
+        return await self._list_events(namespace or "", target)
 
     async def _list_events(self, namespace: str, target: Reference | None) -> Objects:
         selector = f"involvedObject.kind={target.resource_type.kind}" if target is not None else ""
@@ -420,18 +430,20 @@ class ClusterOperations:
             TimeoutError: The condition was not met. The message shows the last observed state and related events.
         """
         await self._wait_until_idle()
+        _check_selectors(labels=labels)
         target = parse_reference(self.cluster.registry.table, reference, namespace)
         return await ConditionWaiter(self.cluster, target, condition, labels).wait(timeout)
 
-    async def wait_for_watch(self, kind: str, timeout: float = 10.0) -> None:
+    async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:
         """Wait until an external client, such as a newly started operator, watches a resource type.
 
         Raises:
-            TimeoutError: No watch was opened within `timeout` seconds of real time.
+            TimeoutError: No watch was opened within `timeout` of real time.
         """
         group_resource = find_type(self.cluster.registry.table, kind).group_resource
-        if not await poll_real_time(lambda: self.cluster.watchers(group_resource), timeout):
-            raise TimeoutError(f"timed out after {timeout:g}s waiting for an external client to watch {kind}")
+        seconds = to_seconds(timeout)
+        if not await poll_real_time(lambda: self.cluster.watchers(group_resource), seconds):
+            raise TimeoutError(f"timed out after {seconds:g}s waiting for an external client to watch {kind}")
 
     async def assert_object(self, reference: str, expected: Any, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Assert that an object matches a partial expectation (see `matching`), and return the object.
@@ -453,7 +465,12 @@ class ClusterOperations:
                 *(f"  {line}" for line in format_differences(differences)),
             ]
             events = await self._list_events(target.namespace, target)
-            raise AssertionError(
-                "\n".join([*lines, *format_section("events", [format_event(event) for event in events], last=True)])
-            )
+            lines += format_section("events", [format_event(event) for event in events], last=True)
+            raise AssertionError("\n".join(lines))
         return obj
+
+
+def _check_selectors(**selectors: object) -> None:
+    for name, value in selectors.items():
+        if not isinstance(value, str):
+            raise TypeError(f'{name} must be a selector such as "key=value", not {type(value).__name__}')

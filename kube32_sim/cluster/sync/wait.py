@@ -48,9 +48,8 @@ class _DeleteCondition:
         if "deletionTimestamp" not in metadata:
             return "the object exists and has no deletionTimestamp"
         finalizers = ", ".join(metadata.get("finalizers") or ())
-        return f"terminating since {metadata['deletionTimestamp']}" + (
-            f"; finalizers: {finalizers}" if finalizers else ""
-        )
+        text = f"terminating since {metadata['deletionTimestamp']}"
+        return f"{text}; finalizers: {finalizers}" if finalizers else text
 
 
 class _CreateCondition:
@@ -70,7 +69,9 @@ class _StatusCondition:
     """
 
     def __init__(self, text: str, kind: str, value: str) -> None:
-        self.text, self._kind, self._value = text, kind.lower(), value.lower()
+        self.text = text
+        self._kind = kind.lower()
+        self._value = value.lower()
 
     def _find(self, obj: JsonObject) -> Mapping[str, Any] | None:
         conditions = get_conditions(obj)
@@ -82,7 +83,8 @@ class _StatusCondition:
         condition = self._find(obj) if obj is not None else None
         if obj is None or condition is None or str(condition.get("status", "")).lower() != self._value:
             return False
-        observed, generation = condition.get("observedGeneration"), obj["metadata"].get("generation", 0)
+        observed = condition.get("observedGeneration")
+        generation = obj["metadata"].get("generation", 0)
         return observed is None or observed >= generation
 
     def describe(self, obj: JsonObject) -> str:
@@ -100,7 +102,9 @@ class _JsonPathCondition:
     """
 
     def __init__(self, text: str, path: str, value: str | None) -> None:
-        self.text, self._path, self._value = text, JSONPath(path), value
+        self.text = text
+        self._path = JSONPath(path)
+        self._value = value
 
     def is_met(self, obj: JsonObject | None) -> bool:
         values = self._path.find(obj) if obj is not None else []
@@ -119,7 +123,8 @@ class _PredicateCondition:
     """
 
     def __init__(self, predicate: Callable[[JsonObject], object]) -> None:
-        self._predicate, self.text = predicate, getattr(predicate, "__name__", repr(predicate))
+        self._predicate = predicate
+        self.text = getattr(predicate, "__name__", repr(predicate))
 
     def is_met(self, obj: JsonObject | None) -> bool:
         try:
@@ -148,6 +153,8 @@ def parse_condition(condition: str | Callable[[JsonObject], object]) -> WaitCond
     """Parse a `kubectl wait --for` expression or wrap a predicate. Raise ValueError if it is invalid."""
     if callable(condition):
         return _PredicateCondition(condition)
+    if not isinstance(condition, str):
+        raise TypeError(f"invalid wait condition {condition!r}: must be a function, or {SYNTAX_HINT}")
     kind, _, rest = condition.partition("=")
     if kind in ("delete", "create") and not rest:
         return _DeleteCondition() if kind == "delete" else _CreateCondition()
@@ -189,7 +196,8 @@ def format_pod(pod: JsonObject) -> str:
     status = pod.get("status") or {}
     text = f"{pod['metadata']['name']} {status.get('phase', 'Pending')}"
     node = (pod.get("spec") or {}).get("nodeName")
-    text += f" on {node}" if node else ""
+    if node:
+        text += f" on {node}"
     reasons = [status.get("message") or status.get("reason")]
     reasons += [item.get("message") for item in status.get("conditions") or () if item.get("status") == "False"]
     reasons += [_format_container_reason(item) for item in status.get("containerStatuses") or ()]
@@ -227,7 +235,8 @@ def format_section(title: str, lines: Sequence[str], last: bool = False) -> Iter
         yield f"    and {len(lines) - len(visible)} {'earlier' if last else 'more'}"
 
 
-VIRTUAL_TIMEOUT, REAL_TIMEOUT = 600.0, 30.0  # default timeouts in seconds
+VIRTUAL_TIMEOUT = 600.0  # default timeout in seconds on a virtual or ticking clock
+REAL_TIMEOUT = 30.0  # default timeout in seconds on the real clock
 MAX_SPEEDUP = 20.0  # virtual seconds per real second while external clients watch; they react in about 50 ms
 UNHURRIED_SECONDS = 5.0  # real time for which a ticking clock is left to run by itself before a wait times out
 
@@ -298,10 +307,9 @@ class ClockDriver:
         if not isinstance(self._clock, VirtualClock) or not self._cluster.watchers():
             self._throttle_start = None
             return await self._clock.step(until, skip_idle=self._skip_idle)
-        virtual_start, real_start = self._throttle_start = self._throttle_start or (
-            self._clock.now(),
-            self._real.monotonic(),
-        )
+        if self._throttle_start is None:
+            self._throttle_start = (self._clock.now(), self._real.monotonic())
+        virtual_start, real_start = self._throttle_start
         limit = virtual_start + MAX_SPEEDUP * (self._real.monotonic() - real_start)
         if await self._clock.step(min(until, limit)):
             return True
@@ -319,7 +327,9 @@ class ConditionWaiter:
         condition: str | Callable[[JsonObject], object],
         labels: str = "",
     ) -> None:
-        self._cluster, self._target, self._labels = cluster, target, labels
+        self._cluster = cluster
+        self._target = target
+        self._labels = labels
         self._condition = parse_condition(condition)
         self._client = cluster.client
 
@@ -335,7 +345,7 @@ class ConditionWaiter:
             objects = await self._fetch()
             if self._is_met(objects):
                 return objects
-            if not await driver.step(until):
+            if not await driver.step(until):  # The last step may still have met the condition.
                 objects = await self._fetch()
                 if self._is_met(objects):
                     return objects
@@ -407,13 +417,12 @@ class ConditionWaiter:
     def _is_event_for(self, event: JsonObject, obj: JsonObject) -> bool:
         """Return whether an event refers to the object by kind and name. Node events do not carry the node's UID."""
         involved = event.get("involvedObject") or {}
-        return (involved.get("kind"), involved.get("name")) == (
-            self._target.resource_type.kind,
-            obj["metadata"]["name"],
-        )
+        same_kind = involved.get("kind") == self._target.resource_type.kind
+        return bool(same_kind and involved.get("name") == obj["metadata"]["name"])
 
     async def _list_owned_pods(self, obj: JsonObject) -> list[JsonObject]:
-        namespace, uid = obj["metadata"].get("namespace", ""), obj["metadata"]["uid"]
+        namespace = obj["metadata"].get("namespace", "")
+        uid = obj["metadata"]["uid"]
         if not namespace or self._target.resource == PODS:
             return []
         uids = {uid}

@@ -168,12 +168,26 @@ def test_argument_of_the_wrong_type_gets_a_clear_error(cluster: BlockingCluster)
         'a resource type must be a string such as "pods"': lambda: cluster.list(PODS),
         "namespace must be a string": lambda: cluster.get("pod/led", 3),
         "a manifest must be a dictionary": lambda: cluster.apply(None),
+        "labels must be a selector": lambda: cluster.list("pods", labels={"app": "led"}),
+        "invalid wait condition None": lambda: cluster.wait_for("pod/led", None),
         "port must be an integer, not True": lambda: cluster.run(fork(port=True)),
         "name must be a string, not 3": lambda: cluster.run(fork(name=3)),
     }
     for message, call in calls.items():
         with pytest.raises(TypeError, match=message):
             call()
+
+
+def test_create_takes_exactly_one_object(cluster: BlockingCluster) -> None:
+    with pytest.raises(ValueError, match="takes one object, not 2"):
+        cluster.create([POD, WEB])
+
+
+def test_wait_for_watch_takes_a_duration(cluster: BlockingCluster) -> None:
+    with pytest.raises(TimeoutError, match="timed out after 0s"):
+        cluster.wait_for_watch("pods", "0s")
+    with pytest.raises(ValueError, match="must be finite and non-negative"):
+        cluster.wait_for_watch("pods", float("nan"))
 
 
 def test_patch_with_unknown_field_is_rejected(cluster: BlockingCluster) -> None:
