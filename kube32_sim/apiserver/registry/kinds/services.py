@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import collect_field_errors, invalid
+from kube32_sim.apimachinery.errors import ApiError, collect_field_errors, invalid
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
@@ -61,7 +61,13 @@ class ServiceAllocationHook(KindHook):
     async def commit(self, write: Write) -> None:
         if write.request.subresource:
             return
-        self.allocate(write.obj, write.old)
+        try:
+            self.allocate(write.obj, write.old)
+        except ApiError:
+            # Upstream allocates before it validates, so it has not yet collected the warnings about the spec.
+            too_early = write.request.resource_type.strategy.get_warnings(write.obj, write.old, write.context)
+            write.warnings[:] = [warning for warning in write.warnings if warning not in too_early]
+            raise
         if not write.request.dry_run:
             await self.addresses.reserve(write.obj, write.old, write.context.now)
 

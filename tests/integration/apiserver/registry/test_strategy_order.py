@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import ApiError, Resource
 from kube32_sim.cluster.cluster import Cluster
 
@@ -27,3 +28,20 @@ async def test_terminating_namespace_has_no_deletion_grace_period() -> None:
         metadata = (await cluster.client.get(NAMESPACES, "", "old"))["metadata"]
     assert "deletionTimestamp" in metadata
     assert "deletionGracePeriodSeconds" not in metadata
+
+
+async def test_warnings_about_a_service_accompany_only_errors_that_follow_validation(cluster: Cluster) -> None:
+    warnings: list[str] = []
+    request = WriteRequest(cluster.registry.table.get_by_group_resource(("", "services")), "default")
+
+    async def create(name: str, **spec: str) -> None:
+        warnings.clear()
+        service = {"metadata": {"name": name}, "spec": {"ports": [{"port": 80}], "externalName": "a.example", **spec}}
+        await cluster.registry.create(request._replace(warn=warnings.extend), service)
+
+    with pytest.raises(ApiError, match="already exists"):
+        await create("kubernetes")
+    assert len(warnings) == 1
+    with pytest.raises(ApiError, match="failed to allocate"):
+        await create("web", clusterIP="192.0.2.1")
+    assert warnings == []
