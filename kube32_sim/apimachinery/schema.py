@@ -45,7 +45,10 @@ def get_all_definitions() -> Mapping[str, JsonObject]:
 
 def get_definition(key: str) -> JsonObject:
     """Return a definition, raising KeyError if it does not exist."""
-    return get_all_definitions()[key]
+    try:
+        return get_all_definitions()[key]
+    except KeyError:
+        raise KeyError(f"{key} has no schema; a type that Kubernetes does not define must register one") from None
 
 
 @cache

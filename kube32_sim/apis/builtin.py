@@ -1,7 +1,6 @@
 """Define the built-in resource types: all GA types of Kubernetes 1.36, plus those of kube32 and the simulator.
 
-Groups are listed in kube-apiserver's discovery order. To add a type, add a `_KindDefinition` entry. Write
-behavior is defined in `strategies`, and table output in `apis.printers`.
+Groups are listed in kube-apiserver's discovery order. CONTRIBUTING.md explains how to add a type.
 """
 
 from __future__ import annotations
@@ -11,10 +10,13 @@ from functools import cache
 
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.resources import ALL_VERBS, ResourceTable, ResourceType, Subresource
+from kube32_sim.apimachinery.strategy import Strategy
+from kube32_sim.apimachinery.tables import Columns
 from kube32_sim.apis import kube32, sim
 from kube32_sim.apis.kube32.schemas import build_definitions as kube32_definitions
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.apis.printers import get_columns
+from kube32_sim.apis.sim import container_behaviors
 from kube32_sim.apis.strategies import get_strategy
 
 schema.register(kube32_definitions)
@@ -38,7 +40,11 @@ class _SubresourceDefinition:
 
 @dataclass(frozen=True, slots=True)
 class _KindDefinition:
-    """Compact definition of a resource type. `short_names` and `fields` are space-separated."""
+    """Compact definition of a resource type. `short_names` and `fields` are space-separated.
+
+    A type that has its own module passes its `strategy` and `columns`. Those of the other types are looked up in
+    `strategies` and `apis.printers`.
+    """
 
     kind: str
     short_names: str = ""
@@ -51,6 +57,8 @@ class _KindDefinition:
     verbs: tuple[str, ...] = ALL_VERBS
     is_stored: bool = True
     storage_group: str | None = None
+    strategy: Strategy | None = None
+    columns: Columns | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,7 +236,13 @@ _SIM = (
         verbs=("get", "list"),
         is_stored=False,
     ),
-    _KindDefinition("ContainerBehavior", namespaced=False, tracks_generation=True),
+    _KindDefinition(
+        "ContainerBehavior",
+        namespaced=False,
+        tracks_generation=True,
+        strategy=container_behaviors.ContainerBehaviorStrategy(),
+        columns=container_behaviors.COLUMNS,
+    ),
     _KindDefinition("Recording", namespaced=False, verbs=CREATE, is_stored=False),
     _KindDefinition("Explanation", namespaced=False, verbs=CREATE, is_stored=False),
     _KindDefinition("Fork", namespaced=False, verbs=("create", "delete", "get", "list"), is_stored=False),
@@ -345,8 +359,8 @@ def _build_resource_type(version: _GroupVersion, kind: _KindDefinition) -> Resou
         fields=tuple(kind.fields.split()),
         indexed_fields=kind.indexed_fields,
         tracks_generation=kind.tracks_generation,
-        strategy=get_strategy(version.group, kind.kind),
-        columns=get_columns(version.group, kind.kind),
+        strategy=kind.strategy or get_strategy(version.group, kind.kind),
+        columns=kind.columns or get_columns(version.group, kind.kind),
     )
 
 

@@ -33,7 +33,6 @@ _MODULES = (
     "rbac.strategy",
     "resource.strategy",
     "scheduling",
-    "sim.container_behaviors",
     "storage",
 )
 

@@ -1,4 +1,4 @@
-"""The ContainerBehavior type: its schema, its validation and its parsed form (see docs/reference/containers.md)."""
+"""The ContainerBehavior type: its schema, validation, columns and parsed form (see docs/reference/containers.md)."""
 
 from __future__ import annotations
 
@@ -7,15 +7,25 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, FieldError, invalid_value
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.strategy import WriteContext
+from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.base_strategies import SpecStrategy
+from kube32_sim.apis.printers.helpers import (
+    AGE,
+    NAME,
+    build_age_cell,
+    build_columns,
+    build_integer_column,
+    build_string_column,
+    get_nested_map,
+)
 from kube32_sim.apis.sim.annotations import FOREVER
 from kube32_sim.apis.sim.schema_helpers import (
-    GROUP,
     build_kind_schema,
     build_list_schema,
     describe_boolean,
@@ -25,6 +35,7 @@ from kube32_sim.apis.sim.schema_helpers import (
     describe_sim_ref,
     describe_sim_ref_array,
     describe_string,
+    register_definitions,
 )
 
 KIND = "ContainerBehavior"
@@ -192,7 +203,22 @@ def _validate_exit_code(path: str, value: int | None) -> Iterator[FieldError]:
         yield invalid_value(path, value, "must be between 0 and 255, inclusive")
 
 
-STRATEGIES = {(GROUP, KIND): ContainerBehaviorStrategy()}
+def _build_cells(obj: JsonObject) -> Sequence[Cell]:
+    spec = get_nested_map(obj, "spec")
+    match = ",".join(f"{field}={value}" for field, value in get_nested_map(spec, "match").items() if value)
+    properties = ",".join(field for field, value in spec.items() if field != "match" and value is not None)
+    runs = len(spec.get("runs") or ())
+    return get_name(obj), match or "<all>", runs, properties or "<none>", build_age_cell(obj)
+
+
+COLUMNS = build_columns(
+    _build_cells,
+    NAME,
+    build_string_column("Match", "The containers that the behavior selects."),
+    build_integer_column("Runs", "The number of attempts that the behavior describes."),
+    build_string_column("Sets", "The properties that the behavior sets."),
+    AGE,
+)
 
 
 def _describe_duration(description: str) -> JsonObject:
@@ -278,3 +304,6 @@ def build_definitions() -> dict[str, JsonObject]:
         "ContainerProbes": probes,
         "ContainerExec": exec_answer,
     }
+
+
+register_definitions(build_definitions)

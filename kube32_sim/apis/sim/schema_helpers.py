@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
+
+from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.types import JsonObject
 
 GROUP = "sim.kube32.io"
@@ -10,6 +13,11 @@ API_VERSION = f"{GROUP}/{VERSION}"
 PREFIX = "io.kube32.sim.v1alpha1"
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1"
+
+
+def register_definitions(build: Callable[[], Mapping[str, JsonObject]]) -> None:
+    """Add schemas to the group. `build` returns them by unqualified name, and is called when they are first needed."""
+    schema.register(lambda: {f"{PREFIX}.{name}": entry for name, entry in build().items()})
 
 
 def describe_boolean(description: str) -> JsonObject:
@@ -57,9 +65,9 @@ def build_kind_schema(
 def build_list_schema(name: str, api_version: str = API_VERSION, prefix: str = PREFIX) -> JsonObject:
     """Build the schema of the list type for the kind `name`."""
     items = {"description": "The objects.", "items": {"$ref": f"#/$defs/{prefix}.{name}"}, "type": "array"}
-    schema = build_kind_schema(f"{name}List", f"A list of objects of kind {name}.", api_version, items=items)
-    schema["properties"]["metadata"] = describe_ref(f"{META}.ListMeta", "Standard list metadata.")
-    return {**schema, "required": ["items"]}
+    result = build_kind_schema(f"{name}List", f"A list of objects of kind {name}.", api_version, items=items)
+    result["properties"]["metadata"] = describe_ref(f"{META}.ListMeta", "Standard list metadata.")
+    return {**result, "required": ["items"]}
 
 
 def describe_string_array(description: str) -> JsonObject:

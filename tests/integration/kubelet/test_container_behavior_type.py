@@ -10,7 +10,7 @@ import yaml
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers import get_columns
+from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
@@ -70,7 +70,7 @@ async def test_invalid_behavior_is_rejected_with_its_fields() -> None:
 
 
 def test_table_shows_what_a_behavior_matches_and_sets() -> None:
-    columns = get_columns("sim.kube32.io", "ContainerBehavior")
+    columns = build_builtin_table().get_by_group_resource(("sim.kube32.io", "containerbehaviors")).columns
     assert columns is not None
     cells = columns.cells(behavior({"match": SPEC["match"], "runs": SPEC["runs"], "stopAfter": "1s"}))
     assert cells[:4] == ("b", "image=etl:*,labelSelector=app=etl", 3, "runs,stopAfter")
