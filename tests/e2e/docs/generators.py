@@ -7,7 +7,9 @@ import textwrap
 from collections.abc import Iterator
 from typing import Any
 
-from kube32_sim.apis.sim import API_VERSION, PREFIX, build_definitions
+from kube32_sim.apimachinery.schema import get_all_definitions
+from kube32_sim.apis.builtin import build_builtin_table
+from kube32_sim.apis.sim import API_VERSION, PREFIX
 from kube32_sim.cli.arguments import COMMANDS, build_parser
 from tests.support.documents import markdown_table
 
@@ -75,8 +77,10 @@ def _arguments(parser: argparse.ArgumentParser) -> Iterator[list[str]]:
 
 
 def render_api_types() -> str:
-    schemas, parts = build_definitions(), [TYPES_INTRO]
-    for key, schema in schemas.items():
+    build_builtin_table()  # Some schemas are registered by the modules that define the table's types.
+    schemas = {key: schema for key, schema in get_all_definitions().items() if key.startswith(PREFIX)}
+    parts = [TYPES_INTRO]
+    for key, schema in sorted(schemas.items()):
         if "x-kubernetes-group-version-kind" not in schema or key.endswith("List"):
             continue
         roots = [name for name in ("spec", "status") if name in schema["properties"]]
