@@ -15,7 +15,8 @@ COMPRESSION_THRESHOLDS = {("", "events"): 50_000}
 """For each compressed resource, the object count at which the store starts compressing new revisions."""
 OBJECTS_PER_DICTIONARY = 256  # renew the dictionary often, so that its names and timestamps stay similar
 # Raw deflate with small buffers, because setting up large ones takes longer than compressing 1 KB.
-_WINDOW_BITS, _MEMORY_LEVEL = -11, 3
+_WINDOW_BITS = -11
+_MEMORY_LEVEL = 3
 
 
 class Compressor:

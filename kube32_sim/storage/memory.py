@@ -9,6 +9,7 @@ import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, nullcontext
+from functools import partial
 from heapq import merge
 from itertools import pairwise
 from math import inf
@@ -69,7 +70,9 @@ class Bucket:
 
     def update_type(self, resource_type: ResourceType) -> None:
         """Replace the resource type and clear the indexes. The caller must invalidate them or `put` every object."""
-        self.resource_type, self.read_field_values, self._indexes = resource_type, build_field_reader(resource_type), {}
+        self.resource_type = resource_type
+        self.read_field_values = build_field_reader(resource_type)
+        self._indexes = {}
 
     def put(self, stored: StoredObject, previous: StoredObject | None) -> None:
         for field in self.resource_type.indexed_fields:
@@ -224,14 +227,16 @@ class MemoryStore:
     async def _exclude_other_writers(self) -> AsyncIterator[None]:
         await self.wait_until_writable()
         bulk = self._bulk = _BulkWrite(asyncio.current_task(), self.revision, asyncio.Event())
-        limits, self._limits = self._limits, (inf, inf, inf)  # Lists need the history since `bulk.revision`.
+        limits = self._limits
+        self._limits = (inf, inf, inf)  # Lists need the history since `bulk.revision`.
         try:
             await self.wait_until_durable(self.revision)  # Earlier writes must not wait for this commit.
             with self.atomic():
                 yield
             await self.wait_until_durable(self.revision)
         finally:
-            self._bulk, self._limits = None, limits
+            self._bulk = None
+            self._limits = limits
             bulk.finished.set()
 
     async def wait_until_writable(self) -> None:
@@ -381,7 +386,7 @@ class MemoryStore:
             return self._remove(bucket, current)
         if result is None:
             return StoreWriteResult(current, current, False)
-        result["metadata"]["resourceVersion"] = str(current.revision)
+        result["metadata"]["resourceVersion"] = str(current.revision)  # so that the comparison ignores it
         if not force and is_json_equal(result, current.get_object()):
             return StoreWriteResult(current, current, False)
         stored = self._create_revision(bucket, key, result)
@@ -453,11 +458,14 @@ class MemoryStore:
         return event
 
     def _create_revision(self, bucket: Bucket, key: str, obj: JsonObject) -> StoredObject:
-        revision, paths = self.last_revision + 1, bucket.resource_type.fields
-        args = bucket.group_resource, key, obj, revision, paths, bucket.read_field_values(obj), self._decode_cache
-        compress = len(bucket.objects) >= COMPRESSION_THRESHOLDS.get(bucket.group_resource, inf)
-        stored = CompressedObject(self._compressor, *args) if compress else StoredObject(*args)
-        self.revision = self.last_revision = revision
+        revision = self.last_revision + 1
+        paths = bucket.resource_type.fields
+        values = bucket.read_field_values(obj)
+        build: Callable[..., StoredObject] = StoredObject
+        if len(bucket.objects) >= COMPRESSION_THRESHOLDS.get(bucket.group_resource, inf):
+            build = partial(CompressedObject, self._compressor)
+        stored = build(bucket.group_resource, key, obj, revision, paths, values, self._decode_cache)
+        self.revision = self.last_revision = revision  # only now, because encoding the object can fail
         return stored
 
     def _remove(self, bucket: Bucket, current: StoredObject) -> StoreWriteResult:
@@ -493,7 +501,7 @@ class MemoryStore:
         self._log.append(event)
         self._log_bytes += event.retained_bytes
         self._trim(event.time)
-        self._listeners.notify(event)
+        self._listeners.notify(event)  # last, because listeners read the objects, indexes and history
         return event
 
     def subscribe(
@@ -508,7 +516,8 @@ class MemoryStore:
 
     def _trim(self, now: float) -> None:
         events, size, seconds = self._limits
-        entries, cutoff = self._log, now - seconds
+        entries = self._log
+        cutoff = now - seconds
         while entries and (entries[0].time < cutoff or len(entries) > events or self._log_bytes > size):
             self._drop_oldest()
 
@@ -562,7 +571,9 @@ class MemoryHeartbeatWriter:
     __slots__ = ("_base", "_bucket", "_current", "_heartbeat", "_store", "revision")
 
     def __init__(self, store: MemoryStore, bucket: Bucket, base: StoredObject, heartbeat: Heartbeat) -> None:
-        self._store, self._bucket, self._heartbeat = store, bucket, heartbeat
+        self._store = store
+        self._bucket = bucket
+        self._heartbeat = heartbeat
         self._base = self._current = base
         self.revision = base.revision
 

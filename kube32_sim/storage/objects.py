@@ -26,7 +26,8 @@ _VERSIONED_PREFIX = b'{"metadata":{"resourceVersion":"%d",'
 _UNVERSIONED_PREFIX = b'{"metadata":{'
 _UID = itemgetter("uid")
 _META_START = len(b'{"metadata":')
-_MANAGED_FIELDS_MARKER, _TIME_MARKER = b'"managedFields":[', b'"time":"'
+_MANAGED_FIELDS_MARKER = b'"managedFields":['
+_TIME_MARKER = b'"time":"'
 """These markers cannot match inside a JSON string, in which quotes are escaped."""
 HEARTBEAT_BYTES = 256  # approximate memory use of one heartbeat in the history
 
@@ -208,11 +209,16 @@ class StoredObject:
         """Rebuild an object from its persisted bytes and attributes without decoding it."""
         stored = object.__new__(cls)
         namespace, _, name = key.rpartition("/")
-        stored.group_resource, stored.key, stored.revision, stored.raw = group_resource, key, revision, raw
-        stored.namespace, stored.name = intern(namespace), name
+        stored.group_resource = group_resource
+        stored.key = key
+        stored.revision = revision
+        stored.raw = raw
+        stored.namespace = intern(namespace)
+        stored.name = name
         stored.uid, labels, fields, owners, stored.deleting, stored._meta_end = attributes
         stored.labels = labels or NO_LABELS
-        stored.paths, stored.values = paths, tuple(fields.values())
+        stored.paths = paths
+        stored.values = tuple(fields.values())
         stored.owners = tuple(owners)
         stored.table_row = stored.decoded = None
         stored._cache = cache
@@ -232,10 +238,13 @@ class StoredObject:
         stored = object.__new__(cls)
         namespace, _, name = key.rpartition("/")
         head = _VERSIONED_PREFIX % revision
-        stored.group_resource, stored.key, stored.revision = group_resource, key, revision
+        stored.group_resource = group_resource
+        stored.key = key
+        stored.revision = revision
         stored.raw = head + encoded.content[len(_UNVERSIONED_PREFIX) :]
         stored._meta_end = encoded.metadata_end + len(head) - len(_UNVERSIONED_PREFIX)
-        stored.namespace, stored.name = intern(namespace), name
+        stored.namespace = intern(namespace)
+        stored.name = name
         _, stored.uid, stored.labels, stored.values, stored.owners, stored.deleting, _ = encoded
         stored.paths = paths
         stored.table_row = stored.decoded = None
@@ -287,7 +296,8 @@ class StoredObject:
 
     def with_revision(self, revision: int) -> StoredObject:
         """Return the same content under a later revision, for use in a DELETED event."""
-        head, old_head = _VERSIONED_PREFIX % revision, len(_VERSIONED_PREFIX % self.revision)
+        head = _VERSIONED_PREFIX % revision
+        old_head = len(_VERSIONED_PREFIX % self.revision)
         other = object.__new__(StoredObject)
         other.raw = head + self.raw[old_head:]
         other._meta_end = self._meta_end + len(head) - old_head
@@ -300,7 +310,8 @@ class StoredObject:
 
     def assign_revision(self, revision: int, cache: DecodeCache) -> None:
         """Set the committed revision in place. Call this only before the object is visible to readers."""
-        head, old_head = _VERSIONED_PREFIX % revision, len(_VERSIONED_PREFIX % self.revision)
+        head = _VERSIONED_PREFIX % revision
+        old_head = len(_VERSIONED_PREFIX % self.revision)
         self.raw = head + self.raw[old_head:]
         self._meta_end += len(head) - old_head
         self.revision = revision
@@ -326,7 +337,9 @@ class StoredObject:
         `text` must have the same length as `heartbeat.text`.
         """
         other = object.__new__(HeartbeatRevision)
-        other.base, other.base_heartbeat, other.text = self, heartbeat, text
+        other.base = self
+        other.base_heartbeat = heartbeat
+        other.text = text
         self._copy_attributes(other, revision)
         return other
 
@@ -371,11 +384,15 @@ class HeartbeatRevision(StoredObject):
 
     @property
     def raw(self) -> bytes:  # type: ignore[override]
-        base, field = self.base, self.base_heartbeat.field
-        raw, end = base.raw, base._meta_end
+        base = self.base
+        field = self.base_heartbeat.field
+        raw = base.raw
+        end = base._meta_end
         offset = _find_timestamp_offset(raw, end)
-        before, after = f'"{field}":"{self.base_heartbeat.text}"', f'"{field}":"{self.text}"'
-        head, old_head = _VERSIONED_PREFIX % self.revision, len(_VERSIONED_PREFIX % base.revision)
+        before = f'"{field}":"{self.base_heartbeat.text}"'
+        after = f'"{field}":"{self.text}"'
+        head = _VERSIONED_PREFIX % self.revision
+        old_head = len(_VERSIONED_PREFIX % base.revision)
         rest = raw[end:].replace(before.encode(), after.encode())
         if not offset:
             return b"".join((head, raw[old_head:end], rest))

@@ -129,10 +129,11 @@ class WatchGroup:
         transition = self.selection.translate_event(event)
         if transition is None:
             return None
-        key = (transition[0], self.encoder.key)
+        event_type, stored = transition
+        key = (event_type, self.encoder.key)
         frame = frame_cache.get(key)
         if frame is None:
-            frame = frame_cache[key] = self.encoder.encode(*transition)
+            frame = frame_cache[key] = self.encoder.encode(event_type, stored)
         return frame
 
     def send_batch(self) -> bool:
@@ -141,12 +142,14 @@ class WatchGroup:
         Once every watcher has been sent a batch, the pending events become the next one.
         """
         if not self._recipients:
-            frames, self.pending = self.pending, []
-            self._batch, self._recipients = self.encoder.join(frames), deque(self.watchers)
+            frames = self.pending
+            self.pending = []
+            self._batch = self.encoder.join(frames)
+            self._recipients = deque(self.watchers)
         for _ in range(min(len(self._recipients), SENDS_PER_ITERATION)):
             watcher = self._recipients.popleft()
             try:
-                if watcher in self.watchers:
+                if watcher in self.watchers:  # It may have stopped since the batch began.
                     watcher.send(self._batch)
             except Exception:
                 log.exception("failed to send events to a watcher of %s", self.group_resource[1])
@@ -195,7 +198,8 @@ class Watcher:
 
     def go_live(self) -> None:
         """Deliver the buffered events and stop buffering."""
-        backlog, self._backlog = self._backlog, None
+        backlog = self._backlog
+        self._backlog = None
         for payload in backlog or ():
             self._deliver(payload)
 
@@ -253,7 +257,7 @@ class WatchBroadcaster:
         heartbeats: bool = True,
     ) -> Watcher:
         """Register a watcher for all events after the current `position`, optionally without heartbeats."""
-        self.flush()
+        self.flush()  # The new watcher must not receive the events that are pending for its group.
         scopes = self._groups.setdefault(group_resource, {})
         groups = scopes.setdefault(self._get_scope(selection), {})
         new = WatchGroup(group_resource, selection, encoder, heartbeats)
@@ -266,7 +270,10 @@ class WatchBroadcaster:
 
     def remove_watcher(self, watcher: Watcher) -> None:
         group = watcher.group
-        if group.watchers.pop(watcher, group) is group or group.watchers:
+        if watcher not in group.watchers:
+            return
+        del group.watchers[watcher]
+        if group.watchers:
             return
         scopes = self._groups[group.group_resource]
         scope = self._get_scope(group.selection)
@@ -281,7 +288,8 @@ class WatchBroadcaster:
 
     def _update_heartbeat_subscription(self, group_resource: GroupResource, delta: int) -> None:
         """Subscribe to a type's heartbeats only while at least one group wants them."""
-        groups = self._heartbeat_groups[group_resource] = self._heartbeat_groups.get(group_resource, 0) + delta
+        groups = self._heartbeat_groups.get(group_resource, 0) + delta
+        self._heartbeat_groups[group_resource] = groups
         if groups == 0:
             del self._heartbeat_groups[group_resource]
             self._unsubscribe_heartbeats.pop(group_resource)()
@@ -302,7 +310,8 @@ class WatchBroadcaster:
         scopes = self._groups.get(event.stored.group_resource)
         if not scopes:
             return
-        stored, previous = event.stored, event.previous
+        stored = event.stored
+        previous = event.previous
         names: list[Scope] = [("all",), ("name", stored.name)]
         if stored.namespace:
             names.append(("namespace", stored.namespace))
@@ -318,7 +327,7 @@ class WatchBroadcaster:
 
     def _on_event(self, event: Event) -> None:
         frame_cache: dict[Any, Any] = {}
-        for group in tuple(self._iter_candidate_groups(event)):
+        for group in tuple(self._iter_candidate_groups(event)):  # a copy, because `terminate` removes groups
             if event.heartbeat and not group.heartbeats:
                 continue
             try:
@@ -333,7 +342,7 @@ class WatchBroadcaster:
                 continue
             if not self._flush_scheduled:
                 self._flush_scheduled = True
-                self._active_tasks.increment()
+                self._active_tasks.increment()  # A virtual clock must not advance before the event is delivered.
                 asyncio.get_running_loop().call_soon(self._run_scheduled_flush)
             self._dirty[group] = None
             group.pending.append(frame)
@@ -348,7 +357,8 @@ class WatchBroadcaster:
             self._active_tasks.decrement()
 
     def _send_batches(self) -> None:
-        dirty, self._dirty = self._dirty, {}
+        dirty = self._dirty
+        self._dirty = {}
         for group in dirty:
             if group.send_batch():
                 self._dirty[group] = None

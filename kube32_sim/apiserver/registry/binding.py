@@ -67,7 +67,8 @@ def _validate_target(request: WriteRequest, target: JsonObject) -> str:
 
     An invalid target raises a 422 ApiError. Upstream returns the same message with status 500.
     """
-    kind, node = target.get("kind", ""), str(target.get("name", ""))
+    kind = target.get("kind", "")
+    node = str(target.get("name", ""))
     field_errors = [errors.not_supported("target.kind", kind, ["Node", "<empty>"])] if kind not in ("", "Node") else []
     if not node:
         field_errors.append(errors.required("target.name"))

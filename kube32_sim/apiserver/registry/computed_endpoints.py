@@ -29,8 +29,10 @@ from kube32_sim.storage.watch import WatchBroadcaster
 
 log = logging.getLogger(__name__)
 
-SERVICES, PODS = ("", "services"), ("", "pods")
-ENDPOINTS, SLICES = ("", "endpoints"), ("discovery.k8s.io", "endpointslices")
+SERVICES = ("", "services")
+PODS = ("", "pods")
+ENDPOINTS = ("", "endpoints")
+SLICES = ("discovery.k8s.io", "endpointslices")
 COMPUTED_RESOURCES = (ENDPOINTS, SLICES)
 KUBERNETES_SERVICE_KEY = "default/kubernetes"  # its endpoints come from bootstrap instead
 

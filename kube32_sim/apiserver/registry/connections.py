@@ -57,7 +57,8 @@ async def build_connect_error(registry: Registry, request: WriteRequest) -> erro
     Raises:
         ApiError: Upstream would also reject the request, for example because the pod does not exist.
     """
-    action, port = request.subresource, ""
+    action = request.subresource
+    port = ""
     if action == "proxy":
         name, port = _split_proxy_target(request)
         request = request._replace(name=name)

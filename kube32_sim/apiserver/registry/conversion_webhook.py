@@ -20,7 +20,8 @@ from kube32_sim.apiserver.admission.webhook.review import InvalidResponseError, 
 from kube32_sim.apiserver.registry.interfaces import merge_converted_metadata
 from kube32_sim.apiserver.registry.registry import Registry
 
-GROUP, KIND = "apiextensions.k8s.io", "ConversionReview"
+GROUP = "apiextensions.k8s.io"
+KIND = "ConversionReview"
 TIMEOUT = 30  # seconds
 
 
@@ -40,7 +41,8 @@ class ConversionWebhook:
         self._registry = registry
         self._config = config
         self._kind = resource_type.kind
-        self._versions, self._first_stored = custom_type.versions, custom_type.first_stored_version
+        self._versions = custom_type.versions
+        self._first_stored = custom_type.first_stored_version
         self._version = self._versions[resource_type.api_version]
         self._calls = 0
 

@@ -14,6 +14,7 @@ from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 import orjson
@@ -145,7 +146,8 @@ class CRDController:
         """
         stored = event.stored
         current = self._store.get(CRD_RESOURCE, stored.key)
-        group, name = stored.get_object()["spec"]["group"], stored.name
+        group = stored.get_object()["spec"]["group"]
+        name = stored.name
         used_names = self._collect_names_used_by_others(group, name)
         if current is None or (event.previous is not None and event.previous.uid != current.uid):
             self._unregister_types(name)
@@ -186,7 +188,7 @@ class CRDController:
                     await self._write_status(stored, self._compute_status)
             if freed:
                 await self._retry_name_conflicts(group)
-            return
+            return  # The status write has called `sync` again, which serves the types.
         if is_condition_true(crd, "Established"):
             await self._serve(stored)
 
@@ -295,9 +297,9 @@ class CRDController:
         served.synced_fingerprint = b""
         for resource_type in served.resource_types:
             self._table.add(resource_type)
-        for first in served.resource_types[:1]:
-            if first.custom is not None:
-                self._store.update_type(first.group_resource, first, first.custom.migrate)
+        storage_type = new_types[0]
+        if served.resource_types and storage_type.custom is not None:
+            self._store.update_type(storage_type.group_resource, storage_type, storage_type.custom.migrate)
         if old_types:
             self._on_type_changed(old_types[0].group_resource, False)
 
@@ -371,18 +373,24 @@ class CRDController:
         return self._store.count(resource_type.group_resource)
 
     async def _defer_finalizer_removal(self, stored: StoredObject, served: _CRDInfo) -> None:
-        condition = "True", "InstanceDeletionInProgress", "CustomResource deletion is in progress"
-        now = self._registry.clock.now_rfc3339()
+        build_status = partial(
+            build_terminating_status,
+            status="True",
+            reason="InstanceDeletionInProgress",
+            message="CustomResource deletion is in progress",
+            now=self._registry.clock.now_rfc3339(),
+        )
         if served.unwatch is None:
-            name, group_resource = stored.name, served.resource_types[0].group_resource
+            name = stored.name
+            group_resource = served.resource_types[0].group_resource
 
             def on_event(event: Event) -> None:
                 if event.type == "DELETED" and not self._store.count(group_resource):
                     self._registry.clock.spawn(self._try_remove_finalizer(stored), f"finalize CRD {name}")
 
             served.unwatch = self._store.subscribe(on_event, [group_resource])
-        if build_terminating_status(stored.get_object(), *condition, now) != stored.get_object().get("status"):
-            await self._write_status(stored, lambda current: build_terminating_status(current, *condition, now))
+        if build_status(stored.get_object()) != stored.get_object().get("status"):
+            await self._write_status(stored, build_status)
 
     async def _try_remove_finalizer(self, stored: StoredObject) -> None:
         """Remove a CRD's cleanup finalizer, and retry later if that fails."""
@@ -423,9 +431,14 @@ class CRDController:
         served = self._served.get(stored.name)
         if served is not None:
             served.type.terminating = False
-        condition = "False", "InstanceDeletionCompleted", "removed all instances"
-        now = self._registry.clock.now_rfc3339()
-        await self._write_status(stored, lambda current: build_terminating_status(current, *condition, now))
+        build_status = partial(
+            build_terminating_status,
+            status="False",
+            reason="InstanceDeletionCompleted",
+            message="removed all instances",
+            now=self._registry.clock.now_rfc3339(),
+        )
+        await self._write_status(stored, build_status)
 
 
 CHECK_INTERVAL = 5.0  # seconds

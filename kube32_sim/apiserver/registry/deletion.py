@@ -13,7 +13,8 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.storage.interface import KeyNotFoundError, Store
 from kube32_sim.storage.objects import StoredObject
 
-FOREGROUND, ORPHAN = "foregroundDeletion", "orphan"
+FOREGROUND = "foregroundDeletion"
+ORPHAN = "orphan"
 MAX_TIMESTAMP = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the RFC 3339 maximum; a grace period can exceed it
 
 
@@ -76,34 +77,45 @@ def plan_deletion(
     if finalizers and finalize:
         metadata["finalizers"] = finalizers
     grace = strategy.get_grace_period(current, options.grace_period_seconds)
-    graceful = grace is not None
-    blocked = bool(finalizers) or not strategy.can_delete(current) or (strategy.deleted_in_two_steps and not deleting)
-    blocked = blocked and finalize
-    if not graceful and not blocked:
+    needs_second_step = strategy.deleted_in_two_steps and not deleting
+    blocked = finalize and (bool(finalizers) or needs_second_step or not strategy.can_delete(current))
+    if grace is None and not blocked:
         return current, True
-    seconds = grace or 0
-    if deleting and strategy.waits_for_grace_period and (old_seconds := old.get("deletionGracePeriodSeconds")):
-        if (
-            options.grace_period_seconds is None
-            or (seconds := 1 if options.grace_period_seconds < 0 else options.grace_period_seconds) >= old_seconds
-        ):
-            return current, False
-        old_deadline = parse_time(old["deletionTimestamp"])
-        deadline = (old_deadline - old_seconds if old_deadline < MAX_TIMESTAMP else now) + seconds
-        if deadline < now:
-            deadline, seconds = now, min(seconds, 1)
-        metadata["deletionTimestamp"] = format_rfc3339(min(deadline, MAX_TIMESTAMP))
-    elif deleting:
-        seconds = 0
-    else:
-        deadline = now + (seconds if strategy.waits_for_grace_period else 0)
+
+    if not deleting:
+        seconds = grace or 0
+        deadline = now + seconds if strategy.waits_for_grace_period else now
         metadata["deletionTimestamp"] = format_rfc3339(min(deadline, MAX_TIMESTAMP))
         if "generation" in metadata and not strategy.deleted_in_two_steps:
             metadata["generation"] += 1
-    if deleting or not strategy.deleted_in_two_steps:
+    elif strategy.waits_for_grace_period and old.get("deletionGracePeriodSeconds"):
+        shortened = _shorten_grace_period(old, options.grace_period_seconds, now)
+        if shortened is None:
+            return current, False
+        seconds, deadline = shortened
+        metadata["deletionTimestamp"] = format_rfc3339(min(deadline, MAX_TIMESTAMP))
+    else:
+        seconds = 0
+    if not needs_second_step:
         metadata["deletionGracePeriodSeconds"] = seconds
     strategy.mark_deleting(obj)
     return obj, not blocked and seconds == 0
+
+
+def _shorten_grace_period(metadata: JsonObject, requested: int | None, now: float) -> tuple[int, float] | None:
+    """Return the new grace period and deadline of a terminating object, or None unless `requested` is shorter."""
+    if requested is None:
+        return None
+    seconds = 1 if requested < 0 else requested
+    old_seconds = metadata["deletionGracePeriodSeconds"]
+    if seconds >= old_seconds:
+        return None
+    # The period runs from the first DELETE, whose time is unknown if the old deadline was clamped.
+    old_deadline = parse_time(metadata["deletionTimestamp"])
+    started = old_deadline - old_seconds if old_deadline < MAX_TIMESTAMP else now
+    if started + seconds < now:  # Only an explicit 0 may remove the object without waiting for its kubelet.
+        return min(seconds, 1), now
+    return seconds, started + seconds
 
 
 def is_finalized(resource_type: ResourceType, obj: JsonObject) -> bool:

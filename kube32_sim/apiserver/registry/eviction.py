@@ -171,7 +171,8 @@ def _describe_violation(status: JsonObject) -> str:
     reason = condition.get("reason", "")
     if message and reason == "SyncFailed":
         return f"does not allow evicting pods currently because it failed sync: {message}"
-    desired, healthy = status.get("desiredHealthy", 0), status.get("currentHealthy", 0)
+    desired = status.get("desiredHealthy", 0)
+    healthy = status.get("currentHealthy", 0)
     if healthy <= desired:
         return f"needs {desired} healthy pods and has {healthy} currently"
     return "does not allow evicting pods currently" + (f" ({reason}): {message}" if message else "")

@@ -153,7 +153,8 @@ class TableVersionConverter:
     """Version converter for the resource types that share one group-resource."""
 
     def __init__(self, table: ResourceTable, resource_type: ResourceType) -> None:
-        self._table, self._resource_type = table, resource_type
+        self._table = table
+        self._resource_type = resource_type
 
     def _find_type(self, version: str) -> ResourceType | None:
         if version == self._resource_type.api_version:
@@ -171,7 +172,8 @@ class TableVersionConverter:
     def convert(self, obj: JsonObject, source: str, target: str) -> JsonObject:
         if source == target:
             return obj
-        source_type, target_type = self._find_type(source), self._find_type(target)
+        source_type = self._find_type(source)
+        target_type = self._find_type(target)
         if source_type is None or target_type is None:
             raise ValueError(f"cannot convert the object from API version {source} to {target}")
         if target_type.converter is not None:
@@ -245,7 +247,8 @@ def _build_metadata_field_set(metadata: JsonObject) -> FieldSet:
     """Return the fields set in a new object's metadata, excluding those that the server manages."""
     field_set: FieldSet = {}
     for name in sorted(metadata.keys() - update.SERVER_SET_METADATA):
-        value, element = metadata[name], build_field_element(name)
+        value = metadata[name]
+        element = build_field_element(name)
         if value.__class__ is str:
             field_set[element] = EMPTY_SET
         elif value and name in ("labels", "annotations"):
@@ -264,7 +267,8 @@ def _compute_new_object_field_set(resource_type: ResourceType, obj: JsonObject) 
             compare_values(get_resource_shape(resource_type), build_empty_object(resource_type), obj)[0]
         )
     field_set: FieldSet = {}
-    fields, empty = get_definition_shape(resource_type.schema).fields, _get_shared_empty_object(resource_type.schema)
+    fields = get_definition_shape(resource_type.schema).fields
+    empty = _get_shared_empty_object(resource_type.schema)
     for name in sorted(obj):
         value = obj[name]
         if name == "metadata":
@@ -276,12 +280,10 @@ def _compute_new_object_field_set(resource_type: ResourceType, obj: JsonObject) 
                 field_set[fields[name][0]] = EMPTY_SET
             continue
         raw = orjson.dumps(value)
-        compute = (
-            _compute_field_set_for_value
-            if len(raw) < MAX_CACHED_FIELD_BYTES
-            else _compute_field_set_for_value.__wrapped__
-        )
-        children = compute(resource_type.schema, name, raw)
+        if len(raw) < MAX_CACHED_FIELD_BYTES:
+            children = _compute_field_set_for_value(resource_type.schema, name, raw)
+        else:
+            children = _compute_field_set_for_value.__wrapped__(resource_type.schema, name, raw)
         if children is not None:
             field_set[build_field_element(name)] = children
     return field_set
@@ -292,7 +294,8 @@ def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
     for name, value in obj.items():
         if name != "metadata" and value is not old.get(name) and value != old.get(name):
             return
-    old_entries, new_entries = get_managed_fields(old), get_managed_fields(obj)
+    old_entries = get_managed_fields(old)
+    new_entries = get_managed_fields(obj)
     ignored = {"managedFields": None, "resourceVersion": None}
     if (
         new_entries
@@ -355,7 +358,8 @@ class FieldManager:
 
         This is needed for entries that come from a client or may predate a schema change.
         """
-        versions, owners = TableVersionConverter(self._table, resource_type), decode_managed_fields(entries)
+        versions = TableVersionConverter(self._table, resource_type)
+        owners = decode_managed_fields(entries)
         for manager, ownership in owners.items():
             shape = versions.get_shape(ownership.version)
             if shape is not None:
@@ -369,12 +373,11 @@ class FieldManager:
         versioned = conversion.from_storage_version(resource_type, obj)
         owners = {} if not submitted or is_reset_request(submitted) else self._decode_owners(resource_type, submitted)
         write = self._build_write(writer)
-        _set_managed_fields(
-            obj,
-            track_update(write, owners, build_empty_object(resource_type), versioned)
-            if owners
-            else track_create(write, _compute_new_object_field_set(resource_type, versioned)),
-        )
+        if owners:
+            owners = track_update(write, owners, build_empty_object(resource_type), versioned)
+        else:
+            owners = track_create(write, _compute_new_object_field_set(resource_type, versioned))
+        _set_managed_fields(obj, owners)
 
     def update(self, writer: ManagerInfo, obj: JsonObject, old: JsonObject) -> None:
         """Set the managedFields of an updated object in place, based on how it differs from `old`.
@@ -383,17 +386,16 @@ class FieldManager:
         """
         submitted = obj["metadata"].pop("managedFields", None)
         stored_entries = old["metadata"].get("managedFields")
-        resource_type, owners = writer.resource_type, None
+        resource_type = writer.resource_type
+        owners = None
         if not writer.subresource and submitted is not None and submitted != stored_entries:
             if is_reset_request(submitted):
                 return
             owners = self._decode_owners(resource_type, submitted)
-        if not owners:
-            owners = (
-                self._decode_owners(resource_type, stored_entries)
-                if resource_type.unstructured
-                else decode_managed_fields(stored_entries, trusted=True)
-            )
+        if not owners and resource_type.unstructured:  # The CRD's schema may have changed since the last write.
+            owners = self._decode_owners(resource_type, stored_entries)
+        elif not owners:
+            owners = decode_managed_fields(stored_entries, trusted=True)
         if not owners:
             return
         before = conversion.from_storage_version(resource_type, strip_managed_fields(old))
@@ -412,13 +414,13 @@ class FieldManager:
         Raises:
             ApiError: 400 if the configuration does not match the schema, or 409 on an ownership conflict.
         """
-        resource_type, write = writer.resource_type, self._build_write(writer)
+        resource_type = writer.resource_type
+        write = self._build_write(writer)
         _validate_configuration(write.shape, resource_type.api_version, resource_type.kind, config)
-        live = (
-            build_empty_object(resource_type)
-            if old is None
-            else conversion.from_storage_version(resource_type, strip_managed_fields(old))
-        )
+        if old is None:
+            live = build_empty_object(resource_type)
+        else:
+            live = conversion.from_storage_version(resource_type, strip_managed_fields(old))
         owners = self._decode_owners(resource_type, get_managed_fields(old))
         if not owners:
             owners = track_update(
@@ -499,11 +501,10 @@ def _validate_configuration(shape: Shape, version: str, kind: str, config: JsonO
     if messages:
         group_version = version if "/" in version else f"/{version}"
         description = f"{meta.get('namespace') or ''}/{meta.get('name') or ''}; {group_version}, Kind={kind}"
-        reason = (
-            messages[0]
-            if len(messages) == 1
-            else "\n".join(["errors:", *(f"  {message}" for message in messages[:MAX_ERRORS])])
-        )
+        if len(messages) == 1:
+            reason = messages[0]
+        else:
+            reason = "errors:" + "".join(f"\n  {message}" for message in messages[:MAX_ERRORS])
         if kind in SENSITIVE_KINDS:
             reason = redact_message(reason)
         raise errors.bad_request(f"failed to create typed patch object ({description}): {reason}")

@@ -22,7 +22,8 @@ def generate_name(base: str, ids: IdGenerator, alphabet: str = ALPHABET) -> str:
 
 def generate_unique_name(request: WriteRequest, obj: JsonObject, ids: IdGenerator, store: Store) -> str:
     """Generate an unused name. If every attempt collides, return the last one so that the create fails with 409."""
-    prefix, name = obj["metadata"]["generateName"], ids.name_override(request.resource_type.group_resource, obj)
+    prefix = obj["metadata"]["generateName"]
+    name = ids.name_override(request.resource_type.group_resource, obj)
     if name and store.get(request.resource_type.group_resource, request._replace(name=name).key) is None:
         return name
     for _ in range(MAX_NAME_ATTEMPTS):
@@ -118,7 +119,8 @@ def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old:
     Raises:
         ApiError: 409 on a mismatch, or 422 if a required resourceVersion is missing.
     """
-    resource_type, version = request.resource_type, metadata.get("resourceVersion", "")
+    resource_type = request.resource_type
+    version = metadata.get("resourceVersion", "")
     uid = metadata.get("uid")
     if uid and uid != old.get("uid") and not patch:
         raise build_precondition_error(request, "UID", uid, old.get("uid", ""))

@@ -39,7 +39,8 @@ def build_selection(
     fields: FieldSelector | None = None,
 ) -> Selection:
     """Build the selection for a list, watch or deletecollection, separating out the indexed requirements."""
-    name, exact = "", None
+    name = ""
+    exact = None
     if fields is not None:
         equalities = _find_exact_match_fields(fields)
         name = equalities.get("metadata.name", "")
@@ -47,7 +48,8 @@ def build_selection(
             fields = fields.without_requirement("metadata.name")
         for path in resource_type.indexed_fields:
             if path in equalities:
-                exact, fields = (path, equalities[path]), fields.without_requirement(path)
+                exact = (path, equalities[path])
+                fields = fields.without_requirement(path)
                 break
     fields = None if fields is None or fields.matches_all else fields
     converts = resource_type.converter is not None
@@ -89,7 +91,8 @@ async def convert_stored(resource_type: ResourceType, stored: StoredObject) -> S
     if resource_type.converter is None:
         return stored
     obj = await resource_type.converter.convert(stored.get_object())
-    paths, values = resource_type.fields, build_field_reader(resource_type)(obj)
+    paths = resource_type.fields
+    values = build_field_reader(resource_type)(obj)
     return StoredObject(stored.group_resource, stored.key, obj, stored.revision, paths, values, DecodeCache())
 
 
@@ -109,7 +112,8 @@ class WatchConverter:
     """
 
     def __init__(self, store: Store, resource_type: ResourceType, selection: Selection, since: int | None) -> None:
-        self._resource_type, self._fields = resource_type, selection.converted_fields
+        self._resource_type = resource_type
+        self._fields = selection.converted_fields
         self._previous: dict[str, StoredObject] = {}
         if since and self._fields is not None:
             known = list_page(store, resource_type, selection, revision=since).items
@@ -147,7 +151,9 @@ def decode_continue_token(token: str) -> tuple[int, str]:
         ApiError: 400 with upstream's message if the token is invalid.
     """
     fields = _parse_token(token)
-    version, revision, start = fields.get("v") or "", fields.get("rv") or 0, fields.get("start") or ""
+    version = fields.get("v") or ""
+    revision = fields.get("rv") or 0
+    start = fields.get("start") or ""
     for name, value, kind in (("v", version, str), ("rv", revision, int), ("start", start, str)):
         if type(value) is not kind:
             raise _build_invalid_token_error(f": json: cannot unmarshal into Go struct field continueToken.{name}")
@@ -187,7 +193,8 @@ def _find_candidates(
     """Return a superset of the selected objects in key order, using an index if the revision is current."""
     is_current = revision >= store.revision
     if is_current and selection.indexed_match is not None:
-        candidates = store.list_by_field(resource_type.group_resource, *selection.indexed_match)
+        field, value = selection.indexed_match
+        candidates = store.list_by_field(resource_type.group_resource, field, value)
         prefix = selection.namespace and f"{selection.namespace}/"
         return (
             stored for stored in candidates if stored.key.startswith(prefix) and (after is None or stored.key > after)
@@ -201,8 +208,9 @@ def _find_candidates(
 
 def _find_exact_match_label(selection: Selection) -> tuple[str, str] | None:
     """Return the key and value of the label selector's first equality requirement, if any."""
-    labels = selection.labels
-    for requirement in labels.requirements if isinstance(labels, selectors.LabelSelector) else ():
+    if not isinstance(selection.labels, selectors.LabelSelector):
+        return None
+    for requirement in selection.labels.requirements:
         if requirement.operator in ("=", "=="):
             return requirement.key, requirement.values[0]
     return None
@@ -212,11 +220,12 @@ def _filter_by_selection(candidates: Iterator[StoredObject], selection: Selectio
     """Filter objects by a selection, running a cheap label comparison first if possible."""
     label = _find_exact_match_label(selection)
     if label is not None:
-        candidates = _filter_by_label(candidates, *label)
+        candidates = _filter_by_label(candidates, label)
     return (stored for stored in candidates if selection.matches(stored))
 
 
-def _filter_by_label(candidates: Iterable[StoredObject], key: str, value: str) -> Iterator[StoredObject]:
+def _filter_by_label(candidates: Iterable[StoredObject], label: tuple[str, str]) -> Iterator[StoredObject]:
+    key, value = label
     return (stored for stored in candidates if stored.labels.get(key) == value)
 
 
@@ -233,7 +242,7 @@ def _scan_by_label(store: Store, resource_type: ResourceType, selection: Selecti
     in_namespace = store.count_in_namespace(resource_type.group_resource, selection.namespace)
     if 2 * in_namespace < store.count(resource_type.group_resource):
         return None
-    candidates = _filter_by_label(store.list_unordered(resource_type.group_resource), *label)
+    candidates = _filter_by_label(store.list_unordered(resource_type.group_resource), label)
     return sorted((stored for stored in candidates if selection.matches(stored)), key=lambda stored: stored.key)
 
 

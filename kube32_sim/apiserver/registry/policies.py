@@ -102,7 +102,8 @@ class _PolicySource:
     def _load_bound_policies(self) -> _BoundPolicies:
         from kube32_sim.apiserver.admission.policy.compiled import Binding, compile_binding
 
-        old_cache, self._compiled = self._compiled, {}
+        old_cache = self._compiled
+        self._compiled = {}
         bindings: dict[str, list[Binding]] = {}
         for stored in self._store.list(self._bindings):
             binding = self._compile_cached(stored, compile_binding, old_cache)

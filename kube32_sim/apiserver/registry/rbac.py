@@ -119,7 +119,8 @@ class ClusterRoleAggregator:
 
     async def _sync_once(self) -> bool:
         """Run one round of aggregation and return whether any role was written."""
-        roles, wrote = self._list_roles(), False
+        roles = self._list_roles()
+        wrote = False
         for role in roles:
             if role.get("aggregationRule") and "deletionTimestamp" not in role["metadata"]:
                 rules = aggregate_rules(role, roles)

@@ -11,7 +11,8 @@ from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.registry.uploads import UploadReader, put_and_evict_oldest
 from kube32_sim.storage.interface import Store
 
-NODES, PODS = ("", "nodes"), ("", "pods")
+NODES = ("", "nodes")
+PODS = ("", "pods")
 SAMPLE_TTL = 30.0  # seconds
 MAX_SAMPLES = {NODES: 10_000, PODS: 32}
 MAX_CONTAINERS = 100  # per pod sample; limits the memory that a sample retains
@@ -39,7 +40,9 @@ class ResourceMetrics:
     """The source of NodeMetrics and PodMetrics. An uploaded sample takes precedence over simulated usage."""
 
     def __init__(self, store: Store, clock: Clock, simulate: UsageSource) -> None:
-        self._store, self._clock, self._simulate = store, clock, simulate
+        self._store = store
+        self._clock = clock
+        self._simulate = simulate
         self._samples: dict[GroupResource, dict[str, _Sample]] = {NODES: {}, PODS: {}}
 
     def upload(self, node: str, data: bytes) -> None:
@@ -57,7 +60,8 @@ class ResourceMetrics:
         }
         samples = [(NODES, node, {node: _read_usage(reader.read_object("usage"))})]
         for pod in reader.read_objects("pods"):
-            name, items = pod.read_name("name"), pod.read_objects("containers", MAX_CONTAINERS)
+            name = pod.read_name("name")
+            items = pod.read_objects("containers", MAX_CONTAINERS)
             containers = {item.read_name("name", name): _read_usage(item) for item in items}
             samples.append((PODS, f"{pod.read_name('namespace', 'default')}/{name}", containers))
         for resource, key, usage in samples:
@@ -73,10 +77,12 @@ class ResourceMetrics:
         Objects with uploaded samples are included regardless of `namespace` and `name`, so the caller must still filter
         the result.
         """
-        samples, now = self._samples[resource], self._clock.now_rfc3339()
+        samples = self._samples[resource]
+        now = self._clock.now_rfc3339()
         existing = (stored.key for stored in self._store.list(resource, namespace) if name in ("", stored.name))
         for key in sorted({*samples, *existing}):
-            stored, sample = self._store.get(resource, key), samples.get(key)
+            stored = self._store.get(resource, key)
+            sample = samples.get(key)
             if sample and sample.expires >= self._clock.monotonic() and sample.uid in ("", stored and stored.uid):
                 fields = sample.fields
             elif stored and (usage := self._simulate(self._store, resource, stored.get_object())):

@@ -191,7 +191,8 @@ def check_token_request(request: JsonObject) -> None:
 def _build_claims(
     account: JsonObject, spec: JsonObject, issued_at: int, ids: IdGenerator, binding: JsonObject
 ) -> JsonObject:
-    namespace, name = account.get("namespace", ""), account.get("name", "")
+    namespace = account.get("namespace", "")
+    name = account.get("name", "")
     account_claims = {"namespace": namespace, "serviceaccount": {"name": name, "uid": account.get("uid", "")}}
     return {
         "aud": spec["audiences"],

@@ -21,8 +21,10 @@ from kube32_sim.storage.interface import (
 )
 from kube32_sim.storage.objects import StoredObject
 
-IP_ADDRESSES, SERVICES = ("networking.k8s.io", "ipaddresses"), ("", "services")
-_MANAGER_LABEL, MANAGER = "ipaddress.kubernetes.io/managed-by", "ipallocator.k8s.io"
+IP_ADDRESSES = ("networking.k8s.io", "ipaddresses")
+SERVICES = ("", "services")
+_MANAGER_LABEL = "ipaddress.kubernetes.io/managed-by"
+MANAGER = "ipallocator.k8s.io"
 _FAMILY_LABEL = "ipaddress.kubernetes.io/ip-family"
 
 

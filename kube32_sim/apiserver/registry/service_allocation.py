@@ -74,7 +74,8 @@ class RangeAllocator:
                 yield self._reserved + self._ids.generate_integer(self.size - self._reserved)
 
     def _iter_sequential_candidates(self) -> Iterator[int]:
-        span, start = self.size - self._reserved, self._next - self._reserved
+        span = self.size - self._reserved
+        start = self._next - self._reserved
         for offset in range(span):
             yield self._reserved + (start + offset) % span
         yield from range(self._reserved)
@@ -108,8 +109,12 @@ class AddressRange:
     def set_allocated(self, texts: Iterable[str], *, taken: bool) -> None:
         for text in texts:
             number = self.get_offset(text)
-            if number is not None:
-                (self._allocated.take if taken else self._allocated.release)(number)
+            if number is None:
+                continue
+            if taken:
+                self._allocated.take(number)
+            else:
+                self._allocated.release(number)
 
     def is_allocated(self, text: str) -> bool:
         number = self.get_offset(text)
@@ -178,7 +183,8 @@ class ServiceAllocators:
 
     def observe(self, new: JsonObject | None, old: JsonObject | None) -> None:
         """Update the allocations after a Service write. `old` is None on create, and `new` is None on delete."""
-        before, after = self._get_allocations(old), self._get_allocations(new)
+        before = self._get_allocations(old)
+        after = self._get_allocations(new)
         for text in before[0] - after[0]:
             self.set_allocated(text, taken=False)
         for text in after[0] - before[0]:
@@ -247,10 +253,12 @@ def allocate(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocat
     Raises:
         ApiError: 422 if an address or port is in use or out of range, or the range is full.
     """
-    spec, old_spec = obj["spec"], old["spec"] if old is not None else None
+    spec = obj["spec"]
+    old_spec = old["spec"] if old is not None else None
     errors: list[FieldError] = []
     if spec.get("type") != "ExternalName" and not _is_unchanged_prefer_dual_stack(spec, old_spec):
         errors = _init_ip_families(spec, old_spec, allocators) or _allocate_cluster_ips(spec, old_spec, allocators)
+    # As in upstream, only the first step that fails reports its errors.
     errors = errors or _allocate_node_ports(spec, old_spec, allocators)
     if errors:
         raise invalid("", "Service", obj["metadata"].get("name", ""), errors)
@@ -297,7 +305,8 @@ def _downgrade_families(spec: JsonObject, old_spec: JsonObject, policy: str) -> 
     """
     errors: list[FieldError] = []
     for field, label in (("clusterIPs", "cluster IP"), ("ipFamilies", "IP family")):
-        new_values, old_values = spec.get(field) or [], old_spec.get(field) or []
+        new_values = spec.get(field) or []
+        old_values = old_spec.get(field) or []
         if policy != "SingleStack":
             if 0 < len(new_values) < len(old_values):
                 reason = f"must be 'SingleStack' to release the secondary {label}"
@@ -308,8 +317,10 @@ def _downgrade_families(spec: JsonObject, old_spec: JsonObject, policy: str) -> 
 
 
 def _validate_family_policy(spec: JsonObject, policy: str) -> list[FieldError]:
+    if policy != "SingleStack":
+        return []
     reason = "must be 'RequireDualStack' or 'PreferDualStack' when multiple {} are specified"
-    fields = (("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")) if policy == "SingleStack" else ()
+    fields = (("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families"))
     return [
         invalid_value(_POLICY_PATH, policy, reason.format(label))
         for field, label in fields
@@ -361,7 +372,8 @@ def _allocate_cluster_ips(
         address = allocators.find_free_address()
         if address is None:
             return [invalid_value("spec.clusterIPs", [], f"failed to allocate a serviceIP: {RANGE_FULL}")]
-        spec["clusterIP"], spec["clusterIPs"] = address, [address]
+        spec["clusterIP"] = address
+        spec["clusterIPs"] = [address]
         return []
     for text in requested:
         if reason := _check_ip_available(text, allocators):
@@ -410,7 +422,8 @@ def _init_node_ports(
     assigned: dict[int, int] = {}
     reserved: set[int] = set()
     for index, port in enumerate(ports):
-        number, explicit = port.get("port", 0), port.get("nodePort", 0)
+        number = port.get("port", 0)
+        explicit = port.get("nodePort", 0)
         if not explicit and not _should_allocate_node_ports(spec):
             continue
         node_port = explicit if number in assigned else requested.get(number, 0)
@@ -477,7 +490,8 @@ def _allocate_health_check_port(
     """
     if not needs_health_check(spec) or (old_spec is not None and needs_health_check(old_spec)):
         return []
-    path, number = "spec.healthCheckNodePort", spec.get("healthCheckNodePort", 0)
+    path = "spec.healthCheckNodePort"
+    number = spec.get("healthCheckNodePort", 0)
     if not number:
         spec["healthCheckNodePort"] = next(free, 0)
         message = f"failed to allocate a HealthCheck NodePort 0: {RANGE_FULL}"

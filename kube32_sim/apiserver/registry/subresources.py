@@ -80,8 +80,10 @@ async def update(registry: Registry, request: WriteRequest, body: JsonObject) ->
     if request.subresource == "scale":
         ensure_namespace_matches(request, body.setdefault("metadata", {}))
         check_name(body["metadata"], request.name)
-        if (uid := body["metadata"].get("uid")) and uid != (actual := registry.get(request).uid):
-            raise build_precondition_error(request, "UID", uid, actual)
+        if uid := body["metadata"].get("uid"):
+            actual = registry.get(request).uid
+            if uid != actual:
+                raise build_precondition_error(request, "UID", uid, actual)
         return await put_scale(registry, request, lambda _: body)
     if request.subresource == "recreate":  # Like `unbind`, this is available only in process.
         return (await registry.recreate(request, body)).copy()
@@ -100,7 +102,8 @@ async def put_scale(
     registry: Registry, request: WriteRequest, transform: Callable[[JsonObject], JsonObject]
 ) -> JsonObject:
     """Update an object through its Scale. `transform` computes the new Scale from the current one."""
-    resource_type, writer = request.resource_type, registry.build_manager_info(request)
+    resource_type = request.resource_type
+    writer = registry.build_manager_info(request)
 
     def apply(shared: JsonObject) -> JsonObject:
         current: JsonObject = orjson.loads(orjson.dumps(shared))
@@ -130,7 +133,8 @@ async def patch_scale(
 
         return await put_scale(registry, request, apply_patch)
     request.warn(patch.warnings)
-    resource_type, writer = request.resource_type, registry.build_manager_info(request)
+    resource_type = request.resource_type
+    writer = registry.build_manager_info(request)
 
     def apply(shared: JsonObject) -> JsonObject:
         current: JsonObject = orjson.loads(orjson.dumps(shared))

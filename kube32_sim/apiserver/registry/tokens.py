@@ -89,7 +89,8 @@ class BearerTokenAuthenticator:
         revoked once its Secret no longer contains it.
         """
         details = service_account_tokens.get_private_claims(claims)
-        namespace, account = details["namespace"], details["serviceaccount"]
+        namespace = details["namespace"]
+        account = details["serviceaccount"]
         obj = self._cluster.get(("", "serviceaccounts"), namespace, account["name"])
         if obj is None:
             return errors.not_found("", "serviceaccounts", account["name"]).message
@@ -156,7 +157,8 @@ def create_token(registry: Registry, request: WriteRequest, token_request: JsonO
 def _build_bound_object_claims(registry: Registry, request: WriteRequest, reference: JsonObject) -> JsonObject:
     """Return the claims for a token's bound object and, for a pod, its node. Raises ApiError 400, 404 or 409."""
     group, _, version = reference.get("apiVersion", "").rpartition("/")
-    kind, name = reference.get("kind", ""), reference.get("name", "")
+    kind = reference.get("kind", "")
+    name = reference.get("name", "")
     if group or kind not in BINDABLE_KINDS:
         raise errors.bad_request(f"cannot bind token to object of type {group}/{version}, Kind={kind}")
     if not name:

@@ -17,7 +17,8 @@ class UploadReader:
     """
 
     def __init__(self, value: Any, source: str, path: str = "") -> None:
-        self._source, self._prefix = source, f"{path}." if path else ""
+        self._source = source
+        self._prefix = f"{path}." if path else ""
         if not isinstance(value, dict):
             raise errors.bad_request(": ".join(filter(None, (source, path, "must be a JSON object"))))
         self.fields: dict[str, Any] = value

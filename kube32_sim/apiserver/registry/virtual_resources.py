@@ -192,7 +192,9 @@ class VirtualRegistry:
 
     def _iter_candidates(self, resource_type: ResourceType, namespace: str, name: str) -> Iterable[StoredObject | None]:
         source = self._sources.get((resource_type.group, resource_type.plural))
-        for obj in source(namespace, name) if source is not None else ():
+        if source is None:
+            return
+        for obj in source(namespace, name):
             if obj is None:
                 yield None
                 continue

@@ -86,7 +86,8 @@ class _LimitEnforcingServer(web.Server):
             handler_cancellation=True,
         )
         self._tracker = ConnectionTracker(limits, handler.rejections)
-        url, headers = limits.max_url_bytes, limits.max_header_bytes
+        url = limits.max_url_bytes
+        headers = limits.max_header_bytes
         self._settings: dict[str, Any] = {
             "access_log": None,
             "keepalive_timeout": 3600.0,

@@ -19,7 +19,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from kube32_sim.apimachinery.util.hosts import DEFAULT_HOSTNAMES, normalize_host, parse_address
 
 CA_COMMON_NAME = "kube32-sim-ca"
-CA_VALIDITY_DAYS, SERVER_VALIDITY_DAYS = 3650, 365
+CA_VALIDITY_DAYS = 3650
+SERVER_VALIDITY_DAYS = 365
 
 # Strict X.509 verification, the default since Python 3.13, rejects a CA certificate without this extension.
 _CA_KEY_USAGE = x509.KeyUsage(
@@ -84,7 +85,8 @@ def issue_server_certificate(hosts: Sequence[str], now: float, authority: Certif
 
     It is valid for `hosts`, the default hostnames and the loopback addresses.
     """
-    ca_key, key = _load_private_key(authority.key), ec.generate_private_key(ec.SECP256R1())
+    ca_key = _load_private_key(authority.key)
+    key = ec.generate_private_key(ec.SECP256R1())
     certificate = (
         _create_builder("kube32-sim", key.public_key(), now, SERVER_VALIDITY_DAYS)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)

@@ -82,7 +82,8 @@ class Connection(web.RequestHandler):
         connections.count += 1
         connections.expect_headers(self)
         if connections.count > connections.limits.max_connections:
-            maximum, option = connections.limits.max_connections, format_flag_name("max_connections")
+            maximum = connections.limits.max_connections
+            option = format_flag_name("max_connections")
             reason = f"too many connections: {maximum} are open ({option}); please try again later"
             self.reject(errors.too_many_requests(reason, limit=option))
 

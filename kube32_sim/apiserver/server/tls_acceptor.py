@@ -56,7 +56,8 @@ class TlsAcceptor:
         task.add_done_callback(self._handshakes.discard)
 
     async def _handshake(self, sock: socket.socket) -> None:
-        peer, handed_off = "", False
+        peer = ""
+        handed_off = False
         try:
             peer = _format_address(sock.getpeername())
             async with asyncio.timeout(HANDSHAKE_TIMEOUT):

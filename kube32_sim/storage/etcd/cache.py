@@ -58,6 +58,7 @@ def compute_missed_events(
     written = [MissedEvent(new.revision, key, new.content) for key, new in current.items() if new.revision > since]
     used = {event.revision for event in written}
     free = (revision for revision in count(since + 1) if revision not in used)
+    # A recreated object must be deleted before its creation, so it sorts first and gets an early free revision.
     deleted = [(math.inf, key) for key in cached if key not in current]
     deleted += [(current[key].created, key) for key in cached if key in current and current[key].created > since]
     deleted.sort()
@@ -151,7 +152,8 @@ class WatchCache(MemoryStore):
         }
         for event in compute_missed_events(cached, current, self.revision):
             self.revision = event.revision
-            self._apply(*event.object_key, event.content, event.revision)
+            group_resource, key = event.object_key
+            self._apply(group_resource, key, event.content, event.revision)
         self._reset_revision(revision)
 
     def _reset_revision(self, revision: int) -> None:
@@ -256,12 +258,14 @@ class WatchCache(MemoryStore):
     def _decode(self, bucket: Bucket, key: str, content: bytes, revision: int) -> StoredObject:
         obj = orjson.loads(content)
         _validate_object(obj, key, bucket.resource_type)
-        paths, values = bucket.resource_type.fields, bucket.read_field_values(obj)
+        paths = bucket.resource_type.fields
+        values = bucket.read_field_values(obj)
         return StoredObject(bucket.group_resource, key, obj, revision, paths, values, self._decode_cache)
 
     def begin_write(self, bucket: Bucket, key: str, obj: JsonObject) -> PendingWrite:
         """Register an in-flight write. The store takes ownership of `obj`."""
-        paths, values = bucket.resource_type.fields, bucket.read_field_values(obj)
+        paths = bucket.resource_type.fields
+        values = bucket.read_field_values(obj)
         stored = StoredObject(bucket.group_resource, key, obj, self.revision + 1, paths, values, self._untracked_cache)
         write = PendingWrite(self.keys.build_object_key(bucket.group_resource, key), stored)
         self._pending.setdefault(write.name, []).append(write)
@@ -305,7 +309,8 @@ class WatchCache(MemoryStore):
     def _wake_waiters(self) -> None:
         while self._revision_waiters and self._revision_waiters[0][0] <= self.revision:
             _resolve_future(heapq.heappop(self._revision_waiters)[2])
-        waiters, self._event_waiters = self._event_waiters, []
+        waiters = self._event_waiters
+        self._event_waiters = []
         for future in waiters:
             _resolve_future(future)
 

@@ -141,7 +141,8 @@ class EtcdStore(WatchCache):
         response = await self._etcd.run_txn(txn.message)
         kv = None if response.succeeded else requests.get_key_value(response, 0)
         if kv is not None and kv.value != FORMAT_VERSION:
-            prefix, version = self.keys.root.decode(), kv.value.decode(errors="replace")
+            prefix = self.keys.root.decode()
+            version = kv.value.decode(errors="replace")
             raise StoreError(
                 f"--store: etcd data at {self._etcd.name} under {prefix} has format {version}, but this version "
                 f"supports only {FORMAT_VERSION.decode()}; use the version that wrote it, or another prefix"
@@ -153,7 +154,9 @@ class EtcdStore(WatchCache):
         The revision comes from a write under the prefix, so that the caches of other replicas also reach it.
         """
         opened = await self._etcd.run_txn(Transaction().put(self.keys.opened, b"").message)
-        revision, kvs, start = int(opened.header.revision), [], self.keys.root
+        revision = int(opened.header.revision)
+        kvs = []
+        start = self.keys.root
         while True:
             page = await self._etcd.get_range(requests.build_page_request(start, self.keys.end, revision, PAGE_SIZE))
             kvs.extend(page.kvs)
@@ -162,7 +165,8 @@ class EtcdStore(WatchCache):
             start = page.kvs[-1].key + b"\0"
 
     async def _relist(self) -> None:
-        self.resync(*await self._read_snapshot())
+        kvs, revision = await self._read_snapshot()
+        self.resync(kvs, revision)
 
     async def _compact_periodically(self, period: float) -> None:
         """Periodically compact etcd up to the previous run's revision. Races between replicas are harmless."""
@@ -228,6 +232,7 @@ class EtcdStore(WatchCache):
             write = self.begin_write(bucket, key, obj)
             if await self._try_put(write, None):
                 return StoreWriteResult(write.stored, None, True)
+            # The failed attempt took ownership of `obj`. If the cache has adopted its object, that must not change.
             obj = write.stored.copy() if write.committed else write.stored.get_object()
 
     async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> StoreWriteResult:
@@ -247,7 +252,7 @@ class EtcdStore(WatchCache):
                 result = updater(current)
             except TransactionConflictError:
                 raise  # The caller starts over, so there is no rejection to confirm.
-            except Exception:
+            except Exception:  # A rejection counts only if it was not caused by an outdated cache.
                 if await self._is_latest(group_resource, key, current):
                     raise
                 continue
@@ -307,7 +312,7 @@ class EtcdStore(WatchCache):
     async def _try_delete(self, current: StoredObject) -> StoredObject | None:
         """Delete an object and return its final state, or None on a conflict."""
         object_key = current.group_resource, current.key
-        name = self.keys.build_object_key(*object_key)
+        name = self.keys.build_object_key(current.group_resource, current.key)
         revision = await self._transact(name, object_key, current, Transaction().delete(name), None)
         return current.with_revision(revision) if revision else None
 
@@ -325,7 +330,9 @@ class EtcdStore(WatchCache):
         """
         if self.connection_error and not await self._watcher.wait_for_reconnect(RECONNECT_TIMEOUT):
             raise StoreUnavailableError(f"nothing was written: {self.connection_error}")
-        before, scope, term = self.revision, get_current_scope(), CURRENT_TERM.get()
+        before = self.revision
+        scope = get_current_scope()
+        term = CURRENT_TERM.get()
         txn.require_mod_revision(name, current.revision if current is not None else 0)
         guards = scope.revisions if scope is not None else {}
         for guard, last in guards.items():
@@ -370,12 +377,14 @@ class EtcdStore(WatchCache):
             response = await self._etcd.run_retryable_txn(txn.message)
         except StoreUnavailableError as error:
             raise StoreUnavailableError(f"{error.message}; nothing was written") from None
-        origin, leader = requests.get_key_value(response, 0), requests.get_key_value(response, 1)
+        origin = requests.get_key_value(response, 0)
+        leader = requests.get_key_value(response, 1)
         if origin is None or origin.value != self._watcher.origin:
             raise StoreUnavailableError(self._format_data_loss_message("nothing was written"))
         if term and (leader is None or leader.value != term.encode()):
             raise LeadershipLostError(term)
-        cached, actual = current.revision if current is not None else 0, requests.get_mod_revision(response, 2)
+        cached = current.revision if current is not None else 0
+        actual = requests.get_mod_revision(response, 2)
         if actual != cached:
             await self._wait_for_change(object_key, cached, actual)
         if scope is not None and scope.conditional:
@@ -414,13 +423,18 @@ class EtcdStore(WatchCache):
 
     async def _wait_for_change(self, object_key: ObjectKey, cached: int, actual: int) -> None:
         """Wait until the cache sees an object change from revision `cached` to `actual` (0 if it was deleted)."""
+        group_resource, key = object_key
 
         def is_deleted() -> bool:
-            existing = self.get(*object_key)
+            existing = self.get(group_resource, key)
             return existing is None or existing.revision != cached
 
         timeout = self._etcd.timeout
-        if not await (self.wait_until_synced(actual, timeout) if actual else self.wait_until(is_deleted, timeout)):
+        if actual:
+            caught_up = await self.wait_until_synced(actual, timeout)
+        else:  # etcd does not tell the revision of a deletion.
+            caught_up = await self.wait_until(is_deleted, timeout)
+        if not caught_up:
             raise self._build_stale_cache_error()
 
     def _format_data_loss_message(self, outcome: str) -> str:

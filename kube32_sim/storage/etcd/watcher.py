@@ -23,9 +23,11 @@ from kube32_sim.storage.interface import StoreError
 
 log = logging.getLogger(__name__)
 
-INITIAL_BACKOFF, MAX_BACKOFF = 0.1, 2.0  # seconds; doubles after each failure
+INITIAL_BACKOFF = 0.1  # seconds; doubles after each failure
+MAX_BACKOFF = 2.0
 
-PROBE_INTERVAL, MAX_PROBES = 1.0, 3  # seconds between probes; unanswered probes before reconnecting
+PROBE_INTERVAL = 1.0  # seconds
+MAX_PROBES = 3  # unanswered probes before reconnecting
 
 
 class _WatchEndedError(Exception):
@@ -81,7 +83,8 @@ class EtcdWatcher:
     async def _run(self) -> None:
         delay = INITIAL_BACKOFF
         while True:
-            before, member = self._position(), self._connection.current
+            before = self._position()
+            member = self._connection.current
             try:
                 await self._watch()
             except rpc.AioRpcError as error:
@@ -147,7 +150,8 @@ class EtcdWatcher:
         Silence is measured in probe intervals rather than elapsed time, so that a pause of this process is not mistaken
         for an etcd failure. Each request is sent from a separate task because sending can block.
         """
-        self._idle_checks, request = 0, None
+        self._idle_checks = 0
+        request = None
         try:
             while self._idle_checks <= MAX_PROBES:
                 if self._idle_checks and (request is None or request.done()):

@@ -272,7 +272,8 @@ class StoreFile:
                 self.database.execute("ROLLBACK")
 
     def close(self) -> None:
-        database, self._database = self._database, None
+        database = self._database
+        self._database = None
         if database is not None:
             with suppress(sqlite3.Error):
                 database.close()

@@ -74,12 +74,18 @@ class Journal:
     def __init__(
         self, file: StoreFile, ledger: RowLedger, state: JsonObject, store: JournaledStore, clock: Clock
     ) -> None:
-        self._file, self._ledger, self._state, self._store, self._clock = file, ledger, state, store, clock
+        self._file = file
+        self._ledger = ledger
+        self._state = state
+        self._store = store
+        self._clock = clock
         self.durable_revision: int = state["revision"]
         self.health_error = ""
         self._next = _Batch()
         self._in_flight: _Batch | None = None
-        self._scheduled = self._closed = self._in_atomic = False
+        self._scheduled = False
+        self._closed = False
+        self._in_atomic = False
         self._atomic_error = ""  # set if a commit fails during the current atomic block
         self._thread = ThreadPoolExecutor(1, "sqlite")
         self._real_clock = RealClock()
@@ -111,10 +117,12 @@ class Journal:
             if self._atomic_error:  # The block's writes were rolled back.
                 raise StoreUnavailableError(self._atomic_error)
         except asyncio.CancelledError:
-            self._closed, self.health_error = True, f"the store is closed ({self._file.path})"
+            self._closed = True
+            self.health_error = f"the store is closed ({self._file.path})"
             raise
         finally:
-            self._in_atomic, self._atomic_error = False, ""
+            self._in_atomic = False
+            self._atomic_error = ""
             self.schedule()
 
     def write(self, event: Event) -> None:
@@ -138,8 +146,9 @@ class Journal:
         """Wait until `revision` (by default, every write) is committed, or raise `StoreUnavailableError`."""
         if self.health_error:
             raise StoreUnavailableError(self.health_error)
-        in_flight = self._in_flight
-        batch = self._next if in_flight is None or revision is None or revision > in_flight.revision else in_flight
+        batch = self._next
+        if self._in_flight is not None and revision is not None and revision <= self._in_flight.revision:
+            batch = self._in_flight
         done = asyncio.get_running_loop().create_future()
         batch.waiters.append(done)
         self.schedule()
@@ -157,7 +166,8 @@ class Journal:
             self._start_batch()
 
     def _start_batch(self) -> None:
-        batch, self._next = self._next, _Batch()
+        batch = self._next
+        self._next = _Batch()
         self._in_flight = batch
         batch.revision = self._store.revision
         self._stage_next_rows(batch)
@@ -174,7 +184,7 @@ class Journal:
         except Exception as error:
             self._finish_batch(batch, error)
             return
-        if len(rows) == STAGE_ROWS:
+        if len(rows) == STAGE_ROWS:  # A large batch must not block the event loop.
             asyncio.get_running_loop().call_soon(self._stage_next_rows, batch)
         else:
             self._commit(batch, self._file.commit)
@@ -245,13 +255,15 @@ class Journal:
     def _fail_batch(self, batch: _Batch, error: BaseException) -> None:
         self._file.rollback()
         self._in_flight = None
-        lost, self._next = self._next, _Batch()
+        lost = self._next  # Later writes may depend on the failed ones, so they are rolled back too.
+        self._next = _Batch()
         reason = f"the store cannot be written: {error} ({self._file.path}){RETRY_HINT}"
         if reason != self.health_error:
             self.health_error = reason
             expected = isinstance(error, (sqlite3.Error, FileMovedError))
             log.error("%s", reason.removesuffix(RETRY_HINT), exc_info=None if expected else error)
         self._atomic_error = reason if self._in_atomic else ""
+        # The file still has the rows of compacted events, so a later commit must delete them.
         compacted = [*batch.compacted, *lost.compacted]
         self._next.compacted = [event for event in compacted if event.revision <= self.durable_revision]
         self._store.roll_back([*batch.written, *lost.written], [*batch.private, *lost.private])

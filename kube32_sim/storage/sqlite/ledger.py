@@ -58,19 +58,16 @@ class RowLedger:
                 changes.deleted.append(event.revision)
         self._drop_transient_rows(changes)
         for event in changes.written:
-            changes.row_count, changes.revision_sum = (
-                changes.row_count + 1,
-                (changes.revision_sum + event.revision) & _INT63_MASK,
-            )
+            changes.row_count = changes.row_count + 1
+            changes.revision_sum = (changes.revision_sum + event.revision) & _INT63_MASK
         for revision in changes.deleted:
-            changes.row_count, changes.revision_sum = (
-                changes.row_count - 1,
-                (changes.revision_sum - revision) & _INT63_MASK,
-            )
+            changes.row_count = changes.row_count - 1
+            changes.revision_sum = (changes.revision_sum - revision) & _INT63_MASK
         return changes
 
     def commit(self, changes: RowChanges) -> None:
-        self.row_count, self.revision_sum = changes.row_count, changes.revision_sum
+        self.row_count = changes.row_count
+        self.revision_sum = changes.revision_sum
         for revision, base in changes.bases.items():
             if base.heartbeat_count:
                 self._bases[revision] = base
@@ -107,7 +104,8 @@ class RowLedger:
 
     def count_row(self, revision: int) -> None:
         """Count a row that was loaded at startup."""
-        self.row_count, self.revision_sum = self.row_count + 1, (self.revision_sum + revision) & _INT63_MASK
+        self.row_count = self.row_count + 1
+        self.revision_sum = (self.revision_sum + revision) & _INT63_MASK
 
     def add_heartbeat_ref(self, base: StoredObject) -> None:
         entry = self._bases.get(base.revision) or HeartbeatBase(base, 0, True)

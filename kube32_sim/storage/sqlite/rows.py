@@ -44,13 +44,17 @@ def compute_checksum(revision: int, header: bytes, raw: bytes) -> int:
 
 
 def encode_row(event: Event) -> Row:
-    stored, raw = event.stored, b""
-    kind, details = _EVENT_CODES[event.type], tuple[Any, ...]()
+    stored = event.stored
+    raw = b""
+    kind = _EVENT_CODES[event.type]
+    details = tuple[Any, ...]()
     if kind != "D":
         if isinstance(stored, HeartbeatRevision):
-            kind, details = "H", (stored.base.revision, stored.text, *stored.base_heartbeat)
+            kind = "H"
+            details = (stored.base.revision, stored.text, *stored.base_heartbeat)
         else:
-            raw, details = stored.raw, stored.get_attributes()
+            raw = stored.raw
+            details = stored.get_attributes()
     header = orjson.dumps((kind, format_group_resource(stored.group_resource), stored.key, event.time, *details))
     return stored.revision, header, raw, compute_checksum(stored.revision, header, raw)
 

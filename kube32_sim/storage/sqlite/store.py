@@ -79,7 +79,8 @@ class SqliteStore(MemoryStore):
         super().__init__(table, clock, **history)
         self._durable_listeners = ListenerRegistry(clock.crashes)
         self._rolled_back_ranges: list[range] = []
-        file, ledger = StoreFile(path, check), RowLedger()
+        file = StoreFile(path, check)
+        ledger = RowLedger()
         state = _load(self, table, file, ledger)
         self.journal = Journal(file, ledger, state, self, clock)
         if isinstance(clock, VirtualClock):
@@ -223,6 +224,7 @@ class SqliteStore(MemoryStore):
             return
         del self._rolled_back_ranges[:-MAX_ROLLBACK_RANGES]
         self._rolled_back_ranges.append(range(self.durable_revision + 1, self.last_revision + 1))
+        # `last_revision` stays, so that a revision which a client may have seen is never given to another write.
         self.revision = self.durable_revision
         for bucket in self._buckets.values():
             bucket.oldest_revision = min(bucket.oldest_revision, self.durable_revision)
@@ -299,7 +301,8 @@ class _LoadingBucket:
     __slots__ = ("bucket", "objects", "paths", "type_is_known")
 
     def __init__(self, bucket: Bucket, type_is_known: bool) -> None:
-        self.bucket, self.type_is_known = bucket, type_is_known
+        self.bucket = bucket
+        self.type_is_known = type_is_known
         self.objects: dict[str, StoredObject] = {}
         self.paths = bucket.resource_type.fields
 
@@ -308,13 +311,17 @@ class _LogLoader:
     """Rebuilds a store's objects, indexes and event history in one pass over the SQLite log table."""
 
     def __init__(self, store: SqliteStore, table: ResourceTable, ledger: RowLedger, state: JsonObject) -> None:
-        self._store, self._table, self._ledger, self._state = store, table, ledger, state
+        self._store = store
+        self._table = table
+        self._ledger = ledger
+        self._state = state
         self._trimmed_revision: int = state["forgotten"]
         self._buckets: dict[str, _LoadingBucket] = {}
         self._states: dict[int, StoredObject] = {}  # by revision, to resolve heartbeat bases
 
     def read(self, file: StoreFile) -> None:
-        store, state = self._store, self._state
+        store = self._store
+        state = self._state
         store.revision = store.last_revision = state["revision"]
         store._buckets.compact(state["compacted"])
         for revision, header, raw, crc in file.read_log():
@@ -346,16 +353,14 @@ class _LogLoader:
             stored = previous.with_revision(revision)
             del loading.objects[key]
         else:
-            stored = (
-                self._restore_heartbeat(revision, details)
-                if kind == "H"
-                else self._restore_object(loading, key, revision, raw, details)
-            )
+            if kind == "H":
+                stored = self._restore_heartbeat(revision, details)
+            else:
+                stored = self._restore_object(loading, key, revision, raw, details)
             loading.objects[key] = self._states[revision] = stored
         if revision > self._trimmed_revision:
-            self._append_event(
-                loading.bucket, Event(_EVENT_TYPES[kind], stored, previous, time, details[1] if kind == "H" else "")
-            )
+            heartbeat = details[1] if kind == "H" else ""
+            self._append_event(loading.bucket, Event(_EVENT_TYPES[kind], stored, previous, time, heartbeat))
 
     def _append_event(self, bucket: Bucket, event: Event) -> None:
         if (event.type == "ADDED") != (event.previous is None):
@@ -398,7 +403,8 @@ class _LogLoader:
 
     def _finish_bucket(self, loading: _LoadingBucket) -> None:
         """Install and index a bucket's objects after all rows have been read."""
-        store, bucket = self._store, loading.bucket
+        store = self._store
+        bucket = loading.bucket
         bucket.objects = SortedDict(loading.objects)
         for stored in loading.objects.values():
             self._ledger.retain(stored)
