@@ -45,7 +45,10 @@ def run(arguments: Sequence[str] | None = None) -> int:
 
     The command's module is imported on demand, so that help and usage errors appear quickly.
     """
-    parsed, unknown = build_parser().parse_known_args(arguments)
+    if arguments is None:
+        arguments = sys.argv[1:]
+    parser = build_parser(command=arguments[0] if arguments else "")
+    parsed, unknown = parser.parse_known_args(arguments)
     if unknown:
         parsed.error(f"unrecognized arguments: {' '.join(unknown)}")
     try:

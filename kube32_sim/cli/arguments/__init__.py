@@ -48,8 +48,8 @@ COMMANDS: Mapping[str, Callable[[Commands], None]] = {
 """Functions that register the commands, in the order shown by `--help`."""
 
 
-def build_parser() -> Parser:
-    """Build the parser for all commands."""
+def build_parser(command: str = "") -> Parser:
+    """Build the parser. If `command` is a known command, add only that one, which starts faster."""
     parser = Parser(
         prog=os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim",
         **build_parser_settings(
@@ -64,6 +64,6 @@ def build_parser() -> Parser:
     parser.add_argument("--version", action="version", version=f"kube32-sim {VERSION}")
     hint = "Run `%(prog)s COMMAND --help` for the options of a command."
     commands = parser.add_subparsers(title="commands", description=hint, metavar="COMMAND", required=True)
-    for add in COMMANDS.values():
-        add(commands)
+    for name in [command] if command in COMMANDS else COMMANDS:
+        COMMANDS[name](commands)
     return parser
