@@ -17,6 +17,7 @@ from benchmarks.bodies import APPLY, CONFIG_MAPS, PODS, TABLE
 from benchmarks.clock import ADVANCE, DEPLOYMENTS, build_deployment
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import Process
+from benchmarks.scripts import build_script_deployment
 from benchmarks.snapshots import build_running_pod, generate_objects
 from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.types import JsonObject
@@ -44,6 +45,7 @@ class Request(NamedTuple):
 
 
 Case = tuple[str, list[Request]]
+_ADVANCE_SECOND = Request("POST", ADVANCE, {"spec": {"duration": "1s"}})
 
 
 def _build_object(api_version: str, kind: str, name: str, **content: Any) -> JsonObject:
@@ -305,6 +307,23 @@ def _iter_board_cases(bench: Bench) -> Iterator[Case]:
     yield "starting a firmware rollout on 5,000 boards", [upload, *requests]
 
 
+def _iter_script_cases(bench: Bench) -> Iterator[Case]:
+    scripts = {
+        "loops": "while true; do :; done",
+        "recurses": "f() { f | f & }; f",
+        "prints": "while true; do echo more; done",
+        "prints large blocks": "while true; do seq 100000; done",
+        "allocates": "a=x; while true; do a=$a$a; done",
+        "creates files": "i=0; while true; do i=`expr $i + 1`; seq 999 > /tmp/$i; done",
+    }
+    for index, (action, script) in enumerate(scripts.items()):
+        pod = _build_pod(f"script-{index}", [{"name": "main", "image": "busybox", "command": ["sh", "-c", script]}])
+        # Advancing the clock waits until the script has been stopped.
+        yield f"a script that {action} without end", [Request("POST", PODS, pod), _ADVANCE_SECOND]
+    deployment = build_script_deployment(bench.scale_count(50), scripts["prints"])
+    yield "50 scripts that print without end", [Request("POST", DEPLOYMENTS, deployment), _ADVANCE_SECOND]
+
+
 async def _send(session: aiohttp.ClientSession, request: Request) -> None:
     headers = {
         "Accept" if request.method == "GET" else "Content-Type": request.media_type,
@@ -361,6 +380,7 @@ def _iter_cases_by_server(bench: Bench) -> Iterator[tuple[str, Iterable[Case]]]:
     yield "--profile=kubernetes --nodes=0 --controllers=*,-pod-garbage-collector", _iter_large_namespace_cases(bench)
     yield f"--profile=kubernetes --nodes={bench.scale_count(5000)}", _iter_topology_cases(bench)
     yield f"--nodes={bench.scale_count(5000)}", _iter_board_cases(bench)
+    yield "--profile=kubernetes --clock=virtual", _iter_script_cases(bench)
     advance = Request("POST", ADVANCE, {"spec": {"duration": f"{bench.scale_count(3600)}s"}})
     yield "--clock=virtual --nodes=100", [("advancing 100 boards by an hour", [advance])]
 

@@ -1,0 +1,40 @@
+"""Benchmark containers that run scripts in the sandboxed shell."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from benchmarks.bodies import PODS, encode_create_request
+from benchmarks.clock import DEPLOYMENTS, advance, build_deployment
+from benchmarks.load import encode_request, send_request
+from benchmarks.measurement import Bench, Measurement
+
+LOGGING_SCRIPT = "while true; do date; sleep 5; done"
+
+
+def build_script_deployment(replicas: int, script: str) -> dict[str, Any]:
+    deployment: dict[str, Any] = build_deployment(replicas)
+    deployment["spec"]["template"]["spec"]["containers"][0]["command"] = ["sh", "-c", script]
+    return deployment
+
+
+async def measure_logging_pods(bench: Bench) -> list[Measurement]:
+    """Measure the CPU time for a simulated minute of 1,000 pods that log every five seconds."""
+    count = bench.scale_count(1000)
+    async with bench.run_server("--clock=virtual", "--profile=kubernetes", "--nodes=10") as server:
+        initial_memory, _ = server.read_memory()
+        deployment = build_script_deployment(count, LOGGING_SCRIPT)
+        await send_request(server.port, encode_create_request(DEPLOYMENTS, deployment))
+        await advance(server, 10)
+        before = server.read_cpu_seconds()
+        await advance(server, 60)
+        cpu = server.read_cpu_seconds() - before
+        memory, _ = server.read_memory()
+        last_pod = json.loads(await send_request(server.port, encode_request("GET", PODS)))["items"][-1]
+        log = await send_request(server.port, encode_request("GET", f"{PODS}/{last_pod['metadata']['name']}/log"))
+        if log.count(b"UTC") < 12:
+            raise RuntimeError(f"the pods did not log every five seconds: {log[:200]!r}")
+    title = f"CPU for a minute of {count:,} pods that log every 5 s"
+    note = f"{1024 * (memory - initial_memory) / count:.0f} KB per pod"
+    return [Measurement("scripts", title, cpu, "s", 5 * count / 1000, note=note)]
