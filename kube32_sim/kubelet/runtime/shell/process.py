@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import math
 import sys
 import threading
 import time
+from collections import deque
 from collections.abc import Awaitable, Callable
 from itertools import groupby
 from operator import itemgetter
 
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, yield_to_loop
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, Signal, yield_to_loop
 from kube32_sim.kubelet.runtime.shell.execution import (
     Abandoned,
     Execution,
@@ -29,6 +29,7 @@ BLOCKING_SECONDS = 0.05  # real time for which the event loop waits for a script
 POLL_SECONDS = 0.005
 MAX_CPU_SECONDS = 2.0  # between two waits
 MAX_CPU_SHARE = 0.01  # of the cluster's time, in addition to `MAX_CPU_SECONDS`
+MAX_SLOW_SCRIPTS = 2  # that can run while others take turns
 MAX_LIVE_SHELLS = 5000
 MAX_REPLAYED_WAITS = 200  # of a loop without an exit
 _DESCRIPTORS_PER_SHELL = 3
@@ -55,11 +56,34 @@ def _can_start_shell() -> bool:
 
 
 class ShellHost:
-    """Lets the scripts of one cluster run in turns, so that the event loop serves requests between any two."""
+    """Lets the scripts of one cluster run in turns, so that the event loop serves requests between any two.
+
+    Attributes:
+        slow_scripts: The number of scripts that the event loop has stopped waiting for.
+        runaway_commands: The hashes of commands that were slow and then exceeded a limit.
+    """
 
     def __init__(self) -> None:
-        self.turn = asyncio.Lock()
         self.slow_scripts = 0
+        self.runaway_commands: set[int] = set()
+        self._queue: deque[Signal] = deque()
+
+    async def begin_turn(self, signal: Signal) -> None:
+        """Wait for a turn. Unlike with a lock, the caller counts as idle meanwhile. Always call `end_turn` later."""
+        self._queue.append(signal)
+        if len(self._queue) > 1:
+            await signal.wait()
+        else:
+            await yield_to_loop()
+
+    def end_turn(self, signal: Signal) -> None:
+        """End a turn, or give up waiting for it. Do nothing if it has already ended."""
+        if self._queue and self._queue[0] is signal:
+            self._queue.popleft()
+            if self._queue:
+                self._queue[0].set()
+        elif signal in self._queue:
+            self._queue.remove(signal)
 
 
 class Process:
@@ -124,33 +148,44 @@ class Process:
         """
         execution = self.execution
         host = self._host
-        async with host.turn:
-            await yield_to_loop()
+        turn = self._clock.new_signal()
+        try:
+            await host.begin_turn(turn)
             if self._thread is not None:
                 execution.resume()
             elif not self._start_thread():
                 return Abandoned("too many scripts are running at once")
-            # Many replicas of a slow script must not each block the event loop.
-            if execution.wait_for_request(POLL_SECONDS if host.slow_scripts else BLOCKING_SECONDS):
+            if execution.wait_for_request(BLOCKING_SECONDS):
                 return execution.request
+            # Each further thread that competes for the GIL would slow down the event loop.
+            if host.slow_scripts < MAX_SLOW_SCRIPTS:
+                host.end_turn(turn)
             host.slow_scripts += 1
-        try:
-            with self._clock.track_external_wait():
-                return await self._wait_for_slow_step()
+            try:
+                with self._clock.track_external_wait():
+                    return await self._wait_for_slow_step()
+            finally:
+                host.slow_scripts -= 1
         finally:
-            host.slow_scripts -= 1
+            host.end_turn(turn)
 
     async def _wait_for_slow_step(self) -> Request:
         execution = self.execution
+        runaway_commands = self._host.runaway_commands
+        command = hash(tuple(execution.command))
         # Unlike elapsed time, CPU time does not depend on the load of the machine.
-        limit = time.process_time() + MAX_CPU_SECONDS
+        started = time.process_time()
         real_clock = RealClock()
-        while not execution.wait_for_request(0):
-            if time.process_time() > limit:
+        while not execution.wait_for_request(0) and execution.outcome is None:
+            # The other replicas of a runaway script get less time.
+            limit = BLOCKING_SECONDS if command in runaway_commands else MAX_CPU_SECONDS
+            if time.process_time() - started > limit:
                 execution.exceed_limit("CPU time")
-                return execution.outcome or execution.request
-            await real_clock.sleep(POLL_SECONDS)
-        return execution.request
+            else:
+                await real_clock.sleep(POLL_SECONDS)
+        if isinstance(execution.outcome, Abandoned) and time.process_time() - started > MAX_CPU_SECONDS / 4:
+            runaway_commands.add(command)
+        return execution.outcome or execution.request
 
     def _start_thread(self) -> bool:
         # Importing bashkit takes 30 ms and 15 MB, and most clusters never run a script.
@@ -171,7 +206,7 @@ class Process:
         if self._thread is not None:
             self.execution.end(Exited(137))
             self.execution.resume()
-            self._thread.join(POLL_SECONDS if self._host.slow_scripts else BLOCKING_SECONDS)
+            self._thread.join(POLL_SECONDS)
             _live_threads.discard(self._thread)
 
     def _publish(self, request: Request) -> None:
