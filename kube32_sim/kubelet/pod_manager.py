@@ -272,6 +272,9 @@ class PodManager:
         running = [container.name for container in result.state.all_containers if container.running is not None]
         entry.runtime.stop_all_except(running)
         script_ended = bool(result.starts) and entry.runtime.start(result.starts, running)
+        for container in result.state.all_containers:
+            if container.stop is not None and not container.stop.held:
+                entry.runtime.send_sigterm(container.name, container.stop.signal_at)
         for request in result.probe_requests:
             entry.runtime.run_probe(request)
         if result.state.is_terminal:

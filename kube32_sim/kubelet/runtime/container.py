@@ -170,6 +170,12 @@ class Sandbox(Protocol):
         This is called only if `container.runs_script` is set.
         """
 
+    def handles_sigterm(self, container: Container) -> bool:
+        """Return whether a container's script decides how the container ends after SIGTERM."""
+
+    def send_sigterm(self, container: Container, time: float) -> None:
+        """Signal a container's script at a Unix time. A later call replaces the time, and never repeats the signal."""
+
     def stop(self, container: Container) -> None:
         """End the processes of an attempt that has ended, whether or not its script was run."""
 

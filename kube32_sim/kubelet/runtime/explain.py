@@ -58,7 +58,7 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
     if behavior is not None:
         clauses.append(("ContainerBehavior", f"follows ContainerBehavior {behavior.name}"))
     if container is not None:
-        obstacle = container.fallback_reason
+        obstacle = "" if container.runs_script else container.fallback_reason
     elif container_id and is_imported(container_id):
         obstacle = IMPORTED_REASON
     else:
@@ -79,6 +79,8 @@ def _describe_script(spec: JsonObject, container: Container | None) -> str:
         return "its pause image waits until it is stopped"
     if container is None:
         return "the sandboxed shell runs its command if it can"
+    if container.fallback_reason:
+        return f"it keeps running, but its endless script no longer does: {container.fallback_reason}"
     return "the sandboxed shell runs its command"
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
+from math import inf
 from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -69,6 +70,7 @@ class PodRuntime:
     __slots__ = (
         "_earlier_failures",
         "_exec_probes",
+        "_identity",
         "_node",
         "_sandbox",
         "cached",
@@ -86,6 +88,7 @@ class PodRuntime:
         self.pod_ip = ""
         self.containers: dict[str, Container] = {}
         self._node = node
+        self._identity: JsonObject | None = None
         self._sandbox: Sandbox | None = None
         self._exec_probes: dict[tuple[str, ProbeKind], _ExecProbe] = {}
         self._earlier_failures: int | None = None
@@ -138,6 +141,8 @@ class PodRuntime:
         spec, kind = find_container(pod, attempt.name)
         container = self._get_container(attempt)
         script = _get_script_outcome(container, spec)
+        if self._sandbox is not None and self._sandbox.handles_sigterm(container):
+            script = script._replace(stop_after=inf)
         return sources.resolve_plan(pod, spec, kind, container.behavior, self._get_run(container), script)
 
     def get_termination_message(self, attempt: Attempt, exit_code: int) -> str:
@@ -247,6 +252,11 @@ class PodRuntime:
             logs.write(self.pod, attempt.name, attempt.restart_count, log.encode(), attempt.started_at)
         return container
 
+    def send_sigterm(self, name: str, time: float) -> None:
+        """Signal a running container's script at a Unix time. Repeated calls send one signal."""
+        if self._sandbox is not None and name in self.containers:
+            self._sandbox.send_sigterm(self.containers[name], time)
+
     def stop_all_except(self, running: Sequence[str] = ()) -> None:
         """End the attempts of all containers other than the named ones."""
         for container in self.containers.values():
@@ -304,7 +314,15 @@ class PodRuntime:
         if time is None:
             time = self.clock.now()
         if time > container.logged_until and self._get_run(container).log is None:
-            self._node.runtime.logs.write(self.pod, container.name, container.restart_count, data, time, stream)
+            logs = self._node.runtime.logs
+            logs.write(self._get_identity(), container.name, container.restart_count, data, time, stream)
+
+    def _get_identity(self) -> JsonObject:
+        """Return the parts of the pod that identify its logs. Decoding the pod for every line would be slow."""
+        if self._identity is None:
+            metadata = {"namespace": self.key[0], "name": self.key[1], "uid": self.uid}
+            self._identity = {"metadata": metadata, "spec": {"nodeName": self.pod["spec"].get("nodeName", "")}}
+        return self._identity
 
     def wake(self) -> None:
         self._node.wake(self)
@@ -319,7 +337,7 @@ class PodRuntime:
 def _get_script_outcome(container: Container, spec: JsonObject) -> sources.ScriptOutcome:
     if container.script_exit is not None:
         return sources.ScriptOutcome(container.script_exit.time - container.started_at, container.script_exit.code)
-    if container.fallback_reason in ("", IMPORTED_REASON):
+    if container.runs_script or container.fallback_reason in ("", IMPORTED_REASON):
         return sources.UNTIL_STOPPED
     if container.fell_back_at is None:
         return sources.NOT_RUN

@@ -47,11 +47,13 @@ class ScriptOutcome(NamedTuple):
 
     Attributes:
         ran_for: The seconds for which the script ran before it fell back to the defaults.
+        stop_after: Infinity if the script traps SIGTERM, so that the signal itself does not end the container.
     """
 
     duration: float | None = None
     exit_code: int | None = None
     ran_for: float = 0.0
+    stop_after: float = 0.0
 
 
 NOT_ANNOTATED = AnnotatedRun()
@@ -91,7 +93,7 @@ def resolve_plan(
         exit_code=_first(annotated.exit_code, run.exit_code, script.exit_code) or 0,
         reason="" if overrides_exit_code else run.reason,
         ready_after=_first(annotated.ready_after, behavior.ready_after if behavior else None) or 0.0,
-        stop_after=(behavior.stop_after if behavior else None) or 0.0,
+        stop_after=_first(behavior.stop_after if behavior else None, script.stop_after) or 0.0,
     )
 
 

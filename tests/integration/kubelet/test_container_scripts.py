@@ -144,6 +144,32 @@ async def test_liveness_probe_restarts_the_container_when_its_file_is_removed(po
     assert (await pods.get_container())["restartCount"] == 1
 
 
+@pytest.mark.parametrize(
+    ("text", "seconds", "state", "log"),
+    [
+        ("trap 'echo bye; sleep 5; exit 0' TERM; while true; do sleep 1; done", 5, "Completed:0", "bye\n"),
+        ("trap 'echo no' SIGTERM; while true; do sleep 1; done", 30, "Error:137", "no\n"),
+        ("trap '' TERM; sleep 600", 30, "Error:137", ""),
+        ("trap : TERM INT; sleep infinity & wait", 0, "Error:143", ""),
+        ("while true; do sleep 1; true; done", 0, "Error:143", ""),
+    ],
+)
+async def test_trap_decides_how_a_deleted_pod_ends(
+    pods: PodCluster, text: str, seconds: int, state: str, log: str
+) -> None:
+    await pods.create(script(text), metadata={"finalizers": ["example.com/keep"]})
+    await pods.delete()
+    if seconds:
+        await pods.advance(seconds - 1)
+        assert await pods.get_state() == "Running"
+        await pods.advance(1)
+    assert (await pods.get_state(), await read_log(pods)) == (state, log)
+
+
+async def test_endless_script_keeps_its_job_running_after_it_is_limited(pods: PodCluster) -> None:
+    assert (await run_job(pods, script("a=x; while true; do a=$a$a; done"), 60)).get("active") == 1
+
+
 async def test_fork_continues_a_script_and_restores_its_files(pods: PodCluster) -> None:
     init = script("echo 7 > /shared/code", "init", **SHARED)
     main = script("echo a; echo b > /tmp/f; sleep 600; cat /tmp/f; exit `cat /shared/code`", **SHARED)

@@ -43,7 +43,7 @@ _DELAYED_OUTPUT = re.compile(
 )
 _ENDLESS_LOOP = re.compile(r"\b(?:while +(?:true|:|\[ 1 \]|sleep \S{1,20})|until +false)\s{0,10}[;\n]|^yes\b[^|]*$")
 _LOOP_EXIT = re.compile(r"\b(?:break|exit|return)\b")
-_TRAP = re.compile(r"""\btrap +(?:--? +)?(?:'[^']{0,2000}'|"[^"]{0,2000}"|[^\s;]{1,100})((?: +\w{1,10}){1,20})""")
+_TRAP = re.compile(r"""\btrap +(?:-- +)?('[^']{0,2000}'|"[^"]{0,2000}"|[^\s;]{1,100})((?: +\w{1,10}){1,20})""")
 _FINAL_SLEEP = re.compile(r"(?:^|[;\n]|&&) {0,100}(?:exec )?sleep [\w.]{1,20};?\Z")
 _REPETITION = re.compile(r"\b(?:while|until|for|trap|function|xargs|eval|source|timeout)\b|\(\)|(?:^|[\s;])\. ")
 
@@ -67,8 +67,14 @@ def normalize_signal(word: str) -> str:
     return names.get(word, word).upper().removeprefix("SIG")
 
 
-def list_trapped_signals(script: str) -> frozenset[str]:
-    return frozenset(normalize_signal(word) for match in _TRAP.finditer(script) for word in match[1].split())
+def find_traps(script: str) -> dict[str, bool]:
+    """Return the signals that a script traps, each with whether its trap ignores the signal."""
+    return {
+        normalize_signal(word): match[1] in ("''", '""')
+        for match in _TRAP.finditer(script)
+        for word in match[2].split()
+        if match[1] != "-"
+    }
 
 
 class ScriptChecker:

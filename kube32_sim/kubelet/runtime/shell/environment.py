@@ -35,6 +35,28 @@ def get_hostname(pod: JsonObject) -> str:
     return str(spec.get("hostnameOverride") or spec.get("hostname") or get_name(pod))[:63].rstrip("-.")
 
 
+def format_hosts_file(pod: JsonObject, pod_ip: str) -> str:
+    """Return the `/etc/hosts` that a kubelet writes for a pod."""
+    spec = pod["spec"]
+    names = hostname = get_hostname(pod)
+    if spec.get("subdomain"):
+        names = f"{hostname}.{spec['subdomain']}.{pod['metadata']['namespace']}.svc.cluster.local\t{hostname}"
+    lines = [
+        "# Kubernetes-managed hosts file.",
+        "127.0.0.1\tlocalhost",
+        "::1\tlocalhost ip6-localhost ip6-loopback",
+        "fe00::0\tip6-localnet",
+        "fe00::0\tip6-mcastprefix",
+        "fe00::1\tip6-allnodes",
+        "fe00::2\tip6-allrouters",
+        f"{pod_ip}\t{names}",
+    ]
+    if aliases := spec.get("hostAliases"):
+        lines += ["", "# Entries added by HostAliases."]
+        lines += ["\t".join([alias["ip"], *(alias.get("hostnames") or ())]) for alias in aliases]
+    return "\n".join(lines) + "\n"
+
+
 def get_security_setting(pod: JsonObject, container: JsonObject, name: str) -> int:
     """Return `runAsUser` or `runAsGroup`. The image's own user is unknown, so the default is root."""
     for context in (container.get("securityContext"), pod["spec"].get("securityContext")):

@@ -75,7 +75,7 @@ class Execution:
         output: What the script has printed since the event loop last looked.
         sent_signals: The signals that the script has sent to the container's main process, by name.
         received_signal: The name of a signal that the script must handle.
-        trapped_signals: The signals for which the script may have a trap.
+        traps: The signals for which the script may have a trap, each with whether the trap ignores the signal.
         endless: The script has a loop without an exit.
         repeatable: Running the command again gives the same result unless files are written.
         on_abort: Functions that cancel the script's shells.
@@ -104,7 +104,7 @@ class Execution:
         self.output: list[tuple[Stream, bytes]] = []
         self.sent_signals: list[str] = []
         self.received_signal = ""
-        self.trapped_signals: frozenset[str] = frozenset()
+        self.traps: dict[str, bool] = {}
         self.endless = False
         self.repeatable = True
         self.changed_files = False

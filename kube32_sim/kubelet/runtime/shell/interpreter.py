@@ -90,7 +90,7 @@ class Interpreter:
             if not execution.interactive:
                 self._check(shell, script)
             execution.endless = analysis.is_endless(script)
-            execution.trapped_signals = analysis.list_trapped_signals(script)
+            execution.traps = analysis.find_traps(script)
             execution.repeatable &= "RANDOM" not in script
             self._sleep_is_final = analysis.ends_with_only_sleep(script)
             # bashkit redirects output only when a command ends, so this is unsuitable for commands that wait.
@@ -116,7 +116,7 @@ class Interpreter:
         self._files.check_lookups()
         execution.repeatable = False
         until = min(execution.time + seconds, self._deadline)
-        if (until == math.inf and not execution.trapped_signals) or (self._sleep_is_final and seconds > 0):
+        if (until == math.inf and not execution.traps) or (self._sleep_is_final and seconds > 0):
             execution.end(Exited(0, delay=seconds))  # Nothing follows, so the shell need not stay in memory.
         elif seconds > 0 or execution.sent_signals:
             execution.cpu_seconds = time.thread_time()
@@ -232,9 +232,10 @@ class Interpreter:
         """Run the trap for the signal that interrupted the script. bashkit cannot continue the script afterwards."""
         name = self._execution.received_signal
         self._execution.received_signal = ""
-        self._execution.trapped_signals = frozenset()
+        self._execution.traps = dict.fromkeys(self._execution.traps, True)
         traps = {analysis.normalize_signal(key): value for key, value in shell.shell_state().traps.items()}
         shell.clear_cancel()
+        self._files.expire_volumes()
         outcome = self._execute_part(shell, traps[name]) if name in traps else None
         return outcome or Abandoned(f"the sandbox cannot continue a script after SIG{name}", self._execution.endless)
 
@@ -250,6 +251,8 @@ class Interpreter:
 
     def _print(self, stdout: str, stderr: str) -> None:
         execution = self._execution
+        if execution.received_signal:
+            return  # bashkit reports that we cancelled the script.
         self._files.check_lookups()
         if stderr:
             self._check_messages(stderr)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import sys
 import threading
@@ -67,14 +68,20 @@ class ShellHost:
         self.slow_scripts = 0
         self.runaway_commands: set[int] = set()
         self._queue: deque[Signal] = deque()
+        self._loop_has_run = True
 
     async def begin_turn(self, signal: Signal) -> None:
         """Wait for a turn. Unlike with a lock, the caller counts as idle meanwhile. Always call `end_turn` later."""
         self._queue.append(signal)
         if len(self._queue) > 1:
             await signal.wait()
-        else:
+        elif not self._loop_has_run:
             await yield_to_loop()
+        self._loop_has_run = False
+        asyncio.get_running_loop().call_soon(self._note_loop_has_run)
+
+    def _note_loop_has_run(self) -> None:
+        self._loop_has_run = True
 
     def end_turn(self, signal: Signal) -> None:
         """End a turn, or give up waiting for it. Do nothing if it has already ended."""
@@ -117,7 +124,8 @@ class Process:
 
     def send_signal(self, name: str) -> None:
         """Interrupt the script's current or next sleep. Like any process 1, it ignores signals without a trap."""
-        if name in self.execution.trapped_signals:
+        ignored = self.execution.traps.get(name, True)
+        if not ignored:
             self.execution.received_signal = name
             self._wakeup.set()
 
@@ -250,6 +258,7 @@ class Process:
     async def _wait_until(self, until: float) -> None:
         if self.execution.received_signal:
             return
+        self._wakeup = self._clock.new_signal()  # The old one may have been set while the script was not sleeping.
         cancel = self._clock.call_at(until, self._wakeup.set) if until < math.inf else None
         try:
             await self._wakeup.wait()

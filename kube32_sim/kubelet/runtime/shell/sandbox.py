@@ -38,6 +38,7 @@ from kube32_sim.storage.logs import Stream
 
 MAX_TERMINATION_MESSAGE_BYTES = 4096
 MAX_PROBE_OUTPUT_BYTES = 10 << 10
+SIGTERM_EXIT_CODE = 143
 
 
 class UnknownProgramError(Exception):
@@ -88,6 +89,8 @@ class _Attempt:
     stdin: _InputPipe | None = None
     cancel: Callable[[], object] | None = None
     process_count: int = 0
+    sigterm_at: float | None = None
+    got_sigterm: bool = False
 
 
 async def _read_nothing() -> bytes:
@@ -123,6 +126,28 @@ class PodSandbox:
             self._get_attempt(container).cancel = task.cancel
         else:
             self._exit_at(container, 0, container.started_at + seconds)
+
+    def handles_sigterm(self, container: Container) -> bool:
+        attempt = self._attempts.get(container.name)
+        if attempt is None or attempt.container is not container:
+            return False
+        return attempt.got_sigterm or (attempt.process is not None and "TERM" in attempt.process.execution.traps)
+
+    def send_sigterm(self, container: Container, time: float) -> None:
+        if not self.handles_sigterm(container) or self._attempts[container.name].got_sigterm:
+            return
+        attempt = self._attempts[container.name]
+        attempt.sigterm_at = time
+
+        def send() -> None:
+            if attempt.sigterm_at == time and attempt.process is not None and not attempt.got_sigterm:
+                attempt.got_sigterm = True
+                attempt.process.send_signal("TERM")
+
+        if time <= self._clock.now():
+            send()
+        else:
+            self._clock.call_at(time, send)
 
     def stop(self, container: Container) -> None:
         if not container.runs_script:
@@ -311,7 +336,8 @@ class PodSandbox:
 
     async def _run_main(self, container: Container, command: Sequence[str]) -> None:
         outcome, time = await self._run_script(container, command, container.write)
-        self._get_attempt(container).cancel = None
+        attempt = self._get_attempt(container)
+        attempt.cancel = None
         if not isinstance(outcome, Abandoned):
             self._exit_at(container, outcome.code, time + outcome.delay)
             return
@@ -319,8 +345,12 @@ class PodSandbox:
         self._owner.notify_files_changed()
         if outcome.endless:
             container.fallback_reason = outcome.reason  # The defaults would let a Job's endless loop succeed.
+        elif attempt.got_sigterm:
+            self._exit_at(container, SIGTERM_EXIT_CODE, time)
         else:
             container.fall_back(outcome.reason)
+            if not attempt.process_count and time == container.started_at:
+                del self._attempts[container.name]  # Most pods of real charts end up here, and need no files.
 
     def _exit_at(self, container: Container, code: int, time: float) -> None:
         def report() -> None:

@@ -7,7 +7,13 @@ from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime.container import Container, PodHandle
-from kube32_sim.kubelet.runtime.shell.environment import DataResource, PodData, expand_references, get_hostname
+from kube32_sim.kubelet.runtime.shell.environment import (
+    DataResource,
+    PodData,
+    expand_references,
+    format_hosts_file,
+    get_hostname,
+)
 from kube32_sim.kubelet.runtime.shell.files import (
     ContainerFiles,
     DiskUsage,
@@ -45,8 +51,10 @@ class PodVolumes:
         spec = container.spec
         working_directory = normalize_path(spec.get("workingDir") or "/")
         root = create_image_root(working_directory, container.started_at)
-        hostname = f"{get_hostname(self._owner.pod)}\n".encode()
-        root.children["etc"].children["hostname"] = Node("file", 0o644, container.started_at, bytearray(hostname))
+        pod = self._owner.pod
+        _add_file(root, "etc/hostname", f"{get_hostname(pod)}\n".encode(), 0o644)
+        if not pod["spec"].get("hostNetwork"):  # Otherwise it is a copy of the node's file.
+            _add_file(root, "etc/hosts", format_hosts_file(pod, self._owner.pod_ip).encode(), 0o644)
         read_only = bool((spec.get("securityContext") or {}).get("readOnlyRootFilesystem"))
         termination_log = Node("file", 0o666, container.started_at)
         shared_memory = Node("directory", 0o1777, container.started_at, complete=True)
