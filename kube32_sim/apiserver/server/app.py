@@ -9,7 +9,7 @@ import asyncio
 import logging
 import ssl
 import sys
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from email.utils import formatdate
 from functools import lru_cache
 from typing import Any, Protocol
@@ -41,7 +41,7 @@ class RequestHandler(Protocol):
     def streams(self) -> StreamTracker | None:
         """The open watches and log streams, which the server closes when it stops."""
 
-    async def __call__(self, request: web.BaseRequest) -> web.StreamResponse: ...
+    def __call__(self, request: web.BaseRequest) -> Awaitable[web.StreamResponse]: ...
 
 
 @lru_cache(maxsize=4)

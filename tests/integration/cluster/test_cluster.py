@@ -196,13 +196,10 @@ LAZY_MODULES = {
     "kube32_sim.apis.apiextensions.structural",
     "kube32_sim.apis.apiextensions.validation",
     *("cel_expr_python", "cryptography", "google.protobuf", "jwt", "prometheus_client", "re2", "rich", "tzdata"),
-    *(
-        "kube32_sim.scheduler.kestrel",
-        "kube32_sim.scheduler.plugins.preemption",
-        "kube32_sim.scheduler.kestrel.translation",
-    ),
+    "kube32_sim.scheduler.kestrel",
+    "kube32_controllers.upstream",
 }
-"""Modules that load on first use of custom resources, policies, patterns, tokens or the Kestrel scheduler."""
+"""Modules that load on first use of custom resources, policies, patterns, tokens, Kestrel or the other profile."""
 
 
 def test_startup_does_not_import_lazy_modules():
@@ -213,8 +210,7 @@ def test_startup_does_not_import_lazy_modules():
     assert loaded & LAZY_MODULES == set()
 
 
-def test_scheduler_profile_overrides_only_the_plugin_set():
-    assert Cluster().profile == KUBE32
+def test_scheduler_profile_overrides_only_the_algorithm():
     profile = Cluster(scheduler_profile="kestrel").profile
-    assert profile.scheduler_plugins.name == "kestrel"
-    assert replace(profile, scheduler=KUBE32.scheduler) == KUBE32
+    assert profile.scheduler == "kestrel"
+    assert replace(profile, scheduler=KUBE32.scheduler) == Cluster().profile
