@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from base64 import b64encode
 from collections.abc import Callable, Sequence
+from typing import Any
 
 from aiohttp import HttpVersion11, web
 
@@ -91,7 +92,7 @@ class _LogWebSocket(websockets.OutputWebSocket):
         self._base64 = protocol == BASE64_PROTOCOL
         self._greeted = False
 
-    async def write(self, data: bytes | bytearray | memoryview) -> None:
+    async def write(self, data: bytes | bytearray | memoryview[Any]) -> None:
         pieces = websockets.split_data(bytes(data))
         if not self._greeted:  # As in upstream, an empty message shows that the connection is established.
             self._greeted = True

@@ -146,7 +146,7 @@ class _Session:
             self._ended.set()
 
     async def attach(self, context: RequestContext) -> None:
-        """Relay the streams of the container's main process until it exits."""
+        """Relay the streams of the container's main process until it exits or the client detaches."""
         spec = _get_container_spec(self._pod, self._run.container)
         with ExitStack() as cleanup:
             # `kubectl run -i` attaches as soon as it can. A real container takes time to start, but a simulated one has
@@ -155,11 +155,12 @@ class _Session:
                 self._send_earlier_output(context)
             cleanup.callback(self._registry.logs.follow(self._run.uid, self._run.container, self._on_output))
             if self._connection.has_stdin and spec.get("stdin"):
-                forward = self._commands.forward_stdin(self._pod, self._run.container, self._connection)
+                forward = self._forward_stdin(detach=not spec.get("stdinOnce"))
             else:
                 forward = self._discard_stdin()
             cleanup.callback(self._registry.clock.spawn(forward, f"attach to {context.info.name}").cancel)
             await self._wait_until_ended()
+            await self._registry.clock.task_counter.wait_until_idle()  # Let the container answer the last input.
         await self._finish(SUCCESS)
 
     def _send_earlier_output(self, context: RequestContext) -> None:
@@ -177,6 +178,12 @@ class _Session:
             self._connection.write_stderr(chunk.text)
         else:
             self._connection.write_stdout(chunk.text)
+
+    async def _forward_stdin(self, *, detach: bool) -> None:
+        await self._commands.forward_stdin(self._pod, self._run.container, self._connection)
+        # As in containerd, the end of the input detaches the client from a container whose stdin stays open.
+        if detach:
+            self._ended.set()
 
     async def _discard_stdin(self) -> None:
         while await self._connection.read_stdin():

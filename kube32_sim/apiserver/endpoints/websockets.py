@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Collection
+from typing import Any
 
 from aiohttp import hdrs, web
 from aiohttp.abc import AbstractStreamWriter
@@ -88,7 +89,7 @@ class OutputWebSocket(WebSocket):
             self._input_task = asyncio.create_task(self._discard_input())
         return writer
 
-    async def write(self, data: bytes | bytearray | memoryview) -> None:
+    async def write(self, data: bytes | bytearray | memoryview[Any]) -> None:
         """Send messages that `encode_websocket_message` has framed."""
         await self._output.write(data)
 

@@ -1,7 +1,6 @@
 """Run `tar` on an exec session's streams, which is how `kubectl cp` and its imitations copy files.
 
-The shell has a `tar` too, but it reads its input to the end, and clients with version 4 of the protocol never signal
-the end. This one stops at the end of the archive.
+Extraction stops at the end of the archive, because clients with version 4 of the protocol never close stdin.
 """
 
 from __future__ import annotations

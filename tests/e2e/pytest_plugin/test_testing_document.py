@@ -46,6 +46,17 @@ def test_example_suites_pass(suite: Suite) -> None:
     result.assert_outcomes(passed=15)
 
 
+def test_exception_in_exec_function_fails_the_test_at_teardown(suite: Suite) -> None:
+    source = (EXAMPLES / "test_pod_launcher.py").read_text(encoding="utf-8")
+    ignoring_the_failure = source.replace('ExecResult(stdout="3 rows\\n")', "1 / 0").replace(
+        'output == "3', 'output != "3'
+    )
+    suite.write(test_launcher=ignoring_the_failure)
+    result = suite.run("-k", "answers_exec")
+    result.assert_outcomes(passed=1, errors=1)
+    result.stdout.fnmatch_lines(["*ZeroDivisionError*", "*passed to on_exec*"])
+
+
 def test_pod_guide_quotes_its_example() -> None:
     snippets = blocks((CLONE / "docs/how-to/pods.md").read_text(encoding="utf-8"), "python")
     assert len(snippets) > 4

@@ -90,6 +90,17 @@ def test_logs_selects_the_container_and_the_attempt(cluster: Kube32) -> None:
         cluster.logs("node/linux-0")
 
 
+@pytest.mark.parametrize("profile", ["kubernetes", "kube32"])
+def test_logs_follow_the_attempts_of_a_crash_loop(profile: str) -> None:
+    with Cluster(profile=profile, clock="virtual", nodes=1) as cluster:
+        cluster.set_behavior(runs=[{"exit_code": 1, "duration": 5, "log": f"{number}\n"} for number in range(4)])
+        cluster.create(with_kind("Pod", pod("p")))
+        cluster.wait_for("pod/p", "jsonpath={.status.containerStatuses[0].restartCount}=2")
+        assert (cluster.logs("p"), cluster.logs("p", previous=True)) == ("2\n", "1\n")
+        cluster.wait_for("pod/p", "jsonpath={.status.containerStatuses[0].state.waiting.reason}=CrashLoopBackOff")
+        assert (cluster.logs("p"), cluster.logs("p", previous=True)) == ("2\n", "2\n")
+
+
 def build_scenario(*steps: Any) -> Any:
     spec = {"cluster": {"profile": "kubernetes", "nodes": 1}, "steps": list(steps)}
     return parse_scenario({"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Scenario", "spec": spec}, Path("a.yaml"))

@@ -328,6 +328,15 @@ async def test_attach_feeds_stdin_and_replays_the_output_of_a_stdin_once_contain
     assert status["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
 
 
+async def test_end_of_input_detaches_from_a_container_whose_stdin_stays_open(cluster, http) -> None:
+    await start_pod(cluster, "q", command=["sh"], stdin=True)
+    for line, output in ((b"a=1; echo set", b"set\n"), (b"echo $a", b"1\n")):
+        async with http.ws_connect(build_path(name="q", stdin=True), protocols=[V5]) as socket:
+            await socket.send_bytes(b"\x00" + line + b"\n")
+            await socket.send_bytes(b"\xff\x00")
+            assert await read_output(socket) == Output(output, b"", SUCCESS)
+
+
 async def test_attach_shows_only_new_output_of_other_containers(cluster, http) -> None:
     await start_pod(cluster, "q", command=["sh", "-c", "echo a; sleep 5; echo b"])
     async with http.ws_connect(build_path(name="q"), protocols=[V4]) as socket:
