@@ -59,7 +59,7 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
         clauses.append(("ContainerBehavior", f"follows ContainerBehavior {behavior.name}"))
     if container is not None:
         obstacle = "" if container.runs_script else container.fallback_reason
-    elif container_id and is_imported(container_id):
+    elif container_id and kind != "init" and is_imported(container_id):
         obstacle = IMPORTED_REASON
     else:
         obstacle = sources.find_command_obstacle(pod, spec, kind, strict=runtime.strict)

@@ -140,7 +140,7 @@ class PodRuntime:
         pod = self.pod
         spec, kind = find_container(pod, attempt.name)
         container = self._get_container(attempt)
-        script = _get_script_outcome(container, spec)
+        script = _get_script_outcome(container)
         if self._sandbox is not None and self._sandbox.handles_sigterm(container):
             script = script._replace(stop_after=inf)
         return sources.resolve_plan(pod, spec, kind, container.behavior, self._get_run(container), script)
@@ -198,7 +198,8 @@ class PodRuntime:
         return container
 
     def _find_obstacle(self, pod: JsonObject, spec: JsonObject, kind: ContainerKind, container: Container) -> str:
-        if container.resumed and is_imported(container.container_id):
+        # Annotations cannot end an init container, so an imported one is left to finish by itself.
+        if container.resumed and kind != "init" and is_imported(container.container_id):
             return IMPORTED_REASON
         return sources.find_command_obstacle(pod, spec, kind, strict=self._node.runtime.strict)
 
@@ -334,7 +335,7 @@ class PodRuntime:
                 self.wake()
 
 
-def _get_script_outcome(container: Container, spec: JsonObject) -> sources.ScriptOutcome:
+def _get_script_outcome(container: Container) -> sources.ScriptOutcome:
     if container.script_exit is not None:
         return sources.ScriptOutcome(container.script_exit.time - container.started_at, container.script_exit.code)
     if container.runs_script or container.fallback_reason in ("", IMPORTED_REASON):
