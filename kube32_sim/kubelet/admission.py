@@ -162,7 +162,8 @@ class BoardLedger(ResourceLedger):
     def _allocate(self, pod: JsonObject, memory: Amounts, claims: HardwareClaims, *, running: bool) -> ResourceGrant:
         if not claims.named and not claims.counts:
             return ResourceGrant(memory)
-        chip, metadata = self._node_type.chip, pod["metadata"]
+        chip = self._node_type.chip
+        metadata = pod["metadata"]
         if chip is None:
             for name, count in () if running else claims.count_by_resource().items():
                 if count > self._compute_free_amount(name):
@@ -195,7 +196,8 @@ def compute_board_usage(pods: Iterable[JsonObject], node_type: NodeType | None =
 
     The GPIO pins that the pods' buses occupy are counted only if `node_type` is given and defines a chip.
     """
-    ledger, used = BoardLedger(node_type) if node_type is not None else None, Amounts()
+    ledger = BoardLedger(node_type) if node_type is not None else None
+    used = Amounts()
     for pod in pods:
         if ledger is not None:
             amounts = ledger.restore(pod).amounts

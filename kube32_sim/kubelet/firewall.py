@@ -19,8 +19,12 @@ from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, SD, Chip
 Unit = tuple[str, int]
 """One specific pin, channel or bus as (resource name, index), such as `("esp32.io/gpio", 4)` for GPIO 4."""
 
-GPIO, ADC, I2C, UART = "esp32.io/gpio", "esp32.io/adc", "esp32.io/i2c", "esp32.io/uart"
-RMT_TX, RMT_RX = "esp32.io/rmt-tx", "esp32.io/rmt-rx"
+GPIO = "esp32.io/gpio"
+ADC = "esp32.io/adc"
+I2C = "esp32.io/i2c"
+UART = "esp32.io/uart"
+RMT_TX = "esp32.io/rmt-tx"
+RMT_RX = "esp32.io/rmt-rx"
 SD_VOLUME = "kube32.io/sd"
 
 _INPUT_PREFIX = "esp32.io/gpio-input-"
@@ -136,7 +140,10 @@ class UnitAllocator:
     """
 
     def __init__(self, board: str, chip: Chip, owners: Mapping[Unit, str], *, running: bool) -> None:
-        self._board, self._chip, self._owners, self._running = board, chip, owners, running
+        self._board = board
+        self._chip = chip
+        self._owners = owners
+        self._running = running
         self._offered: dict[str, Collection[int]] = {
             GPIO: chip.pins,
             ADC: chip.adc,
@@ -196,7 +203,8 @@ class UnitAllocator:
         self.units += free[:count]
 
     def _claim_pins(self, annotation: str, defaults: Collection[int], annotations: Mapping[str, str]) -> None:
-        pins, name = defaults, annotation.partition("/")[2]
+        pins = defaults
+        name = annotation.partition("/")[2]
         if annotation in annotations:
             try:
                 pins = parse_pins(annotation, annotations[annotation])

@@ -18,7 +18,9 @@ from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node_status import COMPONENT, NodeStatusManager
 
-DOWNLOAD_SECONDS, CONFIRM_SECONDS, RETRY_SECONDS = 5.0, 30.0, 1.0
+DOWNLOAD_SECONDS = 5.0
+CONFIRM_SECONDS = 30.0
+RETRY_SECONDS = 1.0
 MIN_STEP_SECONDS = 0.1
 ROLLBACK_SECONDS = 300.0  # limit on running an unconfirmed image
 
@@ -42,7 +44,11 @@ class FirmwareUpdater:
     def __init__(
         self, client: Client, clock: Clock, recorder: EventRecorder, node: NodeStatusManager, reboot: Callable[[], None]
     ) -> None:
-        self._client, self._clock, self._recorder, self._node, self._reboot = client, clock, recorder, node, reboot
+        self._client = client
+        self._clock = clock
+        self._recorder = recorder
+        self._node = node
+        self._reboot = reboot
         self.due: float | None = None
         self._step_ends_at: float | None = None
         self._rollback_at: float | None = None
@@ -65,7 +71,8 @@ class FirmwareUpdater:
         self.due = None if due is None else max(due, self._clock.now() + MIN_STEP_SECONDS)
 
     async def _advance(self, annotations: JsonObject) -> float | None:
-        target, failed = annotations.get(kube32.FIRMWARE_TARGET), annotations.get(kube32.FIRMWARE_FAILED)
+        target = annotations.get(kube32.FIRMWARE_TARGET)
+        failed = annotations.get(kube32.FIRMWARE_FAILED)
         if _FALLBACK_ANNOTATION in annotations:
             return await self._confirm_or_roll_back(annotations)
         if self._node.is_write_blocked:
@@ -77,7 +84,9 @@ class FirmwareUpdater:
         return None
 
     async def _install(self, target: str, annotations: JsonObject) -> float:
-        step, now, image = self._condition.get("reason"), self._clock.now(), await self._get_staged_image()
+        step = self._condition.get("reason")
+        now = self._clock.now()
+        image = await self._get_staged_image()
         slot = "ota_0" if annotations.get(kube32.FIRMWARE_SLOT) == "ota_1" else "ota_1"
         if (image.get("phase"), image.get("sha256")) != ("Staged", target):
             await self._report_progress(
@@ -102,7 +111,8 @@ class FirmwareUpdater:
         return now
 
     async def _confirm_or_roll_back(self, annotations: JsonObject) -> float | None:
-        now, digest = self._clock.now(), annotations.get(kube32.FIRMWARE_SHA256, "")
+        now = self._clock.now()
+        digest = annotations.get(kube32.FIRMWARE_SHA256, "")
         self._rollback_at = self._rollback_at or now + ROLLBACK_SECONDS
         if now >= self._rollback_at and not self._aborted:
             self._aborted = True

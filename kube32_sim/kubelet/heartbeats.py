@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.kubelet.node_status import NodeStatusManager
-from kube32_sim.kubelet.pod_manager import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY
+from kube32_sim.kubelet.pod_entry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY
 from kube32_sim.kubelet.retry import try_call
 
 USAGE_REPORT_DELAY = 1.5

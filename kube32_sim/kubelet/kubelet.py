@@ -24,7 +24,8 @@ from kube32_sim.kubelet.firmware import FirmwareUpdater
 from kube32_sim.kubelet.heartbeats import LeaseRenewer, StatusReporter
 from kube32_sim.kubelet.node_status import LastHeartbeats, NodeStatusManager
 from kube32_sim.kubelet.node_types import NodeType
-from kube32_sim.kubelet.pod_manager import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry, PodManager
+from kube32_sim.kubelet.pod_entry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry
+from kube32_sim.kubelet.pod_manager import PodManager
 from kube32_sim.kubelet.retry import list_and_watch, try_call
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
@@ -68,7 +69,8 @@ class ResetSchedule:
         return True
 
     def start_boot(self, now: float) -> None:
-        self.reset_at, self._boot_done_at = now, now + BOOT_SECONDS
+        self.reset_at = now
+        self._boot_done_at = now + BOOT_SECONDS
 
     def try_finish_boot(self, now: float) -> bool:
         """Complete the boot in progress if its time has elapsed. Return whether this call completed it."""
@@ -129,12 +131,14 @@ class Kubelet:
             self._node, clock, self._heartbeat.report_interval, wake=self._wake.set, is_work_due=self._is_work_due
         )
         self._work_due_at = inf  # the time of the next pod sync, reset or firmware step
-        self._fault, self._fault_since = NO_FAULT, 0.0
+        self._fault = NO_FAULT
+        self._fault_since = 0.0
         self._resets = ResetSchedule()
         self._firmware = FirmwareUpdater(client, clock, self._recorder, self._node, self._reboot)
         self._resuming = False
         self._resumed_heartbeats: LastHeartbeats | None = None
-        self.registered, self.registration_attempted = asyncio.Event(), asyncio.Event()
+        self.registered = asyncio.Event()
+        self.registration_attempted = asyncio.Event()
         self.registration_error = ""
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -264,8 +268,10 @@ class Kubelet:
 
     async def _apply_fault(self, fault: NodeFault) -> None:
         """Handle a change of the node's injected fault, queue all pods for a sync and try to renew the Lease."""
-        before, since = self._fault, self._fault_since
-        self._fault, self._fault_since = fault, self._clock.now()
+        before = self._fault
+        since = self._fault_since
+        self._fault = fault
+        self._fault_since = self._clock.now()
         if before.kind == "stopped":
             self._pods.power_cycle(since)
             self._firmware.on_reset()
@@ -293,7 +299,8 @@ class Kubelet:
 
     async def _sync_pod(self, entry: PodEntry) -> None:
         await self._node.simulate_latency()
-        node, blocked = self._node.node, self._node.is_write_blocked
+        node = self._node.node
+        blocked = self._node.is_write_blocked
         if await try_call(lambda: self._pods.sync(entry, node, defer_writes=blocked), f"syncing a pod on {self.name}"):
             entry.backoff = INITIAL_RETRY_DELAY
         else:

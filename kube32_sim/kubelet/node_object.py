@@ -68,7 +68,8 @@ def build_metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
     Entries that belong only to the Node's previous type are removed. A board keeps its firmware annotations.
     """
     meta = node["metadata"]
-    labels, annotations = meta.get("labels") or {}, meta.get("annotations") or {}
+    labels = meta.get("labels") or {}
+    annotations = meta.get("annotations") or {}
     previous = detect_node_type(node)
     old = build_node_labels(meta["name"], previous) if previous else {}
     new_labels = {key: None for key in old if labels.get(key) == old[key]} | build_node_labels(meta["name"], node_type)
@@ -84,7 +85,8 @@ def build_metadata_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
 
 def build_full_status_patch(node: JsonObject, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
     """Build a strategic merge patch of the whole status that also removes the entries of a previous node type."""
-    before, status = node.get("status") or {}, build_node_status(node["metadata"]["name"], node_type, free, node, now)
+    before = node.get("status") or {}
+    status = build_node_status(node["metadata"]["name"], node_type, free, node, now)
     # Nodes stored by older versions have a label and a resource for each capability.
     capabilities = {key for key in node["metadata"].get("labels") or () if key.startswith(HARDWARE_PREFIX)}
     # On a node that already ran Linux, board resources are extended resources that a client has added.

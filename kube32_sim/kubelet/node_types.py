@@ -206,7 +206,8 @@ class _BoardParser:
     )
 
     def __init__(self, name: str, table: Any) -> None:
-        self._name, self._table = name, table
+        self._name = name
+        self._table = table
 
     def parse(self) -> NodeType:
         if not isinstance(self._table, dict):

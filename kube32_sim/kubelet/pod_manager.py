@@ -1,19 +1,16 @@
-"""Track a node's pods, apply `admission` and `pod_lifecycle` to them, and publish status and events."""
+"""Track a node's pods, apply `admission` and `pod_lifecycle` to them, and have the results published."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
 
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.sim.annotations import validate_sim_annotations
-from kube32_sim.client import PODS, Client, WatchEvent
-from kube32_sim.client.runtime.controller import Emit, build_object_reference
+from kube32_sim.client import Client, WatchEvent
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import addresses, board_lifecycle, pod_lifecycle, resize
 from kube32_sim.kubelet.admission import (
@@ -28,61 +25,15 @@ from kube32_sim.kubelet.admission import (
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.environment import check_environment, check_volumes
 from kube32_sim.kubelet.node_types import NodeType
+from kube32_sim.kubelet.pod_entry import PodEntry
+from kube32_sim.kubelet.pod_reporter import PodReporter
 from kube32_sim.kubelet.pod_restore import restore_pod_state
-from kube32_sim.kubelet.pod_state import AdvanceResult, PodLifecycleEvent, PodState, create_pod_state
-from kube32_sim.kubelet.pod_status import build_status_change_key, build_status_patch, generate_pod_status
+from kube32_sim.kubelet.pod_state import AdvanceResult, PodState, create_pod_state
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
 from kube32_sim.options import KubeletRules
 
-COMPONENT = "kubelet"
 PodKey = tuple[str, str]
-
-
-MAX_EVENTS_PER_SYNC = 300  # per pod; older ones are dropped
-INITIAL_RETRY_DELAY = 0.5
-MAX_RETRY_DELAY = 10.0
-
-
-@dataclass(slots=True)
-class PodEntry:
-    """A pod tracked by the kubelet.
-
-    Attributes:
-        grant: The resources that the pod holds.
-        published: On a board, the result of `build_status_change_key` at the last status write.
-        due: Time of the next sync, or None to wait for a change.
-        warnings: Annotation problems that were already reported.
-        backoff: Seconds to wait before retrying a failed sync.
-        resize_due: The next sync must compare the resources in the spec with those that the containers have.
-        resume_due: The state was restored, and the runtime has not been given its containers yet.
-    """
-
-    runtime: PodRuntime
-    grant: ResourceGrant | None = None
-    published: object = None
-    due: float | None = 0.0
-    state: PodState | None = None
-    pending_events: list[PodLifecycleEvent] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
-    deleted: bool = False
-    backoff: float = INITIAL_RETRY_DELAY
-    resize_due: bool = False
-    resume_due: bool = False
-
-    @property
-    def cached(self) -> CachedPod:
-        return self.runtime.cached
-
-    @property
-    def pod(self) -> JsonObject:
-        """The latest known revision of the pod."""
-        return self.cached.get_object()
-
-    def requeue(self, at: float | None) -> None:
-        """Schedule a sync for the time `at`, unless `at` is None or an earlier sync is already scheduled."""
-        if at is not None and (self.due is None or at < self.due):
-            self.due = at
 
 
 class PodManager:
@@ -104,7 +55,7 @@ class PodManager:
     ) -> None:
         self._client = client
         self._clock = clock
-        self._recorder = recorder
+        self._reporter = PodReporter(client, recorder)
         self._ledger = _create_ledger(node_type, rules)
         self._on_board = node_type.reports_free_resources
         self._rules = rules
@@ -317,24 +268,25 @@ class PodManager:
             now = self._clock.now()
         if entry.state is None:  # The pod was deleted before it started.
             if not defer_writes:
-                await self._force_delete_pod(entry)
+                await self._reporter.force_delete(entry)
             return
-        _warn_invalid_annotations(entry)
+        entry.warn_about_annotations()
         if entry.resize_due and entry.grant is not None:
             self._apply(entry, self._resize(entry, entry.state, node or {}, now))
         result = self._advance(entry, entry.state, now)
         entry.requeue(result.requeue_at)
         if not defer_writes:
-            await self._publish(entry, result.state, result.can_delete)
+            await self._reporter.publish(entry, result.state, result.can_delete)
             if result.state.is_terminal:  # Only now is it safe for another pod to report the same address.
                 self._release_ip(entry)
 
     def _restore(self, entry: PodEntry) -> None:
         """Restore a pod's state, IP address and resources from its status, if a kubelet has already reported one."""
         pod = self._get_effective_pod(entry)
-        state = entry.state = restore_pod_state(pod, self._clock.now(), on_board=self._on_board)
+        state = restore_pod_state(pod, self._clock.now(), on_board=self._on_board)
         if state is None:
             return
+        entry.state = state
         entry.warnings = validate_sim_annotations("Pod", pod["metadata"])  # Reported by the previous kubelet.
         if state.is_terminal:
             return
@@ -406,11 +358,10 @@ class PodManager:
         """Give a pod's containers the resources in its spec if they fit, and otherwise record why they do not."""
         entry.resize_due = False
         pod = entry.pod
-        is_requested = resize.is_resize_requested(pod)
         pending = None
-        if is_requested:
+        if resize.is_resize_requested(pod):
             others = (other for other in self._entries.values() if other is not entry and other.grant is not None)
-            pending = resize.check_resize(pod, map(_get_allocated_pod, others), node)
+            pending = resize.check_resize(pod, map(PodEntry.get_allocated_pod, others), node)
             if pending is None or pending != state.pending_resize:
                 entry.pending_events.append(resize.build_resize_event(pod, pending))
         state = state._replace(pending_resize=pending)
@@ -439,62 +390,6 @@ class PodManager:
         if self._address_owners.get(entry.runtime.pod_ip) is entry:
             del self._address_owners[entry.runtime.pod_ip]
 
-    async def _publish(self, entry: PodEntry, state: PodState, can_delete: bool) -> None:
-        """Write a pod's status changes, record its pending events, and delete the pod if `can_delete` is set."""
-        if entry.deleted:
-            return
-        try:
-            if not self._on_board:
-                await self._write_status(entry, state)
-            elif not can_delete or entry.pod["metadata"].get("finalizers"):
-                inputs = build_status_change_key(state)
-                if inputs != entry.published:  # A board reports transitions, and leaves other clients' edits alone.
-                    await self._write_status(entry, state)
-                    entry.published = inputs
-            for event in entry.pending_events[-MAX_EVENTS_PER_SYNC:]:
-                reference = build_object_reference("v1", "Pod", entry.pod, event.field)
-                self._recorder.record(Emit(reference, event.type, event.reason, event.message, COMPONENT))
-            entry.pending_events.clear()
-            if can_delete:
-                await self._force_delete_pod(entry)
-        except ApiError as error:
-            if error.code == 413:
-                reference = build_object_reference("v1", "Pod", entry.pod)
-                message = f"Cannot update status: {error.message}"
-                self._recorder.record(Emit(reference, "Warning", "FailedStatusUpdate", message, COMPONENT))
-                if can_delete:  # The final status may never fit, so it must not block the deletion.
-                    await self._force_delete_pod(entry)
-                    return
-            if error.code != 404:
-                raise  # Conflicts are retried once the watch has delivered the newer pod.
-
-    async def _write_status(self, entry: PodEntry, state: PodState) -> None:
-        pod = entry.pod
-        meta = pod["metadata"]
-        if is_finished(pod):
-            return
-        old = pod.get("status") or {}
-        changes = build_status_patch(
-            old, generate_pod_status(self._get_effective_pod(entry), state, self._host_ip, entry.runtime.pod_ip)
-        )
-        if not changes:
-            return
-        patch = {"metadata": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}, "status": changes}
-        written = await self._client.patch(PODS, meta["namespace"], meta["name"], patch, subresource="status")
-        if entry.pod is pod:
-            entry.runtime.cached = CachedPod(written)
-
-    async def _force_delete_pod(self, entry: PodEntry) -> None:
-        """Delete a stopped pod without a grace period. Finalizers may still retain it."""
-        meta = entry.pod["metadata"]
-        options = {"gracePeriodSeconds": 0, "preconditions": {"uid": meta["uid"]}}
-        try:
-            await self._client.delete(PODS, meta["namespace"], meta["name"], options=options)
-        except ApiError as error:
-            if error.code != 404:
-                raise
-        entry.deleted = True
-
 
 def _create_ledger(node_type: NodeType, rules: KubeletRules) -> ResourceLedger:
     if node_type.reports_free_resources or not rules.checks_placement:
@@ -510,21 +405,6 @@ def _holds_resources(state: PodState) -> bool:
     On a board, a pod holds them only while its container runs. On other nodes, it holds them until it finishes.
     """
     return not state.is_terminal and not (state.on_board and state.admit_at is not None)
-
-
-def _get_allocated_pod(entry: PodEntry) -> JsonObject:
-    """Return a pod with the resources that it holds in its spec."""
-    pod = entry.cached.peek_object()
-    is_pending = entry.resize_due or (entry.state is not None and entry.state.pending_resize is not None)
-    return resize.build_allocated_pod(pod) if is_pending else pod
-
-
-def _warn_invalid_annotations(entry: PodEntry) -> None:
-    """Queue a warning event for each new annotation problem."""
-    problems = validate_sim_annotations("Pod", entry.pod["metadata"])
-    new = (problem for problem in problems if problem not in entry.warnings)
-    entry.pending_events.extend(PodLifecycleEvent("Warning", "InvalidAnnotation", problem) for problem in new)
-    entry.warnings = problems
 
 
 def _get_pod_key(pod: JsonObject) -> PodKey:

@@ -52,7 +52,8 @@ class PredicateLedger(ResourceLedger):
             name: allocatable[name] for name in IGNORED_RESOURCES if name in grant.amounts and name in allocatable
         }
         for name, capacity in parse_amounts(limits).items():
-            requested, used = grant.amounts[name], self._used.get(name, 0)
+            requested = grant.amounts[name]
+            used = self._used.get(name, 0)
             if requested + used > capacity:
                 return build_out_of_resource_rejection(name, requested, used, capacity)
         if not _matches_node(pod, node):
@@ -69,7 +70,8 @@ def _read_constraints(pod: JsonObject) -> KubernetesPod:
 
 
 def _matches_node(pod: JsonObject, node: JsonObject) -> bool:
-    spec, labels = pod["spec"], node["metadata"].get("labels") or {}
+    spec = pod["spec"]
+    labels = node["metadata"].get("labels") or {}
     if not (spec.get("nodeSelector") or {}).items() <= labels.items():
         return False
     terms = _read_constraints(pod).required_nodes if "affinity" in spec else None

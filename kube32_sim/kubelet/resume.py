@@ -15,7 +15,9 @@ from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.options import BOARDS, NODE_PREFIX, ServeOptions
 from kube32_sim.storage.interface import Store
 
-NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases")
+NODES = ("", "nodes")
+PODS = ("", "pods")
+LEASES = ("coordination.k8s.io", "leases")
 
 
 def list_local_nodes(options: ServeOptions, store: Store) -> list[tuple[str, str]]:

@@ -32,7 +32,8 @@ async def list_and_watch(
     `on_list` receives all objects at the start and whenever events may have been missed, and is retried if it raises. A
     watch that the server closes resumes from its last revision. `heartbeats` is passed to `Client.watch`.
     """
-    revision, delay = "", INITIAL_BACKOFF
+    revision = ""
+    delay = INITIAL_BACKOFF
     while True:
         try:
             if not revision:

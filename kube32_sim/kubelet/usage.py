@@ -9,7 +9,8 @@ from kube32_sim.apis.core.node_state import get_simulated_node_type
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, RUNS_AS, is_non_negative_quantity
 from kube32_sim.storage.interface import Store
 
-_NODES, _PODS = ("", "nodes"), ("", "pods")
+_NODES = ("", "nodes")
+_PODS = ("", "pods")
 _ANNOTATIONS = {"cpu": CPU_USAGE, "memory": MEMORY_USAGE}
 
 
@@ -39,10 +40,12 @@ def is_reporting_usage(node: JsonObject) -> bool:
 
 def simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
     """Return the usage of a pod's running containers by name, regardless of the state of its node."""
-    spec, status = pod["spec"], pod.get("status") or {}
+    spec = pod["spec"]
+    status = pod.get("status") or {}
     statuses = (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ()))
     running = {item["name"] for item in statuses if "running" in item.get("state", ())}
-    containers, overrides = {}, _parse_overrides(pod)
+    containers = {}
+    overrides = _parse_overrides(pod)
     for container in (*spec["containers"], *spec.get("initContainers", ())):
         if container["name"] in running:
             resources = container.get("resources", {})
