@@ -13,8 +13,10 @@ import yaml
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.cli import main
+from kube32_sim.client import PODS
 from kube32_sim.cluster.sync.handle import BlockingCluster
 from tests.support.objects import manifest, pod, with_kind
+from tests.support.snapshots import load_files
 
 
 @pytest.fixture
@@ -137,3 +139,18 @@ def test_namespace_keeps_its_objects_for_five_seconds_after_deletion(cluster: Bl
     assert len(cluster.list("secrets", "shop")) == 1
     cluster.advance(1)
     assert cluster.list("namespaces", fields="metadata.name=shop") == []
+
+
+def test_pod_mounts_its_service_account_token(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 23)
+    spec = cluster.get("pod/app")["spec"]
+    (mount,) = spec["containers"][0]["volumeMounts"]
+    assert mount["mountPath"] == "/var/run/secrets/kubernetes.io/serviceaccount"
+    assert [volume["name"] for volume in spec["volumes"]] == [mount["name"]]
+
+
+async def test_running_job_of_a_real_cluster_keeps_running_after_the_load() -> None:
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await load_files(cluster, str(find_case(30)))
+        await cluster.advance(60)
+        assert [item["status"]["phase"] for item in (await cluster.client.list(PODS)).items] == ["Running"]

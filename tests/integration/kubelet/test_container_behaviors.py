@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
+from pathlib import Path
 from typing import Any
 
 import aiohttp
@@ -10,6 +12,9 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EXPLANATIONS, JOBS, PODS
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.kubelet.process import run_kubelets
+from kube32_sim.options import HeartbeatConfig
 from tests.support import objects
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.snapshots import load_objects, save_all
@@ -232,3 +237,32 @@ async def test_pod_that_was_running_in_a_snapshot_keeps_running_until_it_is_ende
         await pods.client.patch(PODS, "default", "p", {"metadata": annotate(run_seconds="0")})
         await pods.advance(0)
         assert (await pods.get_status())["phase"] == "Succeeded"
+
+
+async def test_restarted_server_continues_a_jobs_attempts(tmp_path: Path) -> None:
+    store = f"sqlite:{tmp_path / 'cluster.db'}"
+    async with running_pod_cluster(store=store) as pods:
+        await pods.set_behavior(runs=[{"exitCode": 1}, {"duration": "60s", "exitCode": 2}, {"exitCode": 0}])
+        await create_job(pods)
+        await pods.advance(30)
+    async with running_pod_cluster(store=store) as pods:
+        await pods.advance(120)
+        assert await list_exit_codes(pods) == [1, 2, 0]
+
+
+async def test_external_kubelet_follows_behaviors() -> None:
+    async with Cluster(profile="kubernetes", nodes=0) as cluster:
+        pods = PodCluster(cluster)
+        await pods.set_behavior(runs=[{"duration": "0s", "exitCode": 3}])
+        await pods.create(nodeName="remote", restartPolicy="Never")
+
+        async def has_failed() -> bool:
+            return bool((await pods.get_status())["phase"] == "Failed")
+
+        kubelets = asyncio.create_task(run_kubelets([cluster.access], ["remote"], "linux", HeartbeatConfig()))
+        try:
+            await cluster.run_until(has_failed, "60s")
+        finally:
+            kubelets.cancel()
+            await asyncio.gather(kubelets, return_exceptions=True)
+        assert await pods.get_state() == "Error:3"
