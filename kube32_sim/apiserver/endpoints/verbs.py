@@ -102,7 +102,7 @@ class ResourceHandler:
         is_watch = verb == "watch"
         is_list = verb == "list"
         is_custom_patch = resource_type.custom is not None and verb == "patch"
-        is_computed_write = verb not in READ_VERBS and self._registry.is_computed(resource_type)
+        is_computed_write = verb not in READ_VERBS and resource_type.group_resource in self._registry.computed_resources
 
         def handle(context: RequestContext, accept: str) -> Awaitable[web.StreamResponse]:
             # These errors take precedence over an unacceptable response format or an invalid body.

@@ -207,7 +207,8 @@ class Committer:
         resource_type = request.resource_type
         assert write.current is not None
         assert write.delete_options is not None
-        await self._store.wait_until_writable()
+        if write.may_suspend:  # A snapshot load may have started during admission.
+            await self._store.wait_until_writable()
         old = write.current.get_object()
         finalize = resource_type.group_resource not in self._without_finalizers
         obj, removed = plan_deletion(resource_type, old, write.delete_options, self._clock.now(), finalize=finalize)

@@ -124,6 +124,7 @@ class Registry:
         self.virtual = VirtualRegistry(store)
         self.fields = FieldManager(table)
         self.blobs = BlobStore(store, clock, ids)
+        self.computed_resources = frozenset() if computed is None else computed.group_resources
         self._computed = computed
         self._cascade_by_default = cascade_by_default
         self._update_queue = UpdateQueue()
@@ -255,7 +256,7 @@ class Registry:
         write = self._begin(request, DELETE, "")
         if not admit and write.plan.may_suspend:
             write.plan = WritePlan(DELETE, write.plan.plugins)
-        write.set_size(0)
+        write.may_suspend = write.plan.may_suspend  # The object's size does not matter, because it is not processed.
         write.delete_options = default_to_background(options) if self._cascade_by_default else options
         try:
             return await self._execute(write)
@@ -490,11 +491,8 @@ class Registry:
         if revision is not None and not await self.store.wait_for_revision(revision):
             raise errors.resource_version_too_large(revision, self.store.revision)
 
-    def is_computed(self, resource_type: ResourceType) -> bool:
-        return self._computed is not None and resource_type.group_resource in self._computed.group_resources
-
     def reject_if_computed(self, resource_type: ResourceType, verb: str) -> None:
         """Raise a 405 for a write to a computed resource."""
-        if self.is_computed(resource_type):
+        if resource_type.group_resource in self.computed_resources:
             reason = "they are computed from Services and Pods"
             raise errors.method_not_supported(resource_type.group, resource_type.plural, verb, reason)
