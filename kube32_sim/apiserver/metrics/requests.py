@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.util.metrics import REQUEST_BUCKETS, Histogram
 _LabelPairs = tuple[tuple[str, str], ...]
 _VERB_LABELS = {"create": "POST", "update": "PUT"}  # other verbs are simply uppercased
 _NON_RESOURCE_ROUTES = frozenset(("health", "version", "metrics", "openapi", "discovery"))
-_LONG_RUNNING_VERBS = frozenset(("watch", "connect"))  # excluded from latency histograms
+_STREAMING_SUBRESOURCES = frozenset(("log", "exec", "attach"))  # like watches, excluded from latency histograms
 
 
 class _Series:
@@ -43,7 +43,9 @@ class RequestMetrics:
 
     def _create_series(self, info: RequestInfo | None, method: str, code: int) -> _Series:
         labels = _build_labels(info, method)
-        long_running = info is not None and (info.verb in _LONG_RUNNING_VERBS or info.subresource == "log")
+        long_running = info is not None and (
+            info.verb in ("watch", "connect") or info.subresource in _STREAMING_SUBRESOURCES
+        )
         duration = (
             None if long_running else self._durations.setdefault(tuple(labels.items()), Histogram(REQUEST_BUCKETS))
         )

@@ -117,6 +117,14 @@ async def test_old_protocols_send_no_status_on_success(cluster, http, protocols,
         assert [message.data async for message in socket] == messages
 
 
+async def test_sessions_are_counted_but_left_out_of_the_latency_histogram(cluster, http) -> None:
+    await run(http, "true")
+    await eventually(lambda: cluster.watchers() == 0, "the session ends")
+    async with http.get("/metrics") as response:
+        lines = [line for line in (await response.text()).splitlines() if 'subresource="exec"' in line]
+    assert [line.partition("{")[0] for line in lines] == ["apiserver_request_total"]
+
+
 async def test_only_requested_streams_are_sent(cluster, http) -> None:
     cluster.executor.functions.append(lambda request: ExecResult("out", "err"))
     assert await run(http, "a", stdout=False) == Output(b"", b"err", SUCCESS)
