@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetri
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
-from kube32_sim.client.runtime.controller import Create
+from kube32_sim.client.runtime.controller import Create, Emit
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.client.runtime.runner import ControllerRunner
@@ -109,7 +109,7 @@ class MeteredBinder:
 
 
 class SchedulerControllerMetrics(ControllerMetrics):
-    """The scheduler's controller metrics. A reconcile that produces actions also counts as a scheduling attempt."""
+    """The scheduler's controller metrics. Binding or rejecting a pod also counts as a scheduling attempt."""
 
     __slots__ = ("_scheduling",)
 
@@ -119,7 +119,7 @@ class SchedulerControllerMetrics(ControllerMetrics):
 
     def record(self, actions: Sequence[object], seconds: float, *, done: bool) -> None:
         super().record(actions, seconds, done=done)
-        if not actions:
+        if not any(isinstance(action, Create | Emit) for action in actions):
             return
         if not done:
             result = "error"

@@ -68,6 +68,7 @@ class PodInfo:
         message: Message of the PodScheduled condition of a pending pod.
         started: `status.startTime`, or "".
         seq: Sequence number of the pod's first assignment to a node, or 0. Preemption prefers newer victims.
+        assumed: The pod counts on `node`, but is not bound yet.
     """
 
     key: str
@@ -84,6 +85,7 @@ class PodInfo:
     message: str
     started: str
     seq: int = 0
+    assumed: bool = False
 
     @property
     def attempt_key(self) -> tuple[str, int | None]:
@@ -263,6 +265,10 @@ class SchedulerCache:
         """Return the objects of a related kind in one namespace, by name."""
         return self._objects.get((kind, namespace), {})
 
+    def list_objects(self, kind: str) -> list[JsonObject]:
+        """Return the objects of a related kind in all namespaces."""
+        return [obj for (other, _), objects in self._objects.items() if other == kind for obj in objects.values()]
+
     def put_object(self, kind: str, obj: JsonObject) -> None:
         """Add or replace an object of a related kind."""
         self._set_object(kind, obj["metadata"].get("namespace", ""), obj["metadata"]["name"], obj)
@@ -381,11 +387,22 @@ class SchedulerCache:
             self.drop_pod(key)
             previous = None
         pod = self.read_pod(obj, revision, previous)
+        if previous is not None and previous.assumed and pod.pending:
+            pod = replace(pod, node=previous.node, pending=False, assumed=True)
         if pod.node or pod.nominated:
             pod.seq = (previous.seq if previous else 0) or next(self._sequence)
         elif previous is not None and not previous.nominated:
             pod.seq = previous.seq
         self._set_pod(pod.key, pod)
+
+    def assume_pod(self, key: str, node: str) -> None:
+        """Count a waiting pod on a node until it is bound, deleted or passed to `unassume_pod`."""
+        pod = replace(self.waiting[key], node=node, pending=False, assumed=True, seq=next(self._sequence))
+        self._set_pod(key, pod)
+
+    def unassume_pod(self, key: str) -> None:
+        """Return an assumed pod to the waiting pods."""
+        self._set_pod(key, replace(self.pods[key], node="", pending=True, assumed=False))
 
     def drop_pod(self, key: str) -> None:
         self._set_pod(key, None)

@@ -171,6 +171,8 @@ def object_path(obj: JsonObject) -> str:
     version, kind, metadata = obj["apiVersion"], obj["kind"].lower(), obj["metadata"]
     namespace = f"/namespaces/{metadata['namespace']}" if "namespace" in metadata else ""
     plural = f"{kind}es" if kind.endswith("s") else f"{kind}s"
+    if kind.endswith("ty"):
+        plural = f"{kind[:-1]}ies"
     return f"/{'api' if version == 'v1' else 'apis'}/{version}{namespace}/{plural}/{metadata['name']}"
 
 

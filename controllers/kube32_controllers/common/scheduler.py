@@ -10,9 +10,16 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Protocol
 
+from kube32_controllers.common.pre_bind import (
+    BIND_TIMEOUT,
+    COMPONENT,
+    PreBindError,
+    Reservation,
+    check_volumes_bound,
+    plan_pre_bind,
+)
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod
-from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement, build_object_ref, record_placement
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -31,9 +38,8 @@ from kube32_sim.client.runtime.controller import (
     build_object_reference,
 )
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key, get_scheduled_condition, needs_scheduling
-from kube32_sim.scheduler.interface import BOUND_BY_CONTROLLER, SELECTED_NODE, Decision, SchedulingAlgorithm
+from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
-COMPONENT = "default-scheduler"
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
 FAST_RETRIES = 30
 MAX_BACKOFF = 10.0
@@ -41,6 +47,7 @@ MAX_BACKOFF = 10.0
 IDLE_RETRY_PERIOD = 300.0  # seconds until an event-driven scheduler retries a pod although nothing has changed
 RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing changes
 MAX_FAILURES_PER_PASS = 500  # reporting an unschedulable pod costs two writes
+PRE_BIND_BACKOFF = 1.0  # seconds until a pod is scheduled again after its volumes could not be bound
 BATCH_SIZE = 64  # pods to evaluate before yielding to the event loop
 
 Attempt = tuple[str, int | None]  # (pod UID, generation)
@@ -122,19 +129,21 @@ def build_bind_actions(
     return Patch(PODS, namespace, name, {"status": cleared}, "status"), bind
 
 
-def build_unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
+def build_unschedulable_actions(
+    pod: JsonObject, message: str, now: str, reason: str = "Unschedulable"
+) -> tuple[Action, ...]:
     """Return the actions that mark a pod as unschedulable and emit a FailedScheduling event.
 
     The status update is omitted if the pod's PodScheduled condition is already up to date.
     """
     event = build_failed_scheduling_event(pod, message)
     old = get_scheduled_condition(pod)
-    new = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
+    new = build_unschedulable_condition(message, now, pod["metadata"].get("generation")) | {"reason": reason}
     if all(old.get(key) == value for key, value in new.items() if key != "lastTransitionTime"):
         return (event,)
     status = with_condition(pod.get("status") or {}, new)
     # Record only the first failure for `why`, even if the message changes.
-    repeated = old.get("reason") == "Unschedulable"
+    repeated = old.get("reason") == reason
     cause = None if repeated else Cause(COMPONENT, "FailedScheduling", placement=Placement("", message=message))
     update = Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, subresource="status", cause=cause)
     return update, event
@@ -170,6 +179,8 @@ class Scheduler(SweepingController):
         self._last_reported: tuple[int, str, int] | tuple[()] = ()
         self._has_backlog = False
         self._known_nodes: set[str] = set()
+        self._reservations: dict[str, Reservation] = {}  # of the assumed pods, by key
+        self._backoff_until: dict[str, float] = {}  # Unix times, for the pods whose reservation failed
 
     def load(self, store: ListableStore) -> None:
         """Load the stored nodes and pods into the cache.
@@ -218,17 +229,19 @@ class Scheduler(SweepingController):
 
     def handle_heartbeat(self, event: Any) -> bool:
         """Return whether a scheduling pass is needed: pods are pending and the cache has changed."""
-        return bool(self.cache.waiting) and self.cache.position != self._last_sweep_position
+        return bool(self.cache.waiting or self._reservations) and self.cache.position != self._last_sweep_position
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         """Yield the keys of the pods to reconcile in this scheduling pass.
 
-        Pods that can be bound or nominated come first, in queue order, followed by pods with a new scheduling failure.
+        Assumed pods come first, then the pods that can be bound or nominated, in queue order, and then the pods with a
+        new scheduling failure.
         If the algorithm has `reclaims_pods`, pods that must be unbound because their node is missing come last.
 
         Pods are evaluated lazily, so each decision accounts for the earlier bindings. A periodic None tells the runner
         to yield to the event loop.
         """
+        yield from tuple(self._reservations)
         waiting = sorted(self.cache.waiting.values(), key=lambda pod: pod.order)
         # Forget the pods that have been bound, deleted or changed.
         self._attempt_counts = {
@@ -307,14 +320,25 @@ class Scheduler(SweepingController):
         pod = lister.get(PODS, namespace, name)
         if pod is not None and pod["spec"].get("nodeName") and self.algorithm.reclaims_pods:
             return ReconcileResult(self._unbind_if_node_is_missing(pod, format_rfc3339(now)))
+        if key in self._reservations:
+            if pod is not None and key in self.cache.pods and self.cache.pods[key].assumed:
+                return self._finish_pre_bind(key, pod, lister, now)
+            del self._reservations[key]  # The pod was bound, deleted or replaced.
+        if now < self._backoff_until.get(key, now):
+            return ReconcileResult(requeue_at=self._backoff_until[key])
+        self._backoff_until.pop(key, None)
         if record is None or pod is None or pod["metadata"].get("uid", "") != record.uid:
             return ReconcileResult()
         decision = self.algorithm.schedule(record)
         if decision.node is not None:
             placement = self.algorithm.describe(decision)
+            writes = tuple(plan_pre_bind(pod, decision, self.cache))
+            if decision.volumes:
+                self.cache.assume_pod(key, decision.node)
+                self._reservations[key] = Reservation(decision, placement, deadline=now + BIND_TIMEOUT)
+                return ReconcileResult(writes, requeue_at=now + BIND_TIMEOUT)
             bind = build_bind_actions(pod, decision.node, placement, reset=self.algorithm.reclaims_pods)
-            # Reserve the volumes first: a bound pod could not move if its volumes went elsewhere.
-            return ReconcileResult((*self._reserve_volumes(namespace, decision), *bind))
+            return ReconcileResult(writes + bind)
         tries = self._attempt_counts.get(record.attempt_key, 0) + 1
         self._attempt_counts[record.attempt_key] = tries
         requeue_at = now + get_retry_period(tries, len(self.cache.waiting), self._retry_interval)
@@ -322,21 +346,20 @@ class Scheduler(SweepingController):
             requeue_at = now + self._interval
         return ReconcileResult(self._handle_failure(pod, decision, lister, format_rfc3339(now)), requeue_at)
 
-    def _reserve_volumes(self, namespace: str, decision: Decision) -> Iterator[Action]:
-        """Yield a patch for each unbound PersistentVolumeClaim in a scheduling decision.
-
-        If a volume was chosen, the patch reserves it for the claim. Otherwise, the patch annotates the claim with the
-        selected node, so that a volume is provisioned there.
-        """
-        for name, volume in decision.volumes:
-            if volume:
-                claim = self.cache.get_objects("PersistentVolumeClaim", namespace)[name]
-                spec = {"claimRef": build_object_reference("v1", "PersistentVolumeClaim", claim)}
-                reserved = self.cache.get_objects("PersistentVolume")[volume]["spec"].get("claimRef")
-                metadata = {} if reserved else {"annotations": {BOUND_BY_CONTROLLER: "yes"}}
-                yield Patch(VOLUMES, "", volume, {"metadata": metadata, "spec": spec})
-            else:
-                yield Patch(CLAIMS, namespace, name, {"metadata": {"annotations": {SELECTED_NODE: decision.node}}})
+    def _finish_pre_bind(self, key: str, pod: JsonObject, lister: Lister, now: float) -> ReconcileResult:
+        """Bind an assumed pod if its claims are bound, or return it to the queue if they never will be."""
+        reservation = self._reservations[key]
+        try:
+            if not check_volumes_bound(pod["metadata"]["namespace"], reservation, lister, now):
+                return ReconcileResult(requeue_at=reservation.deadline)
+        except PreBindError as error:
+            del self._reservations[key]
+            self.cache.unassume_pod(key)
+            # Without a delay, a provisioner that rejects every node would keep both sides busy.
+            self._backoff_until[key] = now + PRE_BIND_BACKOFF
+            actions = build_unschedulable_actions(pod, str(error), format_rfc3339(now), reason="SchedulerError")
+            return ReconcileResult(actions, requeue_at=now + PRE_BIND_BACKOFF)
+        return ReconcileResult(build_bind_actions(pod, reservation.placement.node, reservation.placement))
 
     def _handle_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> tuple[Action, ...]:
         """Return the actions that mark a pod as unschedulable.
@@ -349,8 +372,12 @@ class Scheduler(SweepingController):
         for key in decision.victims + decision.displaced:
             namespace, _, name = key.partition("/")
             victim = lister.get(PODS, namespace, name)
-            if victim is not None and not is_terminating(victim) and not is_finished(victim):
+            if victim is None or is_terminating(victim) or is_finished(victim):
+                continue
+            if victim["spec"].get("nodeName") or key in self._reservations:
                 actions += _plan_preemption(victim, pod, decision.nominated, now)
+            else:  # A pod that is only nominated loses its nomination.
+                actions.append(_build_status_update(victim, _with_nomination(victim.get("status") or {}, "")))
         return tuple(actions)
 
 
@@ -365,14 +392,9 @@ def _plan_nomination(pod: JsonObject, decision: Decision, now: str) -> tuple[Act
 
 
 def _plan_preemption(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tuple[Action, ...]:
-    """Return the actions that delete the pod `victim` to make room for `preemptor` on `node`.
-
-    If the victim is not bound to a node, the actions only clear its `status.nominatedNodeName`.
-    """
+    """Return the actions that delete the pod `victim` to make room for `preemptor` on `node`."""
     metadata = victim["metadata"]
     status = victim.get("status") or {}
-    if not victim["spec"].get("nodeName"):
-        return (_build_status_update(victim, _with_nomination(status, "")),)
     target = build_disruption_condition("PreemptionByScheduler", PREEMPTING, now)
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     preemptor_key = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"

@@ -45,7 +45,12 @@ RELATED_KINDS = {
     ("apps", "statefulsets"): "StatefulSet",
     ("policy", "poddisruptionbudgets"): "PodDisruptionBudget",
     ("storage.k8s.io", "storageclasses"): "StorageClass",
+    ("storage.k8s.io", "csidrivers"): "CSIDriver",
+    ("storage.k8s.io", "csinodes"): "CSINode",
+    ("storage.k8s.io", "csistoragecapacities"): "CSIStorageCapacity",
+    ("storage.k8s.io", "volumeattachments"): "VolumeAttachment",
 }
+_DISK_SOURCES = frozenset({"awsElasticBlockStore", "azureDisk", "cinder", "gcePersistentDisk", "iscsi", "rbd"})
 _SPEC_FIELDS = (
     *("affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "hostNetwork", "overhead", "resources"),
     *("priority", "preemptionPolicy", "resourceClaims", "schedulingGates"),
@@ -86,6 +91,8 @@ class KubernetesPod(PodSpec):
         scored_requests: The requests that NodeResourcesFit scores when placing this pod, without pod-level resources.
         scored_usage: The requests that NodeResourcesFit scores once this pod is bound.
         claims: For each PersistentVolumeClaim name, whether it belongs to an ephemeral volume.
+        identity: The pod's name and UID if it has an ephemeral volume, whose claim it must own. Otherwise empty.
+        disks: The inline volumes that are attached to a node.
     """
 
     namespace: str
@@ -100,6 +107,8 @@ class KubernetesPod(PodSpec):
     host_ports: tuple[HostPort, ...]
     images: tuple[str, ...]
     claims: Mapping[str, bool]
+    identity: tuple[str, ...]
+    disks: tuple[JsonObject, ...]
     required_nodes: tuple[NodeTerm, ...] | None
     preferred_nodes: tuple[tuple[int, NodeTerm], ...]
     affinity: tuple[PodTerm, ...]
@@ -147,6 +156,10 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> PodRequirement
         ]
     fields["namespace"], fields["labels"] = metadata.get("namespace") or "default", metadata.get("labels") or {}
     fields["claims"] = dict(_iter_claims(metadata.get("name", ""), spec))
+    if any(fields["claims"].values()) and "uid" in metadata:
+        fields["identity"] = metadata["name"], metadata["uid"]
+    if volumes := spec.get("volumes"):
+        fields["disks"] = [volume for volume in volumes if not _DISK_SOURCES.isdisjoint(volume)]
     for owner in metadata.get("ownerReferences") or ():
         if owner.get("controller"):
             fields["owner"] = owner.get("apiVersion"), owner.get("kind"), owner.get("name")
@@ -210,6 +223,8 @@ def _parse_pod(encoded: bytes) -> PodRequirements:
         host_ports=tuple(_parse_host_ports(containers, bool(fields.get("hostNetwork")))),
         images=tuple(_normalize_image_name(container["image"]) for container in containers),
         claims=fields["claims"],
+        identity=tuple(fields.get("identity", ())),
+        disks=tuple(fields.get("disks", ())),
         required_nodes=parse_node_selector(nodes.get(REQUIRED)),
         preferred_nodes=tuple(
             (entry.get("weight") or 0, parse_node_term(entry.get("preference") or {}))

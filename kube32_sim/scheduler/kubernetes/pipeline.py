@@ -13,6 +13,7 @@ from kube32_sim.scheduler.kubernetes.plugins import (
     node_constraints,
     node_resources,
     topology_spread,
+    volume_limits,
     volumes,
 )
 from kube32_sim.scheduler.kubernetes.snapshot import Mask, Numbers, PodChange, Rejection, SchedulingCycle
@@ -33,7 +34,9 @@ CAPACITY_FILTERS = (node_resources.filter_host_ports, node_resources.filter_reso
 A node's result depends only on its own pods, so one pass can include the nominated pods of all nodes.
 """
 TOPOLOGY_FILTERS = (
+    volumes.filter_disk_conflicts,
     volumes.filter_exclusive_claims,
+    volume_limits.filter_volume_limits,
     volumes.filter_volume_binding,
     volumes.filter_volume_zone,
     topology_spread.filter_topology_spread,

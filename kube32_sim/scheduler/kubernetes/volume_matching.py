@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.default_classes import get_storage_class
+from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
 from kube32_sim.scheduler.kubernetes.requests import parse_amounts
+
+BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
 
 
 def find_matching_volumes(volumes: Iterable[JsonObject], claim: JsonObject) -> list[JsonObject]:
@@ -48,6 +52,25 @@ def refers_to(reference: JsonObject, claim: JsonObject) -> bool:
     """Return whether a `claimRef`, whose UID is optional, identifies the claim."""
     fields = ("namespace", "name", "uid") if reference.get("uid") else ("namespace", "name")
     return all(reference.get(field) == claim["metadata"].get(field) for field in fields)
+
+
+def is_fully_bound(claim: JsonObject) -> bool:
+    """Return whether the volume binder has completed a claim's binding."""
+    return bool(claim["spec"].get("volumeName")) and BIND_COMPLETED in get_annotations(claim)
+
+
+def is_accessible(volume: JsonObject, node: JsonObject) -> bool:
+    """Return whether a Node satisfies a volume's node affinity."""
+    terms = parse_node_selector(volume["spec"].get("nodeAffinity", {}).get("required"))
+    return terms is None or any(term.matches(get_name(node), get_labels(node)) for term in terms)
+
+
+def build_topology_terms(storage_class: JsonObject) -> list[JsonObject]:
+    """Convert a class's `allowedTopologies` to node selector terms. No terms means no restriction."""
+    return [
+        {"matchExpressions": [{**entry, "operator": "In"} for entry in topology.get("matchLabelExpressions") or ()]}
+        for topology in storage_class.get("allowedTopologies") or ()
+    ]
 
 
 def get_access_modes(obj: JsonObject) -> set[str]:

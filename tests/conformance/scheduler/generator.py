@@ -20,6 +20,9 @@ IMAGES = {"web:1": 900_000_000, "db:latest": 2_500_000_000, "host:5000/cache:lat
 EFFECTS = ("NoSchedule", "NoExecute", "PreferNoSchedule")
 OWNERS = (("v1", "ReplicationController"), ("apps/v1", "ReplicaSet"), ("apps/v1", "StatefulSet"))
 CLAIMS = 12
+STORAGE_API = "storage.k8s.io/v1"
+DRIVERS = ("disk.example.com", "ebs.csi.aws.com")
+STORAGE_CLASSES = {"local": "kubernetes.io/no-provisioner", "zonal": DRIVERS[0], "migrated": "kubernetes.io/aws-ebs"}
 
 
 def build(api_version: str, kind: str, name: str, metadata: JsonObject | None = None, **fields: Any) -> JsonObject:
@@ -79,17 +82,37 @@ class ObjectGenerator(Random):
             spec = {"selector": labels if version == "v1" else {"matchLabels": labels}, "template": template}
             yield build(version, kind, "owner", {"namespace": "one"}, spec=spec)
         zones = [{"matchLabelExpressions": [{"key": ZONE, "values": self.subset(NODE_LABELS[ZONE])}]}]
-        for name, provisioner in (("local", "kubernetes.io/no-provisioner"), ("zonal", "example.com/disk")):
+        for name, provisioner in STORAGE_CLASSES.items():
             fields = {"provisioner": provisioner, "volumeBindingMode": "WaitForFirstConsumer"}
-            yield build("storage.k8s.io/v1", "StorageClass", name, **fields, **self.maybe(0.8, allowedTopologies=zones))
+            yield build(STORAGE_API, "StorageClass", name, **fields, **self.maybe(0.6, allowedTopologies=zones))
         for number in range(CLAIMS):
             yield from self._claim_and_volume(number)
+        yield from self._csi_objects()
+
+    def _csi_objects(self) -> Iterator[JsonObject]:
+        """Yield attachment limits, attachments and storage capacities."""
+        for node in NODE_NAMES:
+            drivers = [
+                {"name": driver, "nodeID": node, **self.maybe(0.7, allocatable={"count": self.randint(0, 2)})}
+                for driver in DRIVERS
+            ]
+            yield build(STORAGE_API, "CSINode", node, spec={"drivers": drivers})
+            source = {"persistentVolumeName": f"volume{self.randrange(CLAIMS)}"}
+            spec = {"attacher": self.choice(DRIVERS), "nodeName": node, "source": source}
+            yield build(STORAGE_API, "VolumeAttachment", node, spec=spec)
+        yield build(STORAGE_API, "CSIDriver", DRIVERS[0], spec={"storageCapacity": self.random() < 0.8})
+        for number in range(4):
+            fields = self.maybe(0.9, nodeTopology=self.selector(NODE_LABELS), capacity=f"{self.randint(1, 4)}Gi")
+            fields |= self.maybe(0.3, maximumVolumeSize="1500Mi")
+            fields["storageClassName"] = self.one_of("zonal", "zonal", "zonal", "migrated")
+            metadata = {"namespace": self.choice(list(NAMESPACES))}
+            yield build(STORAGE_API, "CSIStorageCapacity", f"capacity{number}", metadata, **fields)
 
     def _claim_and_volume(self, number: int) -> Iterator[JsonObject]:
         claim, volume, bound = f"claim{number}", f"volume{number}", self.random() < 0.5
         common = {
             "accessModes": [self.one_of("ReadWriteOnce", "ReadWriteOnce", "ReadWriteOncePod")],
-            "storageClassName": self.one_of(*("local", "zonal") * 3, "missing"),
+            "storageClassName": self.one_of(*("local", "zonal", "zonal") * 3, "migrated", "missing"),
             **self.maybe(0.1, volumeMode="Block"),
         }
         spec = {**common, "resources": {"requests": {"storage": f"{self.randint(1, 3)}0{number:02}Mi"}}}
@@ -99,7 +122,9 @@ class ObjectGenerator(Random):
         metadata, lost = {"namespace": "one", "annotations": annotations}, self.maybe(0.04, status={"phase": "Lost"})
         yield build("v1", "PersistentVolumeClaim", claim, metadata, spec=spec, **lost)
 
-        spec = {**common, "capacity": {"storage": f"{self.randint(2, 4)}0{number:02}Mi"}, "hostPath": {"path": "/data"}}
+        spec = {**common, "capacity": {"storage": f"{self.randint(2, 4)}0{number:02}Mi"}}
+        csi = {"csi": {"driver": self.choice(DRIVERS), "volumeHandle": f"vol-{self.randrange(CLAIMS)}"}}
+        spec |= self.one_of(csi, csi, {"hostPath": {"path": "/data"}}, {"awsElasticBlockStore": {"volumeID": "vol-1"}})
         spec |= self.maybe(0.7, nodeAffinity={"required": {"nodeSelectorTerms": self.several(self._node_term)}})
         spec |= self.maybe(1 if bound else 0.2, claimRef={"namespace": "one", "name": claim})
         labels = self.labels({ZONE: ("a", "a__b"), "failure-domain.beta.kubernetes.io/zone": ("b__c",)}, 0.2)
@@ -147,7 +172,7 @@ class ObjectGenerator(Random):
             **self.maybe(rate / 2, nodeSelector=self.labels(NODE_LABELS, 0.4), preemptionPolicy="Never"),
             **self.maybe(0.4, tolerations=self.several(self._toleration)),
             **self.maybe(0.1, overhead={"cpu": "250m", "memory": "120Mi"}),
-            **self.maybe(0.2 if metadata["namespace"] == "one" else 0.02, volumes=self._volumes()),
+            **self.maybe(0.35 if metadata["namespace"] == "one" else 0.02, volumes=self._volumes()),
         }
         if self.random() < 0.2:
             spec["initContainers"] = [self._container(name) | self.maybe(0.5, restartPolicy="Always") for name in "ij"]
@@ -181,8 +206,20 @@ class ObjectGenerator(Random):
         if self.random() < 0.03:
             spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
             return [{"name": "scratch", "ephemeral": {"volumeClaimTemplate": {"spec": spec}}}]
+        if self.random() < 0.25:
+            return [{"name": "disk", **self._inline_disk()}]
         names = [f"claim{number}" for number in self.subset(range(CLAIMS))]
         return [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]
+
+    def _inline_disk(self) -> JsonObject:
+        sources = {
+            "awsElasticBlockStore": {"volumeID": self.one_of("vol-1", "vol-2")},
+            "gcePersistentDisk": {"pdName": "disk"},
+            "iscsi": {"targetPortal": "10.0.0.1", "iqn": "iqn.2001-04.com.example:disk", "lun": self.randint(0, 1)},
+            "rbd": {"monitors": self.subset(("a", "b", "c")), "image": "disk"},
+        }
+        source = self.choice(list(sources))
+        return {source: sources[source] | self.maybe(0.5, readOnly=True)}
 
     def _affinity(self, rate: float) -> JsonObject:
         def terms(required: Any, field: str, generate: Callable[[], JsonObject]) -> JsonObject:

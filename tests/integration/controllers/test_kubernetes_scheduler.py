@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
-from kube32_controllers.common.scheduler import CLAIMS, VOLUMES
+from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES
 
 from kube32_sim import Cluster
 from kube32_sim.client import EXPLANATIONS, NAMESPACES, PODS, SERVICES, Resource
@@ -189,13 +189,14 @@ async def test_only_first_pod_of_a_group_may_ignore_its_own_affinity(harness: Sc
 async def test_only_exclusive_claim_is_limited_to_one_pod(
     harness: SchedulerHarness, mode: str, expected: list[str]
 ) -> None:
-    late = {"provisioner": "example.com/disk", "volumeBindingMode": "WaitForFirstConsumer"}
-    await harness.client.create(STORAGE_CLASSES, "", {"metadata": {"name": "late"}, **late})
+    spec = {"capacity": {"storage": "1Gi"}, "accessModes": [mode], "hostPath": {"path": "/data"}}
+    await harness.client.create(VOLUMES, "", {"metadata": {"name": "disk"}, "spec": spec})
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
     await harness.pod("first", volumes=volumes)
     assert await placements(harness, "first") == [""]
     assert 'persistentvolumeclaim "data" not found' in scheduling_message(await harness.get("first"))
-    claim = objects.claim_manifest("data", storageClassName="late", accessModes=[mode])
+    claim = objects.claim_manifest("data", volumeName="disk", accessModes=[mode])
+    claim["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
     await harness.client.create(CLAIMS, "default", claim)
     await harness.cluster.advance(0)
     await harness.pod("second", volumes=volumes)
@@ -240,7 +241,7 @@ async def test_delayed_claims_reserve_a_volume_or_request_one(harness: Scheduler
         await harness.pod(name, volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": name}}])
         assert await placements(harness, name) == [""]
         await client.create(CLAIMS, "default", objects.claim_manifest(name, storageClassName="late"))
-        assert await placements(harness, name) == ["n1"]
+        assert await placements(harness, name) == [""]  # No controller binds the claim.
     assert (await client.get(VOLUMES, "", "disk"))["spec"]["claimRef"]["name"] == "first"
     annotations = (await client.get(CLAIMS, "default", "second"))["metadata"]["annotations"]
     assert annotations["volume.kubernetes.io/selected-node"] == "n1"

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES, PodsByClaim, iter_pod_claim_names
 from kube32_controllers.upstream.volume.provisioner import PROVISIONED_BY, plan_provisioning
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.default_classes import (
@@ -32,17 +32,17 @@ from kube32_sim.client.runtime.controller import (
     build_object_reference,
 )
 from kube32_sim.scheduler.interface import BOUND_BY_CONTROLLER, SELECTED_NODE
-from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
 from kube32_sim.scheduler.kubernetes.volume_matching import (
+    BIND_COMPLETED,
     find_matching_volumes,
     find_mismatch,
     get_access_modes,
+    is_accessible,
     refers_to,
 )
 
 STORAGE_CLASSES = Resource("storage.k8s.io", "v1", "storageclasses")
 COMPONENT = "persistentvolume-controller"
-BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
 _PROVISIONER_KEYS = ("volume.kubernetes.io/storage-provisioner", "volume.beta.kubernetes.io/storage-provisioner")
 
 
@@ -120,11 +120,6 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
         return next(filter(None, (lister.get(NODES, "", pod["spec"].get("nodeName", "")) for pod in pods)), None)
 
 
-def _is_accessible(volume: JsonObject, node: JsonObject) -> bool:
-    terms = parse_node_selector(volume["spec"].get("nodeAffinity", {}).get("required"))
-    return terms is None or any(term.matches(get_name(node), get_labels(node)) for term in terms)
-
-
 def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | None) -> Iterator[Action]:
     class_name = get_storage_class(claim)
     annotations = get_annotations(claim)
@@ -136,7 +131,7 @@ def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | No
             return False
         if not delayed or volume["spec"].get("claimRef"):  # reserved for this claim by a user or by the scheduler
             return True
-        return node is not None and _is_accessible(volume, node)
+        return node is not None and is_accessible(volume, node)
 
     volumes = list(filter(can_bind, find_matching_volumes(lister.list(VOLUMES), claim)))
     # An empty storageClassName asks for no class. Only an unset one gets the default.
