@@ -63,8 +63,13 @@ def requires_attachment(driver: JsonObject | None) -> bool:
     return driver is None or bool(driver["spec"].get("attachRequired", True))
 
 
+def get_csi_driver_name(provisioner: str) -> str:
+    """Return a valid CSI driver name for a provisioner, whose name may contain a slash or an underscore."""
+    return provisioner.replace("/", ".").replace("_", "-")
+
+
 def is_simulated(provisioner: str, configured: Collection[str]) -> bool:
-    """Return whether the simulator stands in for a provisioner. `configured` is `--storage-provisioners`."""
+    """Return whether the simulator stands in for a provisioner. `configured` is `--storage-provisioner`."""
     driver = get_driver_name(provisioner)
     if driver in (LOCAL_PROVISIONER, SIMULATED_DRIVER):
         return True
@@ -75,4 +80,4 @@ def is_simulated(provisioner: str, configured: Collection[str]) -> bool:
 
 def format_provisioner_remedy(provisioner: str) -> str:
     """Tell the user how to get volumes from a provisioner that is not simulated."""
-    return f"kube32-sim does not simulate {provisioner}; to change that, use --storage-provisioners {provisioner}"
+    return f"kube32-sim does not simulate {provisioner}; to change that, use --storage-provisioner {provisioner}"

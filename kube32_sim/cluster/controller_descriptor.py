@@ -42,6 +42,7 @@ class ControllerContext:
     computed_resources: Collection[GroupResource]
     ca: str
     signing_key: SigningKey
+    storage_provisioners: Collection[str]
 
     @property
     def has_board_scheduler(self) -> bool:

@@ -161,6 +161,7 @@ class ControllerManager:
             computed_resources=ComputedEndpoints.group_resources if profile.api.computed_endpoints else (),
             ca=ca,
             signing_key=key,
+            storage_provisioners=options.storage_provisioners,
         )
         self._lister = StoreLister(store)
         self._client = client

@@ -19,6 +19,7 @@ from kube32_controllers.common.volume_protection import (
     VolumeProtectionController,
 )
 
+from kube32_sim.apis.csi import MIGRATED_SOURCES
 from kube32_sim.apis.kube32 import GROUP as KUBE32_GROUP
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.client.runtime.controller import Controller
@@ -27,6 +28,7 @@ from kube32_sim.kubelet.usage import is_reporting_usage, simulate_pod_usage
 
 KUBE32 = ("kube32",)
 UPSTREAM = ("kubernetes",)
+ATTACHABLE_SOURCES = tuple(f'"{source}":'.encode() for source in ("csi", *MIGRATED_SOURCES))
 EVENT_TTL_INTERVAL = 60.0  # seconds between checks for expired events
 NAMESPACE_DELETION_DELAY = 5.0  # seconds that upstream waits before it empties a deleted namespace
 
@@ -185,7 +187,32 @@ def _create_persistent_volume_binder(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.volume.binder import PersistentVolumeBinder, ScheduledPodVolumeBinder
 
     # The board schedulers select no volumes, so claims that wait for a consumer are bound after their pod is.
-    return ScheduledPodVolumeBinder() if context.has_board_scheduler else PersistentVolumeBinder()
+    binder = ScheduledPodVolumeBinder if context.has_board_scheduler else PersistentVolumeBinder
+    return binder(context.storage_provisioners)
+
+
+def _create_attach_detach(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.volume.attach_detach import AttachDetachController
+
+    return AttachDetachController()
+
+
+def _create_csi_attacher(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.volume.attach_detach import CSIAttacher
+
+    return CSIAttacher()
+
+
+def _create_volume_expander(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.volume.expansion import VolumeExpander
+
+    return VolumeExpander()
+
+
+def _create_csi_resizer(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.volume.expansion import CSIResizer
+
+    return CSIResizer(context.storage_provisioners)
 
 
 def _create_ephemeral_volume(context: ControllerContext) -> Controller:
@@ -461,6 +488,36 @@ CONTROLLERS = (
         triggers={("", "persistentvolumes"): (), ("", "persistentvolumeclaims"): ()},
     ),
     ControllerDescriptor(
+        name="attachdetach",
+        create=_create_attach_detach,
+        profiles=UPSTREAM,
+        aliases=("persistentvolume-attach-detach-controller",),
+        service_account="attachdetach-controller",
+        triggers={("", "persistentvolumes"): ATTACHABLE_SOURCES, ("storage.k8s.io", "volumeattachments"): ()},
+    ),
+    ControllerDescriptor(
+        name="csi-attacher",
+        create=_create_csi_attacher,
+        profiles=UPSTREAM,
+        triggers={("storage.k8s.io", "volumeattachments"): ()},
+        enabled="attachdetach",
+    ),
+    ControllerDescriptor(
+        name="persistentvolume-expander",
+        create=_create_volume_expander,
+        profiles=UPSTREAM,
+        aliases=("persistentvolume-expander-controller",),
+        service_account="expand-controller",
+        triggers={("storage.k8s.io", "storageclasses"): (b'"allowVolumeExpansion":true',)},
+    ),
+    ControllerDescriptor(
+        name="csi-resizer",
+        create=_create_csi_resizer,
+        profiles=UPSTREAM,
+        triggers={("storage.k8s.io", "storageclasses"): (b'"allowVolumeExpansion":true',)},
+        enabled="persistentvolume-expander",
+    ),
+    ControllerDescriptor(
         name="ephemeral-volume",
         create=_create_ephemeral_volume,
         profiles=UPSTREAM,
@@ -566,7 +623,6 @@ CONTROLLERS = (
 """In start order."""
 
 UNSIMULATED_CONTROLLERS = (
-    "attachdetach",
     "bootstrap-signer-controller",
     "bootstrapsigner",
     "certificatesigningrequest-approving-controller",
@@ -584,9 +640,6 @@ UNSIMULATED_CONTROLLERS = (
     "node-ipam-controller",
     "node-route-controller",
     "nodeipam",
-    "persistentvolume-attach-detach-controller",
-    "persistentvolume-expander",
-    "persistentvolume-expander-controller",
     "podcertificaterequest-cleaner-controller",
     "resource-claim-controller",
     "resourceclaim-controller",

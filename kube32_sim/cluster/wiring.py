@@ -85,6 +85,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         token_volumes=profile.api.token_volumes,
         unreconciled_warnings=profile.has_controllers,
         controllers=frozenset(profile.controllers),
+        storage_provisioners=frozenset(options.storage_provisioners),
         annotation_warnings=profile.has_controllers,
         may_run_script=partial(may_run_script, strict=profile.api.strict),
         quota_by_status=profile.api.quota_in_admission,
@@ -99,6 +100,7 @@ def get_placement_options(options: ServeOptions) -> dict[str, str]:
     # Record the effective values, so that a replay does not depend on this version's defaults.
     values["not_ready_timeout"], values["eviction_timeout"] = options.node_timeouts
     values["lease_interval"] = options.heartbeat.renew_interval  # Always set: only old recordings lack this key.
+    values["storage_provisioners"] = " ".join(options.storage_provisioners) or None
     return {name: str(value) for name, value in values.items() if value is not None and value is not False}
 
 

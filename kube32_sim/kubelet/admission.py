@@ -36,11 +36,15 @@ RETRY_SECONDS = {FAILED_MOUNT: 2.0, FAILED_SANDBOX: 10.0, INSUFFICIENT_MEMORY: 5
 
 @dataclass(frozen=True, slots=True)
 class Rejection:
-    """The reason and message for a pod that cannot run. `container` is set if one container is the cause."""
+    """The reason and message for a pod that cannot run. `container` is set if one container is the cause.
+
+    No Event is recorded for a rejection that `is_silent`.
+    """
 
     reason: str
     message: str
     container: str = ""
+    is_silent: bool = False
 
     @property
     def summary(self) -> str:

@@ -75,23 +75,35 @@ async def _is_assumed_secret(client: Client, pod: JsonObject, name: str) -> bool
         return False
 
 
-async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
-    """Return a rejection for the first volume that a container uses and that cannot be mounted, or None."""
-    spec = pod["spec"]
-    namespace = pod["metadata"]["namespace"]
+def list_used_volumes(spec: JsonObject) -> list[JsonObject]:
+    """Return the volumes of a pod that one of its containers mounts or uses as a device, except the token volume.
+
+    Pods do not wait for the token volume's CA certificate, because `--controllers` can disable its publisher.
+    """
+    volumes = [volume for volume in spec.get("volumes") or () if not volume["name"].startswith(TOKEN_VOLUME_PREFIX)]
+    if not volumes:
+        return []
     used = {
         mount["name"]
         for container in (*(spec.get("initContainers") or ()), *spec["containers"])
         for mount in (*(container.get("volumeMounts") or ()), *(container.get("volumeDevices") or ()))
     }
-    for volume in spec.get("volumes") or ():
-        # Pods do not wait for the token volume's CA certificate, because `--controllers` can disable its publisher.
-        if volume["name"] not in used or volume["name"].startswith(TOKEN_VOLUME_PREFIX):
-            continue
+    return [volume for volume in volumes if volume["name"] in used]
+
+
+def get_claim_name(pod: JsonObject, volume: JsonObject) -> str:
+    """Return the name of the PersistentVolumeClaim behind one of a pod's volumes, or ""."""
+    if "ephemeral" in volume:
+        return f"{get_name(pod)}-{volume['name']}"
+    return get_nested(volume, "persistentVolumeClaim.claimName") or ""
+
+
+async def check_volumes(client: Client, pod: JsonObject) -> Rejection | None:
+    """Return a rejection for the first volume that a container uses and that cannot be mounted, or None."""
+    namespace = pod["metadata"]["namespace"]
+    for volume in list_used_volumes(pod["spec"]):
         ephemeral = "ephemeral" in volume
-        claim = (
-            f"{get_name(pod)}-{volume['name']}" if ephemeral else get_nested(volume, "persistentVolumeClaim.claimName")
-        )
+        claim = get_claim_name(pod, volume)
         if claim and (problem := await _check_claim(client, pod, claim, ephemeral=ephemeral)):
             message = f"Unable to attach or mount volumes: error processing PVC {namespace}/{claim}"
             return Rejection(FAILED_MOUNT, f"{message}: {problem}")

@@ -188,7 +188,20 @@ class Kubelet:
                 await self._sync_pod(entry)
                 if number % YIELD_EVERY == 0:
                     await yield_to_loop()
+            await self._report_volumes_in_use()
             await self._status.sync(self._pods.compute_allocatable())
+
+    async def _report_volumes_in_use(self) -> None:
+        """Update the Node's `status.volumesInUse`, which keeps mounted volumes from being detached."""
+        node = self._node.node
+        if node is None or self._node.is_write_blocked:
+            return
+        in_use = self._pods.find_new_volumes_in_use(node)
+        if in_use is None:
+            return
+        patch = {"status": {"volumesInUse": in_use or None}}
+        if not await try_call(lambda: self._node.patch(patch), f"reporting the volumes of {self.name}"):
+            self._clock.call_at(self._clock.now() + MAX_RETRY_DELAY, self._wake.set)
 
     async def _try_to_register(self) -> None:
         try:

@@ -30,6 +30,7 @@ class PodEntry:
         backoff: Seconds to wait before retrying a failed sync.
         resize_due: The next sync must compare the resources in the spec with those that the containers have.
         resume_due: The state was restored, and the runtime has not been given its containers yet.
+        volumes: Unique names of the volumes that must be attached for the pod, or None until they are looked up.
     """
 
     runtime: PodRuntime
@@ -43,6 +44,7 @@ class PodEntry:
     backoff: float = INITIAL_RETRY_DELAY
     resize_due: bool = False
     resume_due: bool = False
+    volumes: tuple[str, ...] | None = None
 
     @property
     def cached(self) -> CachedPod:

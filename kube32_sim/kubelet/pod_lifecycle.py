@@ -66,10 +66,11 @@ def reject_pod(state: PodState, rejection: Rejection, now: float) -> AdvanceResu
     if reason not in RETRY_SECONDS:
         return AdvanceResult(state._replace(failure=rejection, is_terminal=True, blocked=None, admit_at=None), (event,))
     repeated = state.blocked is not None and state.blocked.message == rejection.message
+    events = () if repeated or rejection.is_silent else (event,)
     delay = RETRY_SECONDS[reason]
-    if reason == FAILED_MOUNT:  # A claim is often bound just after its pod is scheduled.
+    if reason == FAILED_MOUNT:  # A volume is usually attached just after its pod is scheduled.
         delay = min(delay, max(0.1, now - state.started))
-    return AdvanceResult(state._replace(blocked=rejection, admit_at=now + delay), () if repeated else (event,))
+    return AdvanceResult(state._replace(blocked=rejection, admit_at=now + delay), events)
 
 
 def advance(pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:

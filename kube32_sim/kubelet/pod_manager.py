@@ -31,6 +31,7 @@ from kube32_sim.kubelet.pod_restore import restore_pod_state
 from kube32_sim.kubelet.pod_state import AdvanceResult, PodState, create_pod_state
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
+from kube32_sim.kubelet.volume_manager import check_attached, list_attachable_volumes
 from kube32_sim.options import KubeletRules
 
 PodKey = tuple[str, str]
@@ -66,6 +67,8 @@ class PodManager:
         self._entries: dict[PodKey, PodEntry] = {}
         self._address_owners: dict[str, PodEntry] = {}
         self._deferred_resizes: set[PodKey] = set()
+        self._mounts_volumes = rules.waits_for_volumes and not self._on_board
+        self._volume_users: dict[PodKey, PodEntry] = {}  # the entries that have `volumes`
 
     def compute_allocatable(self) -> Amounts:
         """Return the allocatable resources to report in the node's status.
@@ -75,6 +78,18 @@ class PodManager:
         return self._ledger.compute_allocatable(
             entry.grant for entry in self._entries.values() if entry.grant is not None and entry.cached.running
         )
+
+    def find_new_volumes_in_use(self, node: JsonObject) -> list[str] | None:
+        """Return the new value of the Node's `status.volumesInUse`, or None if it must not be written."""
+        reported = (node.get("status") or {}).get("volumesInUse") or []
+        if not self._mounts_volumes or not (reported or self._volume_users):
+            return None
+        users = (entry for entry in self._volume_users.values() if entry.state is None or not entry.state.is_terminal)
+        in_use = sorted({name for entry in users for name in entry.volumes or ()})
+        # After a restart, omitting the volumes of a pod that is not synced yet would let them be detached.
+        if in_use == sorted(reported) or any(entry.volumes is None for entry in self._entries.values()):
+            return None
+        return in_use
 
     def get_next_due_time(self) -> float | None:
         return min((entry.due for entry in self._entries.values() if entry.due is not None), default=None)
@@ -234,6 +249,7 @@ class PodManager:
 
     def _forget(self, key: PodKey) -> None:
         entry = self._entries.pop(key)
+        self._volume_users.pop(key, None)
         self._set_grant(entry, None)
         self._release_ip(entry)
         entry.runtime.remove()
@@ -257,9 +273,13 @@ class PodManager:
             self._restore(entry)
         if entry.resume_due and entry.state is not None:
             self._resume(entry, entry.state)
+        if self._mounts_volumes and entry.volumes is None:
+            await self._look_up_volumes(entry)
+            if not self._is_tracked(entry):
+                return
         admit_at = 0.0 if entry.state is None else entry.state.admit_at
         if admit_at is not None and admit_at <= self._clock.now() and not is_terminating(entry.pod):
-            mount_error, config_errors = await self._check_references(entry)
+            mount_error, config_errors = await self._check_references(entry, node)
             if not self._is_tracked(entry) or is_finished(entry.pod):
                 return  # The pod changed during the requests.
             now = self._clock.now()
@@ -308,12 +328,23 @@ class PodManager:
         attempts = [container.running for container in state.all_containers if container.running is not None]
         entry.runtime.start(attempts, [attempt.name for attempt in attempts], resumed=True)
 
-    async def _check_references(self, entry: PodEntry) -> tuple[Rejection | None, tuple[Rejection, ...]]:
+    async def _look_up_volumes(self, entry: PodEntry) -> None:
+        entry.volumes = await list_attachable_volumes(self._client, entry.pod)
+        if entry.volumes and self._is_tracked(entry):
+            self._volume_users[entry.runtime.key] = entry
+
+    async def _check_references(
+        self, entry: PodEntry, node: JsonObject | None
+    ) -> tuple[Rejection | None, tuple[Rejection, ...]]:
         """Return why a pod's volumes cannot be mounted, if they cannot, or else the errors in its environment."""
         pod = self._get_effective_pod(entry)
         is_mounted = entry.state is not None and entry.state.blocked is None
         if self._rules.waits_for_volumes and not is_mounted and (error := await check_volumes(self._client, pod)):
             return error, ()
+        if self._mounts_volumes and not is_mounted:
+            await self._look_up_volumes(entry)  # A claim may have been bound since the last look.
+            if error := check_attached(entry.volumes or (), node):
+                return error, ()
         return None, await check_environment(self._client, pod)
 
     def _admit(

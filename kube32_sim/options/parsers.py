@@ -136,6 +136,13 @@ def check_listen_host(host: str) -> None:
         raise OptionError(format_invalid_value("--host", host, reason))
 
 
+def check_storage_provisioners(names: Sequence[str]) -> None:
+    for name in names:
+        if not re.fullmatch(r"\*|([a-zA-Z0-9.-]+/)?[a-zA-Z0-9][\w.-]*", name):
+            remedy = "must be * or one provisioner, such as ebs.csi.aws.com; repeat the option to name several"
+            raise OptionError(format_invalid_value("--storage-provisioner", name, remedy))
+
+
 def check_allowed_hosts(hosts: Sequence[str]) -> None:
     for host in hosts:
         if not normalize_host(host):

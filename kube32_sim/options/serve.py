@@ -42,6 +42,7 @@ from kube32_sim.options.parsers import (
     StoreConfig,
     check_allowed_hosts,
     check_listen_host,
+    check_storage_provisioners,
     parse_authorization_modes,
     parse_node_ports,
     parse_service_network,
@@ -242,6 +243,16 @@ class ServeOptions(OptionSet):
         "kubernetes (kube-scheduler's default plugins).",
         default_text="the scheduler of --profile",
         section=Section.CONTROLLERS,
+        recorded=True,
+    ).field()
+    storage_provisioners: Sequence[str] = Option(
+        TextList("NAME"),
+        help="StorageClass provisioner that the simulated CSI driver stands in for, such as ebs.csi.aws.com, or `*` "
+        "for all. Requires --profile kubernetes.",
+        default=(),
+        section=Section.CONTROLLERS,
+        check=check_storage_provisioners,
+        flag="--storage-provisioner",
         recorded=True,
     ).field()
     reconcile_interval: float = Option(
@@ -487,6 +498,7 @@ class OptionKeywords(TypedDict, total=False):
     container_behaviors: PathLike | None
     controllers: str
     scheduler_profile: str | None
+    storage_provisioners: Sequence[str]
     reconcile_interval: DurationLike
     lease_check_interval: DurationLike
     not_ready_timeout: DurationLike | None
@@ -540,6 +552,8 @@ def _check_nodes(options: ServeOptions) -> None:
 def _check_profiles(options: ServeOptions) -> None:
     if options.strict and options.profile == "kubernetes":
         raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
+    if options.storage_provisioners and options.profile != "kubernetes":
+        raise OptionError("--storage-provisioner requires --profile kubernetes, because kube32 provisions no volumes")
 
 
 def _check_clock(options: ServeOptions) -> None:

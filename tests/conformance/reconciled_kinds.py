@@ -10,6 +10,7 @@ from collections.abc import Mapping
 Key = tuple[str, str]  # (group, plural)
 
 _COMPUTED = "Computed from Services and pods"
+_CSI = "Affect scheduling and [attachment](statefulsets.md#csi-volumes) under `--profile kubernetes`"
 _RBAC = "Authorize ServiceAccounts and impersonated users, or all users with `--authorization-mode=RBAC`"
 _REVIEWED = "Evaluated according to `--authorization-mode`"
 
@@ -42,6 +43,10 @@ RECONCILED: Mapping[Key, str] = {
     ("admissionregistration.k8s.io", "mutatingadmissionpolicybindings"): "Evaluated at admission",
     ("scheduling.k8s.io", "priorityclasses"): "Set pod priority",
     ("storage.k8s.io", "storageclasses"): "The default class is applied at admission",
+    ("storage.k8s.io", "csidrivers"): _CSI,
+    ("storage.k8s.io", "csinodes"): _CSI,
+    ("storage.k8s.io", "csistoragecapacities"): _CSI,
+    ("storage.k8s.io", "volumeattachments"): _CSI,
     ("networking.k8s.io", "ingressclasses"): "The default class is applied at admission",
     ("networking.k8s.io", "ipaddresses"): "Record and reserve cluster IPs",
     ("networking.k8s.io", "servicecidrs"): "Provide ranges for cluster IPs",
@@ -65,11 +70,7 @@ STORED_ONLY: Mapping[Key, str] = {
     ("flowcontrol.apiserver.k8s.io", "flowschemas"): "Not enforced",
     ("flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"): "Not enforced",
     ("node.k8s.io", "runtimeclasses"): "Applied to pods at admission; the handler is unused",
-    ("storage.k8s.io", "csidrivers"): "CSI volumes are not provisioned, attached or modified",
-    ("storage.k8s.io", "csinodes"): "CSI volumes are not provisioned, attached or modified",
-    ("storage.k8s.io", "csistoragecapacities"): "CSI volumes are not provisioned, attached or modified",
-    ("storage.k8s.io", "volumeattachments"): "CSI volumes are not provisioned, attached or modified",
-    ("storage.k8s.io", "volumeattributesclasses"): "CSI volumes are not provisioned, attached or modified",
+    ("storage.k8s.io", "volumeattributesclasses"): "Volumes are not modified",
     ("resource.k8s.io", "deviceclasses"): "Devices are not allocated",
     ("resource.k8s.io", "resourceclaimtemplates"): "Devices are not allocated",
     ("resource.k8s.io", "resourceslices"): "Devices are not allocated",

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from copy import deepcopy
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -58,6 +59,9 @@ async def find_mismatches(
 
     # With a virtual clock, only our own requests change the cluster.
     options = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual", scheduler_profile=profile)
+    if profile == "kubernetes" and state.objects.get("PersistentVolumeClaim"):  # Pods wait for their volumes.
+        controllers = "scheduler,persistentvolume-binder"
+        options = replace(options, profile=profile, controllers=controllers, storage_provisioners=("*",))
     state = release_pods(resolve_priorities(state), state.replaced)  # Free the replaced pods' resources.
     algorithm = load_algorithm(profile)
     async with Cluster(options) as cluster:
@@ -120,7 +124,9 @@ async def _store_objects(cluster: Cluster, items: Iterable[StoreItem]) -> None:
         plain = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
         if cluster.store.get(group_resource, key) is not None:
             await cluster.store.delete(group_resource, key, lambda _: None)
-        await cluster.store.create(group_resource, key, {**plain, "metadata": {"uid": key, **metadata}})
+        await cluster.store.create(
+            group_resource, key, {**plain, "metadata": {"uid": key.replace("/", "."), **metadata}}
+        )
 
 
 async def _create_namespaces(cluster: Cluster, names: Iterable[str]) -> None:

@@ -77,6 +77,11 @@ def get_access_modes(obj: JsonObject) -> set[str]:
     return set((obj.get("spec") or {}).get("accessModes") or ())
 
 
+def allows_multiple_nodes(obj: JsonObject) -> bool:
+    """Return whether a volume or claim has an access mode that lets several nodes attach it."""
+    return not get_access_modes(obj).isdisjoint(("ReadWriteMany", "ReadOnlyMany"))
+
+
 def get_requested_bytes(claim: JsonObject) -> int:
     resources = (claim.get("spec") or {}).get("resources") or {}
     return parse_amounts(resources.get("requests") or {}).get("storage", 0)

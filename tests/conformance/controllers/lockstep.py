@@ -44,7 +44,7 @@ _KINDS = {
     ("discovery.k8s.io", "v1"): "EndpointSlice",
     ("policy", "v1"): "PodDisruptionBudget",
     ("rbac.authorization.k8s.io", "v1"): "ClusterRole",
-    ("storage.k8s.io", "v1"): "StorageClass VolumeAttributesClass",
+    ("storage.k8s.io", "v1"): "CSIDriver StorageClass VolumeAttachment VolumeAttributesClass",
 }
 TYPES = {
     item.kind: item for item in build_builtin_table() if item.kind in _KINDS.get((item.group, item.version), "").split()
@@ -74,6 +74,8 @@ def _awaits_controller(obj: JsonObject) -> bool:
 
 def _scope_of(obj: JsonObject) -> str:
     """Return the namespace of the scenario to which an object belongs."""
+    if obj["kind"] == "VolumeAttachment":
+        return obj["spec"]["nodeName"].partition("-")[0]
     metadata = obj.get("involvedObject", obj["metadata"])
     return metadata.get("namespace") or metadata["name"].partition("-")[0]
 
@@ -178,7 +180,8 @@ class Lockstep:
     async def add_node(self, suffix: str) -> None:
         """Create a ready node. Its role excludes it from the zone sizes on which topology hints depend."""
         labels = {"scenario": "$NS", "node-role.kubernetes.io/control-plane": ""}
-        await self.create("Node", node(f"$NS-{suffix}", metadata={"labels": labels}))
+        annotations = {"volumes.kubernetes.io/controller-managed-attach-detach": "true"}
+        await self.create("Node", node(f"$NS-{suffix}", metadata={"labels": labels, "annotations": annotations}))
 
     async def run_pods(self, limit: int = 100) -> None:
         """Remove terminating pods and start pending ones, one at a time, until none remain or `limit` is reached."""
@@ -319,7 +322,8 @@ async def lockstep(
 
     On exit, check that the controllers gave `why` a cause for their writes.
     """
-    options = {"nodes": 0, "controllers": f"{controllers},-scheduler,-service-lb", "not_ready_timeout": NEVER}
+    controllers += ",-scheduler,-service-lb,-csi-attacher,-csi-resizer"  # not part of kube-controller-manager
+    options = {"nodes": 0, "controllers": controllers, "not_ready_timeout": NEVER}
     async with Cluster(profile="kubernetes", clock="virtual", **options) as cluster:
         await cluster.client.delete(to_resource(TYPES["StorageClass"]), "", "standard")
         both = Lockstep(cluster, cache, namespace, timeout)

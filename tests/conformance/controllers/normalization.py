@@ -25,7 +25,7 @@ INTENDED_DIFFERENCES = {
     "terminatingReplicas": "Kubernetes 1.34 does not report it by default.",
     "^Pod/.*labels.topology": "Kubernetes 1.34 does not copy a node's topology labels to its pods by default.",
     "kubernetes.io/description": "The description of kube-root-ca.crt is in our own words.",
-    "ExternalProvisioning": "Our message names the only provisioner that is simulated.",
+    "ExternalProvisioning": "Our message says how to simulate the provisioner.",
     "last-change-trigger-time": "It only serves kube-proxy's latency metric.",
     "RegisteredNode|RemovingNode": "These Events describe the controller's cache, which every fork rebuilds.",
     "WaitForPodScheduled": "Upstream reports it on a periodic resync, which we do not have.",

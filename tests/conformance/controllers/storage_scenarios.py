@@ -1,4 +1,4 @@
-"""Scenarios for volume binding, reclaiming and protection."""
+"""Scenarios for volume binding, attachment, expansion, reclaiming and protection."""
 
 from __future__ import annotations
 
@@ -15,8 +15,12 @@ def claim(name: str, **spec):
     return claim_manifest(name, **{"storageClassName": "$NS-class", **spec})
 
 
-def pod_with_claim(name: str, claim_name: str):
-    return pod(name, spec={"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": claim_name}}]})
+def pod_with_claim(name: str, claim_name: str, **spec):
+    return pod(name, spec={"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": claim_name}}], **spec})
+
+
+def csi_volume(name: str, driver: str = "example.com", **spec):
+    return volume(name, hostPath=None, csi={"driver": driver, "volumeHandle": f"$NS-{name}"}, **spec)
 
 
 @scenario
@@ -80,6 +84,48 @@ async def volume_provisioning(both: Lockstep) -> None:
     await both.patch(
         "PersistentVolumeClaim", "a", metadata={"annotations": {"volume.kubernetes.io/selected-node": "$NS-a"}}
     )
+
+
+@scenario
+async def volume_attachment_moves_with_its_pod(both: Lockstep) -> None:
+    await both.add_node("b")
+    await both.create("PersistentVolume", csi_volume("disk"))
+    await both.create("PersistentVolumeClaim", claim("data"))
+    await both.create("Pod", pod_with_claim("first", "data", nodeName="$NS-a"))
+    await both.patch("VolumeAttachment", "*", status={"attached": True})
+    await both.patch("Node", "$NS-a", status={"volumesInUse": ["kubernetes.io/csi/example.com^$NS-disk"]})
+    await both.create("Pod", pod_with_claim("second", "data", nodeName="$NS-b"))
+    await both.delete("Pod", "first", gracePeriodSeconds=0)
+    await both.patch("Node", "$NS-a", status={"volumesInUse": None})
+    await both.patch("VolumeAttachment", "*", status={"attached": True})
+    await both.start_pod()
+    await both.exit_pod(0)
+
+
+@scenario
+async def volume_attachment_is_shared_or_skipped(both: Lockstep) -> None:
+    await both.add_node("b")
+    await both.create("CSIDriver", {"metadata": {"name": "$NS-nfs"}, "spec": {"attachRequired": False}})
+    for name, driver in (("shared", "example.com"), ("mounted", "$NS-nfs")):
+        await both.create("PersistentVolume", csi_volume(name, driver, accessModes=["ReadWriteMany"]))
+        await both.create("PersistentVolumeClaim", claim(name, accessModes=["ReadWriteMany"]))
+        await both.create("Pod", *(pod_with_claim(f"{name}-{node}", name, nodeName=f"$NS-{node}") for node in "ab"))
+
+
+@scenario
+async def volume_expansion(both: Lockstep) -> None:
+    expandable = {"metadata": {"name": "$NS-class"}, "provisioner": "example.com", "allowVolumeExpansion": True}
+    await both.create("StorageClass", expandable)
+    for name, source in (("csi", csi_volume("csi")), ("host", volume("host"))):
+        await both.create("PersistentVolume", source)
+        await both.create("PersistentVolumeClaim", claim(name))
+        await both.patch("PersistentVolumeClaim", name, spec={"resources": {"requests": {"storage": "2Gi"}}})
+
+
+@scenario
+async def volume_provisioner_is_migrated_to_csi(both: Lockstep) -> None:
+    await both.create("StorageClass", {"metadata": {"name": "$NS-class"}, "provisioner": "kubernetes.io/aws-ebs"})
+    await both.create("PersistentVolumeClaim", claim("a"))
 
 
 @scenario

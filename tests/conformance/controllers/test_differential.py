@@ -34,7 +34,7 @@ pytestmark = pytest.mark.slow
 
 SELECTED = [name for name in SCENARIOS if re.search(os.environ.get("KUBE32_SIM_CONTROLLER_SCENARIOS", ""), name)]
 FLAGS = (
-    "--controllers=*,-ttl,-attachdetach",
+    "--controllers=*,-ttl",
     f"--node-monitor-grace-period={NEVER}s",
     "--node-startup-grace-period=1s",
     "--node-monitor-period=200ms",

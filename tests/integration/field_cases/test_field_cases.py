@@ -154,3 +154,23 @@ async def test_running_job_of_a_real_cluster_keeps_running_after_the_load() -> N
         await load_files(cluster, str(find_case(30)))
         await cluster.advance(60)
         assert [item["status"]["phase"] for item in (await cluster.client.list(PODS)).items] == ["Running"]
+
+
+def test_pod_beyond_the_attachment_limit_waits_for_a_detachment(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 20)
+    assert list_running(cluster) == {"first": "linux-0"}
+    assert "1 node(s) exceed max volume count" in cluster.get("pod/second")["status"]["conditions"][0]["message"]
+    cluster.delete("pod/first")
+    cluster.advance(5)
+    assert list_running(cluster) == {"second": "linux-0"}
+
+
+def test_provisioner_can_ask_for_another_node_before_the_pod_is_bound(cluster: BlockingCluster) -> None:
+    selected_node = "volume.kubernetes.io/selected-node"
+    apply_case(cluster, 21)
+    assert cluster.get("pvc/data")["metadata"]["annotations"][selected_node] == "linux-0"
+    cluster.patch("node/linux-0", {"spec": {"unschedulable": True}})
+    cluster.patch("pvc/data", {"metadata": {"annotations": {selected_node: None}}})
+    cluster.advance(15)
+    assert cluster.get("pvc/data")["metadata"]["annotations"][selected_node] == "linux-1"
+    assert "nodeName" not in cluster.get("pod/db")["spec"]

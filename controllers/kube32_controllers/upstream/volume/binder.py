@@ -5,18 +5,18 @@ The keys are `NAMESPACE/NAME` for a claim and `/NAME` for a volume.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES, PodsByClaim, iter_pod_claim_names
-from kube32_controllers.upstream.volume.provisioner import PROVISIONED_BY, plan_provisioning
+from kube32_controllers.upstream.volume.provisioner import PROVISIONED_BY, plan_provisioning, plan_volume_deletion
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.csi import format_provisioner_remedy, get_driver_name, is_simulated
 from kube32_sim.apis.default_classes import (
     BETA_STORAGE_CLASS_ANNOTATION,
     DEFAULT_STORAGE_CLASS_KEYS,
-    LOCAL_PROVISIONER,
     find_default_class,
     get_storage_class,
 )
@@ -24,7 +24,6 @@ from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Controller,
-    Delete,
     Emit,
     Lister,
     Patch,
@@ -47,11 +46,15 @@ _PROVISIONER_KEYS = ("volume.kubernetes.io/storage-provisioner", "volume.beta.ku
 
 
 class PersistentVolumeBinder(Controller):
-    """Reconciles claims and volumes when they or the StorageClasses change."""
+    """Reconciles claims and volumes when they or the StorageClasses change.
+
+    It also provisions and deletes volumes for the simulated provisioners. `provisioners` is `--storage-provisioner`.
+    """
 
     watches: tuple[Resource, ...] = (VOLUMES, CLAIMS, STORAGE_CLASSES)
 
-    def __init__(self) -> None:
+    def __init__(self, provisioners: Collection[str]) -> None:
+        self._provisioners = provisioners
         self._pending: dict[str, None] = {}  # keys of the unbound claims, oldest first
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -79,13 +82,13 @@ class PersistentVolumeBinder(Controller):
             self._pending.pop(key, None)
             return ReconcileResult()
         if not namespace:
-            actions = _sync_volume(obj, lister)
+            actions = _sync_volume(obj, lister, self._provisioners)
         elif BIND_COMPLETED in get_annotations(obj):
             actions = _sync_bound_claim(obj, lister)
         elif obj["spec"].get("volumeName"):
             actions = _sync_prebound_claim(obj, lister)
         else:
-            actions = _sync_unbound_claim(obj, lister, self._find_consumer_node(obj, lister))
+            actions = _sync_unbound_claim(obj, lister, self._find_consumer_node(obj, lister), self._provisioners)
         if namespace and _get_phase(obj) != "Bound":
             self._pending[key] = None
         else:
@@ -105,8 +108,8 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
 
     watches = (*PersistentVolumeBinder.watches, PODS)
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, provisioners: Collection[str]) -> None:
+        super().__init__(provisioners)
         self._pods = PodsByClaim()
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -120,7 +123,9 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
         return next(filter(None, (lister.get(NODES, "", pod["spec"].get("nodeName", "")) for pod in pods)), None)
 
 
-def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | None) -> Iterator[Action]:
+def _sync_unbound_claim(
+    claim: JsonObject, lister: Lister, node: JsonObject | None, provisioners: Collection[str]
+) -> Iterator[Action]:
     class_name = get_storage_class(claim)
     annotations = get_annotations(claim)
     storage_class = lister.get(STORAGE_CLASSES, "", class_name) or {}
@@ -148,7 +153,7 @@ def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | No
             claim, "Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding"
         )
     elif storage_class:
-        yield from _request_volume(claim, storage_class, lister)
+        yield from _request_volume(claim, storage_class, lister, provisioners)
     elif class_name:
         yield _build_event(
             claim, "Warning", "ProvisioningFailed", f'storageclass.storage.k8s.io "{class_name}" not found'
@@ -158,18 +163,23 @@ def _sync_unbound_claim(claim: JsonObject, lister: Lister, node: JsonObject | No
         yield _build_event(claim, "Normal", "FailedBinding", message)
 
 
-def _request_volume(claim: JsonObject, storage_class: JsonObject, lister: Lister) -> Iterator[Action]:
-    provisioner = storage_class["provisioner"]
+def _request_volume(
+    claim: JsonObject, storage_class: JsonObject, lister: Lister, provisioners: Collection[str]
+) -> Iterator[Action]:
+    provisioner = get_driver_name(storage_class["provisioner"])
     if provisioner.startswith("kubernetes.io/"):
         yield _build_event(claim, "Warning", "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
     elif get_annotations(claim).get(_PROVISIONER_KEYS[0]) != provisioner:
-        yield _build_patch(CLAIMS, claim, dict.fromkeys(_PROVISIONER_KEYS, provisioner))
-    elif provisioner == LOCAL_PROVISIONER:
+        annotations = dict.fromkeys(_PROVISIONER_KEYS, provisioner)
+        if provisioner != storage_class["provisioner"]:
+            annotations["pv.kubernetes.io/migrated-to"] = provisioner
+        yield _build_patch(CLAIMS, claim, annotations)
+    elif is_simulated(provisioner, provisioners):
         yield from plan_provisioning(claim, storage_class, lister)
     else:
         message = (
             f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually by "
-            f"the system administrator. kube32-sim simulates only {LOCAL_PROVISIONER}."
+            f"the system administrator. {format_provisioner_remedy(provisioner)}."
         )
         yield _build_event(claim, "Normal", "ExternalProvisioning", message)
 
@@ -230,38 +240,37 @@ def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:
         yield build_status_patch(CLAIMS, claim, accessModes=list(spec["accessModes"]))
 
 
-def _sync_volume(volume: JsonObject, lister: Lister) -> Iterator[Action]:
+def _sync_volume(volume: JsonObject, lister: Lister, provisioners: Collection[str]) -> Iterator[Action]:
     reference = volume["spec"].get("claimRef", {})
     name = volume["metadata"]["name"]
     claim = lister.get(CLAIMS, reference.get("namespace", ""), reference.get("name", ""))
     if not reference.get("uid"):  # unclaimed, or reserved by name but not yet bound
         yield build_status_patch(VOLUMES, volume, phase="Available", message=None)
     elif claim is None or not refers_to(reference, claim):
-        yield from _reclaim_volume(volume)
+        yield from _reclaim_volume(volume, provisioners)
     elif claim["spec"].get("volumeName", name) != name:  # The claim was bound to another volume.
         policy = volume["spec"].get("persistentVolumeReclaimPolicy")
         if PROVISIONED_BY in get_annotations(volume) and policy == "Delete":
-            yield from _reclaim_volume(volume)
+            yield from _reclaim_volume(volume, provisioners)
         else:
             yield _build_unbind_patch(volume)
 
 
-def _reclaim_volume(volume: JsonObject) -> Iterator[Action]:
+def _reclaim_volume(volume: JsonObject, provisioners: Collection[str]) -> Iterator[Action]:
     spec = volume["spec"]
-    metadata = volume["metadata"]
     policy = spec.get("persistentVolumeReclaimPolicy")
     provisioner = get_annotations(volume).get(PROVISIONED_BY)
     if _get_phase(volume) not in ("Released", "Failed"):
         yield build_status_patch(VOLUMES, volume, phase="Released")
     elif policy == "Recycle":
         yield _build_unbind_patch(volume)
-    elif policy == "Delete" and not is_terminating(volume):
-        # A volume that is neither static nor local is left to its external provisioner.
+    elif policy == "Delete":
+        # A volume that is neither static nor simulated is left to its external provisioner.
         static = provisioner is None and "csi" not in spec
         in_tmp = spec.get("hostPath", {}).get("path", "").startswith("/tmp/")
-        if provisioner == LOCAL_PROVISIONER or (static and in_tmp):
-            yield Delete(VOLUMES, "", metadata["name"], metadata["uid"])
-        elif static and _get_phase(volume) != "Failed":
+        if is_simulated(provisioner or "", provisioners) or (static and in_tmp):
+            yield from plan_volume_deletion(volume)
+        elif static and _get_phase(volume) != "Failed" and not is_terminating(volume):
             message = _format_deletion_error(volume)
             yield build_status_patch(VOLUMES, volume, phase="Failed", message=message)
             reference = build_object_reference("v1", "PersistentVolume", volume)

@@ -23,6 +23,7 @@ class AdmissionConfig:
         token_volumes: With `service_accounts`, also mount the account's token in a pod's containers.
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
         controllers: Names of the running controllers, whose kinds need no such warning.
+        storage_provisioners: The further provisioners that are simulated, whose claims need no warning.
         annotation_warnings: Warn about invalid simulator annotations, and about pods that never exit without one.
         may_run_script: Tells whether the command of a pod's container will be run, so that it may exit.
         resource_quota: Enforce ResourceQuotas.
@@ -40,6 +41,7 @@ class AdmissionConfig:
     token_volumes: bool = False
     unreconciled_warnings: bool = False
     controllers: frozenset[str] = frozenset()
+    storage_provisioners: frozenset[str] = frozenset()
     annotation_warnings: bool = False
     may_run_script: Callable[[JsonObject, JsonObject], bool] = field(
         default=lambda pod, container: False, compare=False

@@ -5,6 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.csi import NO_PROVISIONER, format_provisioner_remedy, is_simulated
 from kube32_sim.apis.default_classes import (
     BETA_STORAGE_CLASS_ANNOTATION,
     DEFAULT_INGRESS_CLASS_KEYS,
@@ -77,6 +78,17 @@ def check_resize(obj: JsonObject, old: JsonObject, context: WriteContext) -> Non
     storage_class = context.cluster.get(_STORAGE_CLASSES, "", name) if name and name == get_storage_class(old) else None
     if storage_class is None or not storage_class.get("allowVolumeExpansion"):
         raise build_forbidden_error(context, obj, _RESIZE_FORBIDDEN)
+
+
+def collect_provisioner_warnings(claim: JsonObject, context: WriteContext, config: AdmissionConfig) -> list[str]:
+    """Return a warning if the provisioner of a new claim's StorageClass is not simulated."""
+    storage_class = context.cluster.get(_STORAGE_CLASSES, "", get_storage_class(claim))
+    if storage_class is None or claim["spec"].get("volumeName"):
+        return []
+    provisioner = storage_class["provisioner"]
+    if provisioner == NO_PROVISIONER or is_simulated(provisioner, config.storage_provisioners):
+        return []
+    return [f"the claim stays Pending until a volume is created for it: {format_provisioner_remedy(provisioner)}"]
 
 
 def _get_requested_storage(claim: JsonObject) -> int:
