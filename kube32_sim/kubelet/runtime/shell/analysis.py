@@ -23,9 +23,19 @@ from kube32_sim.kubelet.runtime.shell.execution import ProcessContext
 from kube32_sim.kubelet.runtime.shell.script_files import ScriptFiles
 
 MAX_SCRIPTS = 32  # nested scripts to follow
+MAX_WORDS = 1000
 
+_EVAL = re.compile(r"\beval\b")
 _COMMENT = re.compile(r"^[ \t]*#.*", re.MULTILINE)
-_HOST_STATE = re.compile(r"(?:\$\{?|\(\( ?)(SECONDS|SRANDOM|EPOCHSECONDS|EPOCHREALTIME)\b|(%\([^)]{0,50}\)T)")
+_HOST_STATE = re.compile(
+    r"(?:\$\{?|\(\( ?)(SECONDS|SRANDOM|EPOCHSECONDS|EPOCHREALTIME)\b|(%\([^)]{0,50}\)T)|(?:^|[;&\n] {0,50})(time) "
+)
+_ENDLESS_DEVICE = re.compile(r"/dev/(?:zero|u?random)")
+_LARGE_HEAD = re.compile(r"\bhead -c ?(?:\d{7}|\d{4}[kK]|\d{1,6}[MG])")
+# Programs that run their arguments as a command.
+_LAUNCHERS = frozenset(
+    {"alias", "builtin", "command", "env", "eval", "exec", "find", "nice", "nohup", "timeout", "xargs"}
+)
 # Options that bashkit ignores or takes for a file name, without an error.
 _MISREAD_OPTIONS = {
     "cp": re.compile(r"-[a-zA-Z]*[tsl].*|--(?:target|parents|symbolic|link).*"),
@@ -78,9 +88,14 @@ def find_traps(script: str) -> dict[str, bool]:
 
 
 class ScriptChecker:
-    """Checks a script together with the nested shells and the script files that it names."""
+    """Checks a script together with the nested shells and the script files that it names.
+
+    Attributes:
+        may_recurse: The script runs commands that cannot be followed, so it might call itself.
+    """
 
     def __init__(self, shell: bashkit.Bash, files: ScriptFiles, context: ProcessContext) -> None:
+        self.may_recurse = False
         self._shell = shell
         self._files = files
         self._context = context
@@ -88,6 +103,8 @@ class ScriptChecker:
         self._functions: set[str] = set()
         self._programs: list[str] = []
         self._unsupported: list[str] = []
+        self._eval_count = 0
+        self._has_long_command = False
         self._defines_hidden_functions = False
 
     def find_obstacle(self, script: str) -> str:
@@ -95,6 +112,7 @@ class ScriptChecker:
         try:
             self._collect(script)
         except bashkit.BashError as error:
+            self.may_recurse = True
             return f"the sandbox's shell cannot parse the script ({error})"
         text = _COMMENT.sub("", "\n".join(self._scripts))
         for name in self._programs:
@@ -105,19 +123,30 @@ class ScriptChecker:
         if self._unsupported:
             return f"the sandbox does not support {self._unsupported[0]}"
         if match := _HOST_STATE.search(text):
-            return f"the sandbox cannot make {match[1] or match[2]} reproducible"
+            return f"the sandbox cannot make `{match[match.lastindex or 0]}` reproducible"
+        if _ENDLESS_DEVICE.search(text) and (_LARGE_HEAD.search(text) or not re.search(r"\b(?:head|dd)\b", text)):
+            return "the sandbox's devices hold only 1 MiB"
         if has_waits(text) and _BACKGROUND.search(_AWAITED_SLEEP.sub("", text)):
             return "the sandbox cannot run background jobs concurrently"
         if has_waits(text) and _DELAYED_OUTPUT.search(text):
             return "the sandbox cannot redirect the output of a loop or group while it sleeps"
         return ""
 
+    def find_hazard(self) -> str:
+        """Return why the checked script must not run even in `exec`, or "". bashkit would overflow its stack."""
+        text = _COMMENT.sub("", "\n".join([*self._scripts, *self._context.variables.values()]))
+        if self._eval_count and len(_EVAL.findall(text)) > self._eval_count:
+            return "the sandbox does not support `eval` inside `eval`"
+        return f"the sandbox allows only {MAX_WORDS} words in a command" if self._has_long_command else ""
+
     def _collect(self, script: str) -> None:
-        if script in self._scripts or len(self._scripts) >= MAX_SCRIPTS:
+        if not script or script in self._scripts or len(self._scripts) >= MAX_SCRIPTS:
+            self.may_recurse = True
             return
         self._scripts.append(script)
         analysis = self._shell.analyze(script)
         self._functions.update(analysis.functions)
+        self.may_recurse |= analysis.has_dynamic_commands or analysis.truncated
         for command in analysis.commands:
             words = [command.name, *command.args]
             if words[0] == "exec" and words[1:] and not (words[1] or "").startswith("-"):
@@ -129,23 +158,31 @@ class ScriptChecker:
     def _collect_command(self, words: list[str]) -> None:
         """Follow one simple command. A word that is computed at run time is empty."""
         name = words[0]
+        self._eval_count += name == "eval"
+        self._has_long_command |= len(words) > MAX_WORDS
         if not name:
             return
+        self.may_recurse |= get_program_name(name) in _LAUNCHERS and len(words) > 1
         if invocation := parse_shell_invocation(words):
             if invocation.script is not None:
                 self._collect(invocation.script)
-            elif invocation.operands:
-                self._collect_file(invocation.operands[0])
+            elif not (invocation.operands and self._collect_file(invocation.operands[0])):
+                self.may_recurse = True
+        elif name == "trap":
+            if words[2:] and not words[1].startswith("-"):
+                self._collect(words[1])
         elif misread := _MISREAD_OPTIONS.get(get_program_name(name)):
             self._unsupported += [f"`{name} {word}`" for word in words[1:] if misread.fullmatch(word)]
         elif name in (".", "source"):
             if not (words[1:] and self._collect_file(words[1])):
                 self._defines_hidden_functions = True
+                self.may_recurse = True
         elif name in ("eval", "alias"):
             self._defines_hidden_functions = True
         elif get_program_name(name) not in PROGRAMS and name not in SHELL_BUILTINS:
             directories = [""] if "/" in name else self._context.variables["PATH"].split(":")
             found = any(self._collect_file(posixpath.join(directory, name)) for directory in directories)
+            self.may_recurse |= not found and name not in self._functions
             # A relative path depends on the directory that the script has changed to.
             if not found and not (name.startswith(".") and "cd " in self._scripts[-1]):
                 self._programs.append(name)
@@ -155,5 +192,6 @@ class ScriptChecker:
         node = self._files.find(path)
         if node is None or node.kind != "file":
             return False
+        self.may_recurse |= not self._context.files.find_mount(path).volume.projected  # It may change before it runs.
         self._collect(self._files.read(path).decode(errors="replace"))
         return True

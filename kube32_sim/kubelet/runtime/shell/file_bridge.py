@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ctypes
 import errno
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from ctypes import POINTER, Structure, c_bool, c_int64, c_size_t, c_uint8, c_uint32, c_uint64, c_void_p
@@ -28,6 +29,9 @@ class FileOperations(Protocol):
     def rename(self, source: str, target: str) -> None: ...
     def symlink(self, target: str, path: str) -> None: ...
     def chmod(self, path: str, mode: int) -> None: ...
+
+    def report_recursion(self) -> None:
+        """Stop the script, whose calls are nested too deeply. bashkit has no limit for script files."""
 
     def report_crash(self, error: Exception) -> None:
         """Handle a bug in another operation. An exception cannot pass through bashkit."""
@@ -69,6 +73,8 @@ class _Handle(Structure):
     )
 
 
+MAX_STACK_BYTES = 3 << 20
+
 _CAPSULE_NAME = b"bashkit.FileSystem.v1"
 _NODE_KINDS = {"file": 0, "directory": 1, "symlink": 2}
 _ERROR_KINDS = {
@@ -87,6 +93,7 @@ class _Instance:
     def __init__(self, files: FileOperations) -> None:
         self.files = files
         self.buffers: list[object] = []
+        self.stack_starts: dict[int, int] = {}  # by thread
 
     def lend(self, data: bytes) -> _Bytes:
         self.buffers.append(data)
@@ -123,6 +130,11 @@ def _export(operation: Callable[..., None], *argument_types: Any) -> Any:
         if instance is None:
             return 1
         instance.buffers.clear()
+        # The place for the error is on bashkit's stack, so its address shows how deeply the script has recursed.
+        address = ctypes.addressof(arguments[-1].contents)
+        if abs(instance.stack_starts.setdefault(threading.get_ident(), address) - address) > MAX_STACK_BYTES:
+            instance.files.report_recursion()
+            return 1
         try:
             operation(instance, *arguments[:-1])
         except OSError as error:

@@ -6,11 +6,13 @@ import logging
 import math
 import re
 import shlex
+import threading
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import Future
 from contextlib import contextmanager
-from functools import cache
+from functools import cache, partial
+from typing import TypeVar
 
 import bashkit
 from bashkit import BuiltinContext, BuiltinResult
@@ -19,6 +21,7 @@ from kube32_sim.kubelet.runtime.shell import analysis
 from kube32_sim.kubelet.runtime.shell.commands import (
     PROGRAMS,
     SHELL_BUILTINS,
+    ShellInvocation,
     describe_unknown_program,
     get_program_name,
     parse_shell_invocation,
@@ -31,6 +34,12 @@ from kube32_sim.kubelet.runtime.shell.utilities import Utilities, Utility
 
 log = logging.getLogger(__name__)
 
+T = TypeVar("T")
+
+# bashkit does not limit recursion through `eval`, and a stack overflow would end the whole process.
+# A script that might recurse therefore gets a limit on commands, and a stack that is large enough for that many.
+MAX_RECURSIVE_COMMANDS = 10_000
+LARGE_STACK_BYTES = 250 << 20
 MAX_NESTED_SHELLS = 4
 MAX_VARIABLE_BYTES = 4 << 20
 TIMEOUT_EXIT_CODE = 124
@@ -41,16 +50,45 @@ _NOT_FOUND = re.compile(r": (\S+): command not found.*")
 _SANDBOX_ERROR = re.compile(
     r"^(?:error: (?:unexpected argument|invalid value)"
     r"|[\w./-]{1,200}: .{0,200}(?:not (?:yet )?(?:implemented|supported)|(?:invalid|unrecognized|unknown|unsupported) "
-    r"(?:option|predicate|command)|limit.{0,30}(?:exceeded|reached)|exceeds limit|output truncated|syntax error"
+    r"(?:option|predicate|command)|limit.{0,30}(?:exceeded|reached)"
+    r"|exceeds .{0,10}(?:limit|max)|nesting (?:depth|too deep)|recursion level|output truncated|syntax error"
     r"|Resource temporarily unavailable|bad substitution)"
     r"|[\w./-]{1,200}: line \d+: [A-Z][A-Z0-9_]{0,100}: ).{0,200}",
     re.MULTILINE,
 )
 
 
+_stack_size_lock = threading.Lock()
+
+
+@cache
+def _get_parser() -> bashkit.Bash:
+    """Return a shell that only analyzes scripts."""
+    return bashkit.Bash()
+
+
 @cache
 def _list_withheld_programs() -> frozenset[str]:
-    return frozenset(bashkit.Bash().capabilities().builtins) - PROGRAMS - SHELL_BUILTINS
+    return frozenset(_get_parser().capabilities().builtins) - PROGRAMS - SHELL_BUILTINS
+
+
+def _call_with_large_stack(function: Callable[[], T]) -> T:
+    """Call a function in a new thread and wait for it. The stack takes memory only as far as it is used."""
+    future: Future[T] = Future()
+
+    def call() -> None:
+        try:
+            future.set_result(function())
+        except BaseException as error:  # A panic in bashkit is not an Exception.
+            future.set_exception(error)
+
+    with _stack_size_lock:
+        usual_size = threading.stack_size(LARGE_STACK_BYTES)
+        try:
+            threading.Thread(target=call, name="container-subshell", daemon=True).start()
+        finally:
+            threading.stack_size(usual_size)
+    return future.result()
 
 
 def run_command(execution: Execution) -> None:
@@ -75,40 +113,56 @@ class Interpreter:
         self._shells: list[bashkit.Bash] = []
         self._deadline = math.inf
         self._sleep_is_final = False
+        self._may_recurse = True
         self._continued = False
         self._status = 0
 
     def run(self) -> Outcome:
         execution = self._execution
-        context = execution.context
         invocation = parse_shell_invocation(execution.command)
-        direct = shlex.join([get_program_name(execution.command[0]), *execution.command[1:]])
-        with self._open_shell(context.variables, context.files.working_directory) as shell:
-            if invocation is not None and invocation.script is None and not invocation.operands:
-                return self._run_input(shell, invocation.options)
-            script = direct if invocation is None or invocation.script is None else invocation.script
-            if not execution.interactive:
-                self._check(shell, script)
-            execution.endless = analysis.is_endless(script)
-            execution.traps = analysis.find_traps(script)
-            execution.repeatable &= "RANDOM" not in script
-            self._sleep_is_final = analysis.ends_with_only_sleep(script)
-            # bashkit redirects output only when a command ends, so this is unsuitable for commands that wait.
-            raw_output = execution.interactive and not analysis.has_waits(script)
-            if execution.has_stdin:
-                raw_output &= invocation is None
-            if script == "cat":
-                return self._copy_input()
-            if invocation is not None and invocation.script is not None:
-                script = _format_set(invocation.options) + script
-            if execution.has_stdin:
-                script = INPUT_FUNCTIONS + script
-            # Only a child shell can have its own `$0`. Other scripts stay at the top, where we can reach their traps.
-            if invocation is not None and invocation.script is not None and invocation.operands:
-                script = shlex.join(["bash", "-c", script, *invocation.operands])
-            if raw_output:
-                script = f"eval {shlex.quote(script)} >{RAW_OUTPUT}"
-            outcome = self._execute(shell, f"RANDOM={execution.seed % 32768}; {script}")
+        if invocation is not None and invocation.script is None and not invocation.operands:
+            return _call_with_large_stack(partial(self._run_input, invocation.options))
+        if invocation is not None and invocation.script is not None:
+            script = invocation.script
+        else:
+            script = shlex.join([get_program_name(execution.command[0]), *execution.command[1:]])
+            invocation = None
+        if script == "cat":
+            return self._copy_input()
+        checker = analysis.ScriptChecker(_get_parser(), self._files, execution.context)
+        obstacle = checker.find_obstacle(script)
+        if obstacle and not execution.interactive:
+            return Abandoned(obstacle)
+        if hazard := checker.find_hazard():
+            return Abandoned(hazard)
+        execution.endless = analysis.is_endless(script)
+        execution.traps = analysis.find_traps(script)
+        execution.repeatable &= "RANDOM" not in script
+        self._sleep_is_final = analysis.ends_with_only_sleep(script)
+        self._may_recurse = checker.may_recurse
+        run_script = partial(self._run_script, self._wrap(script, invocation))
+        return _call_with_large_stack(run_script) if self._may_recurse else run_script()
+
+    def _wrap(self, script: str, invocation: ShellInvocation | None) -> str:
+        """Add the options, parameters and streams of the command to its script."""
+        execution = self._execution
+        # bashkit redirects output only when a command ends, which would delay that of a command that waits.
+        may_wait = analysis.has_waits(script) or (execution.has_stdin and invocation is not None)
+        if invocation is not None:
+            script = _format_set(invocation.options) + script
+        if execution.has_stdin:
+            script = INPUT_FUNCTIONS + script
+        # Only a child shell can have its own `$0`. Other scripts stay at the top, where we can reach their traps.
+        if invocation is not None and invocation.operands:
+            script = shlex.join(["bash", "-c", script, *invocation.operands])
+        if execution.interactive and not may_wait:
+            script = f"{shlex.join(['bash', '-c', script])} >{RAW_OUTPUT}"
+        return f"RANDOM={execution.seed % 32768}; {script}"
+
+    def _run_script(self, script: str) -> Outcome:
+        execution = self._execution
+        with self._open_shell(execution.context.variables, execution.context.files.working_directory) as shell:
+            outcome = self._execute(shell, script)
             return self._run_trap(shell) if execution.received_signal and execution.outcome is None else outcome
 
     def sleep(self, seconds: float) -> bool:
@@ -146,8 +200,7 @@ class Interpreter:
                 return shell.execute_sync(script, on_output=lambda stdout, stderr: chunks.append((stdout, stderr)))
 
         # bashkit cannot be entered twice in one thread.
-        with ThreadPoolExecutor(max_workers=1) as pool:
-            result = pool.submit(execute).result()
+        result = _call_with_large_stack(execute)
         self._deadline = outer_deadline
         stdout = "".join(chunk[0] for chunk in chunks)
         stderr = "".join(chunk[1] for chunk in chunks)
@@ -169,6 +222,7 @@ class Interpreter:
             hostname=self._execution.context.hostname,
             cwd=directory,
             env=variables,
+            max_commands=MAX_RECURSIVE_COMMANDS if self._may_recurse else None,
             max_memory=MAX_VARIABLE_BYTES,
             custom_builtins=utilities,
             profile=bashkit.ExecutionProfile.Interactive,
@@ -187,10 +241,6 @@ class Interpreter:
             if not self._shells:
                 self._utilities = {}  # They refer to this object, and the shell holds three file descriptors.
 
-    def _check(self, shell: bashkit.Bash, script: str) -> None:
-        if reason := analysis.ScriptChecker(shell, self._files, self._execution.context).find_obstacle(script):
-            self._execution.abandon(reason)
-
     def _execute(self, shell: bashkit.Bash, script: str) -> Outcome:
         result = shell.execute_sync(script, on_output=self._print)
         self._files.check_lookups()
@@ -204,7 +254,12 @@ class Interpreter:
         outcome = self._execute(shell, f"{script}\n{_CONTINUE_COMMAND} $?")
         return None if self._continued else outcome
 
-    def _run_input(self, shell: bashkit.Bash, options: list[str]) -> Outcome:
+    def _run_input(self, options: list[str]) -> Outcome:
+        context = self._execution.context
+        with self._open_shell(context.variables, context.files.working_directory) as shell:
+            return self._run_lines(shell, options)
+
+    def _run_lines(self, shell: bashkit.Bash, options: list[str]) -> Outcome:
         """Read commands from the standard input, and run each as soon as it is complete."""
         self._execution.repeatable = False
         self._execute(shell, f"RANDOM={self._execution.seed % 32768}; {INPUT_FUNCTIONS}")

@@ -26,7 +26,6 @@ _STREAM_PATHS = {RAW_OUTPUT: "stdout", "/proc/1/fd/1": "stdout", "/proc/1/fd/2":
 _DEVICES = frozenset({"/dev/null", "/dev/zero", "/dev/random", "/dev/urandom", STAGED_INPUT, *_STREAM_PATHS})
 _DEVICE_DIRECTORIES = ("/proc/1", "/proc/1/fd")
 _DEVICE_BYTES = 1 << 20  # a device cannot be read in parts, so it has a fixed size
-_RANDOM_BYTES = 1 << 16
 _KERNEL_PATH = re.compile(r"/(?:dev|proc|sys)/")
 _INTERPRETER = re.compile(rb"#![ \t]*(?:\S*/env[ \t]+(?:-\S+[ \t]+)*)?(\S+)")
 # Executing a file that starts like this calls one of bashkit's own utilities instead of our replacement.
@@ -157,6 +156,9 @@ class ScriptFiles:
         self._prepare_change(path)
         self._files.chmod(path, mode)
 
+    def report_recursion(self) -> None:
+        self._execution.exceed_limit("recursion")
+
     def report_crash(self, error: Exception) -> None:
         log.error("a file operation of a container's script failed", exc_info=error)
         self._execution.abandon(f"the sandbox failed: {error!r}")
@@ -217,4 +219,4 @@ class ScriptFiles:
             return self.staged_input
         if path == "/dev/zero":
             return bytes(_DEVICE_BYTES)
-        return self.random.randbytes(_RANDOM_BYTES) if path.endswith("random") else b""
+        return self.random.randbytes(_DEVICE_BYTES) if path.endswith("random") else b""

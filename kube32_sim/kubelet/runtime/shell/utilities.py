@@ -21,11 +21,14 @@ from kube32_sim.kubelet.runtime.shell.script_files import ScriptFiles
 Utility = Callable[[BuiltinContext], BuiltinResult | str]
 
 TAIL_POLL_SECONDS = 1.0
+MAX_FIND_ARGUMENTS = 200  # bashkit parses them recursively, without a limit
 _DEFAULT_DATE_FORMAT = "%a %b %e %H:%M:%S UTC %Y"
 _DATE_DIRECTIVE = re.compile(r"%(%|s|[369]?N|:z)")
 _ABSOLUTE_DATE = re.compile(r"@\d|\d{4}-\d\d-\d\d")
 # bashkit cannot interrupt some loops in awk, and would run other commands without our replacements.
-_UNSAFE_AWK = re.compile(r"\b(?:while|do|func|function|system|getline|systime|srand|strftime)\b|\bfor\b[^{]{0,200};")
+_UNSAFE_AWK = re.compile(
+    r"\b(?:while|do|func|function|system|getline|systime|srand|strftime)\b|\bfor\b(?! ?\(\w+ in \w+\))"
+)
 _FOLLOW = re.compile(r"-(?:n?\d+)?[fF]|--follow(?:=\w+)?")
 
 
@@ -54,6 +57,7 @@ class Utilities:
             "awk": self._awk,
             "chmod": self._chmod,
             "date": self._date,
+            "find": self._find,
             "hostname": self._hostname,
             "id": self._id,
             "kill": self._kill,
@@ -104,6 +108,11 @@ class Utilities:
         if any(_UNSAFE_AWK.search(word) or word.startswith(("-f", "--", "-i", "-E")) for word in call.argv):
             return self._reject(call)
         return self._shell.run_nested(["awk", *call.argv], call, original=True)
+
+    def _find(self, call: BuiltinContext) -> BuiltinResult:
+        if len(call.argv) > MAX_FIND_ARGUMENTS:
+            return self._reject(call)
+        return self._shell.run_nested(["find", *call.argv], call, original=True)
 
     def _chmod(self, call: BuiltinContext) -> BuiltinResult:
         """Add `-R`, which bashkit takes for a mode."""
