@@ -15,6 +15,7 @@ from urllib.request import Request, urlopen
 import pytest
 import yaml
 from kubernetes import client, config
+from kubernetes.stream import stream
 
 from kube32_sim.client import ApiError
 from kube32_sim.testing import Kube32
@@ -92,7 +93,15 @@ def test_container_script_sets_the_log_and_the_exit_code(kube32: Kube32) -> None
     api = client.CoreV1Api(config.new_client_from_config())
     [status] = api.read_namespaced_pod("script", "default").status.container_statuses
     assert status.state.terminated.exit_code == 3
-    assert fetch(f"{kube32.url}/api/v1/namespaces/default/pods/script/log") == b"hello\n"
+    assert kube32.logs("pod/script") == "hello\n"
+
+
+@pytest.mark.kube32(profile="kubernetes")
+def test_official_client_executes_a_command_over_a_websocket(kube32: Kube32) -> None:
+    kube32.create(build_pod("idle", command=["sleep", "infinity"]))
+    kube32.wait_for("pod/idle", "condition=Ready")
+    api = client.CoreV1Api(config.new_client_from_config())
+    assert stream(api.connect_get_namespaced_pod_exec, "idle", "default", command=["echo", "hi"], stdout=True) == "hi\n"
 
 
 @pytest.mark.kube32(profile="kubernetes")
