@@ -11,10 +11,11 @@ from __future__ import annotations
 
 import sys
 import warnings
-from collections.abc import Callable, Generator, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
+from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -41,6 +42,26 @@ class _FixtureCluster:
 
 
 _CLUSTERS = pytest.StashKey[list[_FixtureCluster]]()
+
+
+class _PlainImporter:
+    """Finds the simulator's modules before pytest's import hook does.
+
+    Pytest rewrites the assertions in every module of a distribution that has a plugin. For the simulator, that would
+    take several seconds in each new environment.
+    """
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
+        if name.startswith(("kube32_sim.", "kube32_controllers.")):
+            return PathFinder.find_spec(name, path)
+        return None
+
+
+@pytest.hookimpl(tryfirst=True)  # A conftest.py may import the simulator.
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    importer = _PlainImporter()
+    sys.meta_path.insert(0, importer)
+    early_config.add_cleanup(partial(sys.meta_path.remove, importer))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -7,6 +7,7 @@ import json
 import os
 import subprocess
 import sys
+from importlib.machinery import SourceFileLoader
 from importlib.metadata import distribution
 from pathlib import Path
 from typing import Any
@@ -51,6 +52,10 @@ def test_plugin_imports_no_dependency_until_a_fixture_is_used() -> None:
     code = "import sys, kube32_sim.testing.plugin; print(*sys.modules)"
     modules = subprocess.check_output([sys.executable, "-c", code], text=True).split()
     assert {"aiohttp", "bashkit", "google", "kubernetes", "numpy", "orjson", "yaml"} & set(modules) == set()
+
+
+def test_pytest_does_not_rewrite_the_simulator() -> None:
+    assert isinstance(sys.modules[Kube32.__module__].__loader__, SourceFileLoader)
 
 
 def test_protobuf_round_trip_keeps_zero_values(kube32: Kube32) -> None:
