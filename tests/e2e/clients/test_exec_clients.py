@@ -85,6 +85,7 @@ def test_kubectl_cp_copies_a_directory_both_ways(kubectl, server_pod):
     assert (kubectl.home / "copy/sub/empty").is_dir()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("script", "stdin"), [("echo hi; exit 3", ""), ("read word; echo $word; exit 3", "hi\n"), ("cat; exit 3", "hi\n")]
 )
@@ -95,6 +96,7 @@ def test_kubectl_run_returns_output_and_exit_code(kubectl, script, stdin):
     assert kubectl("get", "pods", "-o", "name") == ""
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("command", [("attach", "p"), ("logs", "-f", "p")])
 def test_kubectl_streams_output_until_the_container_exits(kubectl, command):
     script = "until [ -f /tmp/stop ]; do echo waiting; sleep 0.1; done; echo stopped"

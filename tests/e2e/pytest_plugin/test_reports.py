@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.support.plugin import Suite
 
 pytest_plugins = ["pytester"]
@@ -82,6 +84,7 @@ def test_failure_report_describes_the_cluster(suite: Suite) -> None:
     assert result.stdout.str().count("kube32-sim: cluster of") == 2
 
 
+@pytest.mark.slow
 def test_api_warnings_appear_in_the_summary_without_failing_the_test(suite: Suite) -> None:
     suite.write(test_app=WARNINGS)
     result = suite.run("-W", "error::UserWarning")
@@ -90,6 +93,7 @@ def test_api_warnings_appear_in_the_summary_without_failing_the_test(suite: Suit
     result.stdout.fnmatch_lines(["*ApiWarning: networkpolicy*: kube32-sim stores NetworkPolicies but *"])
 
 
+@pytest.mark.slow
 def test_api_warnings_can_be_ignored_or_made_errors(suite: Suite) -> None:
     suite.write(test_app=WARNINGS)
     filters = ("-W", "error::kube32_sim.testing.ApiWarning", "-W", "ignore:list endpoints")

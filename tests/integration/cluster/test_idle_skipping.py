@@ -184,6 +184,7 @@ async def run_scenario(profile: str, seed: int, *, skips: bool) -> tuple[list[st
         return [REVISION.sub("", line) for line in scenario.transcript], cluster.store.revision
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("profile", PROFILES)
 @pytest.mark.parametrize("seed", seeds(range(8)))
 async def test_skipping_gives_the_same_result_as_firing_every_timer(profile: str, seed: int) -> None:
@@ -208,6 +209,7 @@ async def test_idle_month_writes_only_the_last_heartbeats(profile: str, clock: s
             assert parse_time(lease["spec"]["renewTime"]) > start + MONTH - cluster.options.heartbeat.renew_interval
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("profile", PROFILES)
 @pytest.mark.parametrize("fault", [None, "stopped", "partitioned"])
 async def test_idle_cluster_has_no_timers_other_than_heartbeats(profile: str, fault: str | None) -> None:
@@ -256,6 +258,7 @@ async def record_autoscaling() -> list[tuple[float, int]]:
         return replicas
 
 
+@pytest.mark.slow
 async def test_paused_autoscaler_scales_at_the_same_times_as_a_polling_one(monkeypatch: pytest.MonkeyPatch) -> None:
     paused = await record_autoscaling()
     monkeypatch.setattr(AutoscalerController, "_can_pause", lambda *_: False)

@@ -39,6 +39,7 @@ async def count_pods(cluster: Cluster) -> int:
     return len((await cluster.client.list(PODS, "default")).items)
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("profile", "resource", "workload"),
     [

@@ -25,6 +25,7 @@ def test_only_the_last_two_attempts_are_kept() -> None:
     assert [read(store, attempt) for attempt in range(3)] == [None, b"1\n", b"2\n"]
 
 
+@pytest.mark.slow
 @given(st.lists(st.text("a\n", min_size=1)), st.integers(0, 6))
 def test_last_lines_do_not_depend_on_how_output_was_split(pieces: list[str], count: int) -> None:
     lines = "".join(pieces).encode().splitlines(keepends=True)

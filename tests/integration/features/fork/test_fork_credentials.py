@@ -103,6 +103,7 @@ async def test_fork_does_not_sign_forged_claims(original: Cluster) -> None:
         assert await identify(fork, await read_stored_token(fork)) == ROBOT
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("has_uid", [True, False])
 async def test_loaded_snapshot_shares_no_tokens_with_original(original: Cluster, has_uid: bool) -> None:
     header, *objects = await save_all(original)
