@@ -21,6 +21,8 @@ from kubernetes.stream import stream
 from kube32_sim.client import ApiError
 from kube32_sim.testing import Kube32
 
+pytestmark = pytest.mark.filterwarnings("ignore::kube32_sim.testing.ApiWarning")
+
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 
 
