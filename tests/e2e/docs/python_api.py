@@ -30,7 +30,7 @@ def render_python_api() -> str:
     for name in FIXTURES:
         parts += [f"### `{name}`\n", *_render_docstring(inspect.unwrap(getattr(plugin, name)))]
     parts.append("## `kube32_sim.testing`\n")
-    for name in testing.__all__:
+    for name in sorted(testing.__all__, key=lambda name: name != "Kube32"):  # The type of the fixtures comes first.
         parts += _render_object(name, getattr(testing, name))
     parts.append("## `kube32_sim`\n")
     parts += _render_object("Cluster", kube32_sim.Cluster)
