@@ -13,6 +13,8 @@ from kube32_sim.storage.logs import Stream
 
 MAX_OUTPUT_BYTES = 10_000_000  # for a whole script; bashkit drops what follows without notice
 MAX_BURST_BYTES = 2 << 20  # between two waits of a container's own script
+MAX_SKIPPED_SLEEPS = 10
+MAX_BACKLOG_BYTES = 16 << 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,8 +73,10 @@ class Execution:
     Attributes:
         container_name: Set only for a container's own command.
         interactive: Someone is watching, as with `exec`. Missing programs and files are then ordinary errors.
-        time: The script's Unix time. It is behind the clock while a resumed script catches up.
-        output: What the script has printed since the event loop last looked.
+        time: The script's Unix time. It can be ahead of the clock, or behind it while a resumed script catches up.
+        output: What the script has printed at `time`, and the event loop has not seen yet.
+        backlog: The output of earlier times, if the script is ahead of the clock.
+        may_run_ahead: Nothing but files can affect the script. Until it uses one, it need not wait when it sleeps.
         sent_signals: The signals that the script has sent to the container's main process, by name.
         received_signal: The name of a signal that the script must handle.
         traps: The signals for which the script may have a trap, each with whether the trap ignores the signal.
@@ -102,6 +106,8 @@ class Execution:
         self.stdin = bytearray()
         self.stdin_closed = not has_stdin
         self.output: list[tuple[Stream, bytes]] = []
+        self.backlog: list[tuple[float, list[tuple[Stream, bytes]]]] = []
+        self.may_run_ahead = False
         self.sent_signals: list[str] = []
         self.received_signal = ""
         self.traps: dict[str, bool] = {}
@@ -140,6 +146,21 @@ class Execution:
 
     def exceed_limit(self, resource: str) -> None:
         self.end(Abandoned(f"the script exceeded the sandbox's limit on {resource}", endless=self.endless))
+
+    def run_ahead(self, until: float) -> bool:
+        """Skip a sleep, unless the script has to wait for the clock. This saves most switches between threads."""
+        full = len(self.backlog) >= MAX_SKIPPED_SLEEPS or self._burst > MAX_BACKLOG_BYTES
+        if full or not self.may_run_ahead or self.sent_signals or until == math.inf:
+            return False
+        self.backlog.append((self.time, self.output))
+        self.output = []
+        self.time = until
+        return True
+
+    def wait_for_clock(self) -> None:
+        """Block the script's thread until the clock has reached the script's time."""
+        if self.backlog:
+            self.suspend(Sleep(self.time))
 
     def suspend(self, request: Request) -> None:
         """Hand over to the event loop, and block the script's thread until the request has been served."""

@@ -41,6 +41,7 @@ T = TypeVar("T")
 MAX_RECURSIVE_COMMANDS = 10_000
 LARGE_STACK_BYTES = 250 << 20
 MAX_NESTED_SHELLS = 4
+MAX_RUN_AHEAD_CPU_SECONDS = 0.003
 MAX_VARIABLE_BYTES = 4 << 20
 TIMEOUT_EXIT_CODE = 124
 _CONTINUE_COMMAND = "__continue"
@@ -173,8 +174,10 @@ class Interpreter:
         if (until == math.inf and not execution.traps) or (self._sleep_is_final and seconds > 0):
             execution.end(Exited(0, delay=seconds))  # Nothing follows, so the shell need not stay in memory.
         elif seconds > 0 or execution.sent_signals:
-            execution.cpu_seconds = time.thread_time()
-            execution.suspend(Sleep(until))
+            cpu_seconds = time.thread_time()
+            if cpu_seconds - execution.cpu_seconds > MAX_RUN_AHEAD_CPU_SECONDS or not execution.run_ahead(until):
+                execution.cpu_seconds = cpu_seconds
+                execution.suspend(Sleep(until))
             self._files.expire_volumes()
         if execution.received_signal:
             self._cancel_shells(self._shells)
@@ -189,6 +192,7 @@ class Interpreter:
         if len(self._shells) > MAX_NESTED_SHELLS or (timeout < math.inf and self._deadline < math.inf):
             execution.exceed_limit("nested commands")
             return BuiltinResult(exit_code=1)
+        execution.wait_for_clock()
         self._files.staged_input = (caller.stdin or "").encode()
         script = shlex.join(command) + ("" if caller.stdin is None else f" <{STAGED_INPUT}")
         outer_deadline = self._deadline

@@ -30,7 +30,7 @@ BLOCKING_SECONDS = 0.05  # real time for which the event loop waits for a script
 POLL_SECONDS = 0.005
 MAX_CPU_SECONDS = 2.0  # between two waits
 MAX_CPU_SHARE = 0.01  # of the cluster's time, in addition to `MAX_CPU_SECONDS`
-MAX_SLOW_SCRIPTS = 2  # that can run while others take turns
+MAX_SLOW_SCRIPTS = 1  # that can run while others take turns
 MAX_LIVE_SHELLS = 5000
 MAX_REPLAYED_WAITS = 200  # of a loop without an exit
 _DESCRIPTORS_PER_SHELL = 3
@@ -137,7 +137,7 @@ class Process:
                 if isinstance(request, RefreshVolume):
                     await self._refresh_volume(request.volume)
                     continue
-                self._publish(request)
+                await self._publish(request, deadline)
                 if isinstance(request, ReadInput):
                     await self._receive_input()
                 elif isinstance(request, Sleep):
@@ -163,7 +163,9 @@ class Process:
                 execution.resume()
             elif not self._start_thread():
                 return Abandoned("too many scripts are running at once")
-            if execution.wait_for_request(BLOCKING_SECONDS):
+            # The replicas of a runaway script must not each block the event loop.
+            suspect = hash(tuple(execution.command)) in host.runaway_commands
+            if execution.wait_for_request(POLL_SECONDS if suspect else BLOCKING_SECONDS):
                 return execution.request
             # Each further thread that competes for the GIL would slow down the event loop.
             if host.slow_scripts < MAX_SLOW_SCRIPTS:
@@ -196,7 +198,7 @@ class Process:
         return execution.outcome or execution.request
 
     def _start_thread(self) -> bool:
-        # Importing bashkit takes 30 ms and 15 MB, and most clusters never run a script.
+        # Loading bashkit takes 0.1 s and 15 MB, and most clusters never run a script.
         from kube32_sim.kubelet.runtime.shell.interpreter import run_command
 
         thread = threading.Thread(target=run_command, args=(self.execution,), name="container-shell", daemon=True)
@@ -217,8 +219,21 @@ class Process:
             self._thread.join(POLL_SECONDS)
             _live_threads.discard(self._thread)
 
-    def _publish(self, request: Request) -> None:
+    async def _publish(self, request: Request, deadline: float) -> None:
+        """Pass on the effects of a step, each at its time."""
         execution = self.execution
+        if execution.changed_files:
+            execution.changed_files = False
+            self._notify_files_changed()
+        on_time = isinstance(request, Sleep) and request.until > self._clock.now()
+        execution.may_run_ahead = on_time and deadline == math.inf and not execution.traps and not execution.has_stdin
+        if execution.backlog:
+            for moment, output in execution.backlog:
+                await self._wait_until(moment)
+                for stream, data in _merge_chunks(output):
+                    self._write_output(data, stream, moment)
+            execution.backlog = []
+            await self._wait_until(execution.time)
         output = execution.output
         execution.output = []
         # A script that is abandoned before it first waits counts as not run.
@@ -226,9 +241,6 @@ class Process:
             for stream, data in _merge_chunks(output):
                 self._write_output(data, stream, execution.time)
         self._has_waited = True
-        if execution.changed_files:
-            execution.changed_files = False
-            self._notify_files_changed()
         while execution.sent_signals:
             self._signal_container(execution.sent_signals.pop(0))
 
@@ -256,7 +268,7 @@ class Process:
             execution.time = until
 
     async def _wait_until(self, until: float) -> None:
-        if self.execution.received_signal:
+        if self.execution.received_signal or until <= self._clock.now():
             return
         self._wakeup = self._clock.new_signal()  # The old one may have been set while the script was not sleeping.
         cancel = self._clock.call_at(until, self._wakeup.set) if until < math.inf else None

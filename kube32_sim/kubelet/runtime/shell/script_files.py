@@ -208,6 +208,8 @@ class ScriptFiles:
             raise create_error(errno.EACCES, path)
 
     def _refresh(self, path: str) -> None:
+        """Make a path show its contents at the script's time. Every operation on a real file calls this first."""
+        self._execution.wait_for_clock()
         volume = self._files.find_mount(path).volume
         if volume.projected and volume.name not in self._fresh_volumes:
             self._fresh_volumes.add(volume.name)

@@ -243,6 +243,16 @@ async def test_containers_share_an_empty_dir(pod: FakePod) -> None:
     assert reader.script_exit == ScriptExit(1, EPOCH + 4)
 
 
+async def test_script_has_no_effect_before_its_time(pod: FakePod) -> None:
+    container = await pod.start("for i in 1 2 3 4; do sleep 1; echo $i; done; touch /tmp/f; sleep 1; sleep 1; exit 3")
+    for second in range(1, 7):
+        assert container.script_exit is None
+        await pod.clock.advance(1)
+        assert pod.logs["main"].split() == ["1", "2", "3", "4"][:second]
+        assert (await pod.probe("test", "-f", "/tmp/f")).success == (second >= 4)
+    assert container.script_exit == ScriptExit(3, EPOCH + 6)
+
+
 async def test_tail_follows_a_shared_file(pod: FakePod) -> None:
     await pod.start("echo a > /shared/log; sleep 5; echo b >> /shared/log", "writer", volumeMounts=SHARED)
     await pod.start("tail -n+1 -F /shared/log", volumeMounts=SHARED)
