@@ -25,7 +25,7 @@ from kube32_sim.cluster.controller_descriptor import ControllerContext, Controll
 from kube32_sim.cluster.on_demand_controllers import OnDemandController
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
-from kube32_sim.scheduler.algorithms import load_algorithm
+from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.storage.interface import Store
 
 log = logging.getLogger(__name__)
@@ -49,7 +49,7 @@ async def create_scheduler(
     """
     if "scheduler" not in profile.controllers:
         return None
-    scheduler = Scheduler(load_algorithm(profile.scheduler)(), options.reconcile_interval)
+    scheduler = Scheduler(create_algorithm(profile.scheduler, options.scheduler_config), options.reconcile_interval)
     if may_yield and scheduler.cache.model.load_order is None:  # Sorted pods cannot be loaded in batches.
         scheduler.cache.load(store.list(("", "nodes")), ())
         pods = store.list(("", "pods"))

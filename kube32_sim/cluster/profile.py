@@ -20,6 +20,7 @@ from kube32_sim.options import (
     OptionError,
     ServeOptions,
 )
+from kube32_sim.scheduler.algorithms import load_scheduler_config
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +127,7 @@ def resolve_profile(options: ServeOptions) -> Profile:
     """Return the profile that `--profile` selects, as modified by the other options.
 
     Raises:
-        OptionError: `--controllers` is invalid, or disables a scheduler that `--scheduler-profile` selects.
+        OptionError: `--controllers` or `--scheduler-config` is invalid, or an option needs a disabled scheduler.
     """
     base = KUBERNETES if options.profile == KUBERNETES.name else KUBE32
     selection = select_controllers(options.controllers, base.name, CONTROLLERS, UNSIMULATED_CONTROLLERS)
@@ -135,6 +136,12 @@ def resolve_profile(options: ServeOptions) -> Profile:
         raise OptionError(
             f"--scheduler-profile {options.scheduler_profile} requires the scheduler, which --controllers disables"
         )
+    scheduler = options.scheduler_profile or base.scheduler
+    if options.scheduler_config is not None:
+        if "scheduler" not in controllers:
+            raise OptionError("--scheduler-config requires the scheduler, which --controllers disables")
+        load_scheduler_config(options.scheduler_config)  # Reject an invalid file before the store is opened.
+        scheduler = KUBERNETES.scheduler
     if options.strict:  # kube32 has no ServiceAccounts.
         controllers.pop("serviceaccount", None)
         controllers.pop("serviceaccount-token", None)
@@ -142,7 +149,7 @@ def resolve_profile(options: ServeOptions) -> Profile:
         base,
         controllers=controllers,
         unavailable_controllers=selection.unavailable,
-        scheduler=options.scheduler_profile or base.scheduler,
+        scheduler=scheduler,
     )
 
     if options.strict:

@@ -71,7 +71,7 @@ class Option(NamedTuple):
         if value is None and self.default is None:
             return None
         try:
-            converted = self.type.convert(value)
+            converted = self.type.load(self.type.convert(value))
             self.type.validate(converted)
         except ValueError as error:
             is_seconds = isinstance(self.type, Duration) and isinstance(value, float) and math.isfinite(value)

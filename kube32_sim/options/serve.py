@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias, TypedDict, Unpack
+from typing import TYPE_CHECKING, Any, TypeAlias, TypedDict, Unpack
 
 from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
@@ -52,6 +52,8 @@ from kube32_sim.options.parsers import (
 from kube32_sim.options.values import (
     Boolean,
     Choice,
+    ConfigDocument,
+    ConfigFile,
     Duration,
     File,
     Group,
@@ -253,6 +255,13 @@ class ServeOptions(OptionSet):
         section=Section.CONTROLLERS,
         check=check_storage_provisioners,
         flag="--storage-provisioner",
+        recorded=True,
+    ).field()
+    scheduler_config: ConfigDocument | None = Option(
+        ConfigFile(),
+        help="KubeSchedulerConfiguration file with the scheduler's profiles, plugins and scoring strategies. Implies "
+        "--scheduler-profile kubernetes.",
+        section=Section.CONTROLLERS,
         recorded=True,
     ).field()
     reconcile_interval: float = Option(
@@ -499,6 +508,7 @@ class OptionKeywords(TypedDict, total=False):
     controllers: str
     scheduler_profile: str | None
     storage_provisioners: Sequence[str]
+    scheduler_config: PathLike | dict[str, Any] | None
     reconcile_interval: DurationLike
     lease_check_interval: DurationLike
     not_ready_timeout: DurationLike | None
@@ -550,6 +560,10 @@ def _check_nodes(options: ServeOptions) -> None:
 
 
 def _check_profiles(options: ServeOptions) -> None:
+    if options.scheduler_config is not None and options.scheduler_profile not in (None, "kubernetes"):
+        raise OptionError(
+            f"--scheduler-config requires --scheduler-profile kubernetes, not {options.scheduler_profile}"
+        )
     if options.strict and options.profile == "kubernetes":
         raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
     if options.storage_provisioners and options.profile != "kubernetes":

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from numbers import Integral, Real
 from pathlib import Path
@@ -35,6 +37,10 @@ class ValueType(ABC):
     @abstractmethod
     def convert(self, value: object) -> Any:
         """Check the type of a Python or YAML value, and return the value as it is stored."""
+
+    def load(self, value: Any) -> Any:
+        """Replace a converted value that names a file with the file's content, if the option stores that."""
+        return value
 
     def validate(self, value: Any) -> None:  # noqa: B027 (most types allow every value)
         """Check that a converted value is in the allowed range."""
@@ -98,6 +104,49 @@ class File(ValueType):
         if not isinstance(value, str | os.PathLike):
             raise ValueError("must be a path")
         return Path(value)
+
+
+@dataclass(frozen=True, slots=True)
+class ConfigDocument:
+    """The content of a configuration file, as JSON. `source` names the file in messages."""
+
+    source: str
+    json: str
+
+    def __str__(self) -> str:
+        return self.json  # for recordings
+
+
+class ConfigFile(File):
+    """A YAML or JSON file that holds one object. Python callers and scenarios may also pass the object itself.
+
+    The file is read once, so forks and recordings do not depend on it.
+    """
+
+    def parse(self, text: str) -> Any:
+        return self.convert(json.loads(text) if text.startswith("{") else text)
+
+    def convert(self, value: object) -> Any:
+        if isinstance(value, dict):
+            return ConfigDocument("(inline)", json.dumps(value, default=str))
+        return value if isinstance(value, ConfigDocument) else super().convert(value)
+
+    def load(self, value: Path | ConfigDocument) -> ConfigDocument:
+        if isinstance(value, ConfigDocument):
+            return value
+        from kube32_sim.apimachinery.serializer import yamltext
+
+        try:
+            content, repeated = yamltext.loads(value.expanduser().read_bytes())
+        except OSError as error:
+            raise ValueError(error.strerror) from None
+        except yamltext.YamlError as error:
+            raise ValueError(f"not valid YAML: {error}") from None
+        if repeated:
+            raise ValueError(f"not valid YAML: {repeated[0]}")
+        if not isinstance(content, dict):
+            raise ValueError("must contain an object")
+        return ConfigDocument(str(value), json.dumps(content))
 
 
 class Boolean(ValueType):

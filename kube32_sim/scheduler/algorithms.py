@@ -2,7 +2,18 @@
 
 from __future__ import annotations
 
+import json
+import logging
+from typing import TYPE_CHECKING
+
+from kube32_sim.options import OptionError
+from kube32_sim.options.values import ConfigDocument
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
+
+if TYPE_CHECKING:
+    from kube32_sim.scheduler.kubernetes.profiles import SchedulerConfig
+
+log = logging.getLogger(__name__)
 
 
 def load_algorithm(name: str) -> type[SchedulingAlgorithm]:
@@ -18,3 +29,26 @@ def load_algorithm(name: str) -> type[SchedulingAlgorithm]:
     from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 
     return Kube32Algorithm
+
+
+def create_algorithm(name: str, document: ConfigDocument | None = None) -> SchedulingAlgorithm:
+    """Create an algorithm. `document` is a `--scheduler-config`, whose warnings are logged."""
+    if document is None:
+        return load_algorithm(name)()
+    from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
+
+    config = load_scheduler_config(document)
+    for warning in config.warnings:
+        log.warning("--scheduler-config %s: %s", document.source, warning)
+    return KubernetesAlgorithm(config)
+
+
+def load_scheduler_config(document: ConfigDocument) -> SchedulerConfig:
+    """Parse a `--scheduler-config`. Raise OptionError, with the file, field and reason, if it is invalid."""
+    from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
+    from kube32_sim.scheduler.kubernetes.config_schema import ConfigError
+
+    try:
+        return parse_scheduler_config(json.loads(document.json))
+    except ConfigError as error:
+        raise OptionError(f"--scheduler-config {document.source}: {error}") from None

@@ -114,6 +114,7 @@ class ResourceModel:
         resources: Kubernetes resource names, in the order of every `Amounts` tuple.
         read_pod: Returns a Pod's requirements. Also receives its previous record if the generation is unchanged.
         schedules_all_pods: Schedule pods regardless of their `spec.schedulerName` and `spec.schedulingGates`.
+        scheduler_names: Otherwise, the values of `spec.schedulerName` to schedule.
         capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
         related_kinds: The kinds besides Node and Pod that the algorithm reads.
@@ -124,6 +125,7 @@ class ResourceModel:
     read_node: Callable[[JsonObject], Node]
     read_pod: Callable[[JsonObject, PodInfo | None], PodRequirements]
     schedules_all_pods: bool = False
+    scheduler_names: frozenset[str] = SCHEDULER_NAMES
     capacity_is_allocatable: bool = False
     load_order: Callable[[JsonObject], tuple[str, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
@@ -133,13 +135,15 @@ def get_pod_key(pod: JsonObject) -> str:
     return f"{pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
 
 
-def needs_scheduling(pod: JsonObject, schedules_all_pods: bool = False) -> bool:
+def needs_scheduling(
+    pod: JsonObject, schedules_all_pods: bool = False, scheduler_names: frozenset[str] = SCHEDULER_NAMES
+) -> bool:
     """Return whether the pod is waiting for this scheduler to assign a node."""
     spec = pod.get("spec") or {}
     return (
         not spec.get("nodeName")
         and (schedules_all_pods or not spec.get("schedulingGates"))
-        and (schedules_all_pods or spec.get("schedulerName", "") in SCHEDULER_NAMES)
+        and (schedules_all_pods or spec.get("schedulerName", "") in scheduler_names)
         and "deletionTimestamp" not in pod["metadata"]
         and not is_finished(pod)
     )
@@ -351,7 +355,8 @@ class SchedulerCache:
     def read_pod(self, obj: JsonObject, revision: int = 0, previous: PodInfo | None = None) -> PodInfo:
         """Return the `PodInfo` of a Pod without caching it. `previous` is an earlier record of the same pod."""
         metadata, status = obj["metadata"], obj.get("status") or {}
-        generation, pending = metadata.get("generation"), needs_scheduling(obj, self.model.schedules_all_pods)
+        generation = metadata.get("generation")
+        pending = needs_scheduling(obj, self.model.schedules_all_pods, self.model.scheduler_names)
         same_spec = previous is not None and generation is not None and previous.generation == generation
         requirements = self.model.read_pod(obj, previous if same_spec else None)
         arrival = previous.order[2] if previous else next(self._sequence)

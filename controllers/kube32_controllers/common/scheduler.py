@@ -191,7 +191,7 @@ class Scheduler(SweepingController):
 
     def handles(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for this scheduler."""
-        return needs_scheduling(pod, self.cache.model.schedules_all_pods)
+        return needs_scheduling(pod, self.cache.model.schedules_all_pods, self.cache.model.scheduler_names)
 
     def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
         """Try to schedule a pod that is being created, and return the events to record after it is stored.

@@ -82,6 +82,7 @@ def _add_override_options(group: argparse._ArgumentGroup) -> None:
     add_serve_flags(group, "board_file")
     add_override_flag(group, "controllers", "Controllers to run. See `serve --controllers`.")
     add_override_flag(group, "scheduler_profile", "Scheduler profile: kube32, kestrel or kubernetes.")
+    add_override_flag(group, "scheduler_config", "KubeSchedulerConfiguration file. See `serve --scheduler-config`.")
     add_override_flag(
         group, "eviction_timeout", "Time until a failed node gets the NoExecute taint, including the not-ready timeout."
     )

@@ -30,6 +30,7 @@ _OVERRIDE_OPTIONS = (
     "board_file",
     "controllers",
     "scheduler_profile",
+    "scheduler_config",
     "eviction_timeout",
     "default_toleration_seconds",
 )

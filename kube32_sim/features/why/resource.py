@@ -275,7 +275,8 @@ class ExplanationResource:
         gates = [gate.get("name", "") for gate in spec.get("schedulingGates") or ()]
         if gates and not self._is_pending(pod):
             notices.append(f"the pod is blocked by scheduling gates: {', '.join(gates)}")
-        if spec.get("schedulerName", "") not in SCHEDULER_NAMES and not self._is_pending(pod):
+        names = SCHEDULER_NAMES if self._scheduler is None else self._scheduler.cache.model.scheduler_names
+        if spec.get("schedulerName", "") not in names and not self._is_pending(pod):
             notices.append(f"the pod is waiting for scheduler {spec['schedulerName']} (spec.schedulerName)")
         elif self._scheduler is None:
             notices.append("the scheduler is disabled (--controllers)")

@@ -6,29 +6,40 @@ The plugins evaluate all nodes at once, as NumPy arrays. They are imported when 
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import Decision, Nomination, SchedulingAlgorithm
 from kube32_sim.scheduler.kubernetes.model import MODEL
+from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_CONFIG, DEFAULT_SCHEDULER, SchedulerConfig
 
 if TYPE_CHECKING:
     from kube32_sim.scheduler.kubernetes.evaluator import CycleEvaluator
 
 
 class KubernetesAlgorithm(SchedulingAlgorithm):
-    """Runs kube-scheduler's default plugins. Every `spec` must be a `KubernetesPod`."""
+    """Runs the plugins of each pod's profile in `config`. Every `spec` must be a `KubernetesPod`."""
 
     name = "kubernetes"
     model = MODEL
     event_driven = True
 
+    def __init__(self, config: SchedulerConfig = DEFAULT_CONFIG) -> None:
+        self.config = config
+        names = frozenset(config.profiles)
+        if DEFAULT_SCHEDULER in names:
+            names |= SCHEDULER_NAMES
+        self.cache = SchedulerCache(replace(MODEL, scheduler_names=names))
+
     @cached_property
     def _evaluator(self) -> CycleEvaluator:
         from kube32_sim.scheduler.kubernetes.evaluator import CycleEvaluator
 
-        return CycleEvaluator(self.cache)
+        return CycleEvaluator(self.cache, self.config)
 
     def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
         return self._evaluator.decide(spec, nominated.name if nominated else "")

@@ -28,15 +28,15 @@ class NodeTerm(NamedTuple):
 class PodTerm(NamedTuple):
     """A pod affinity or anti-affinity term.
 
-    `weight` is the term's contribution to node scores. It is positive for affinity, negative for preferred
-    anti-affinity and 0 for required anti-affinity.
+    `weight` is the term's contribution to node scores. It is positive for preferred affinity, negative for preferred
+    anti-affinity and 0 for required anti-affinity. It is None for required affinity, which the profile weighs.
     """
 
     selector: LabelSelector
     namespaces: frozenset[str]
     namespace_selector: LabelSelector
     topology_key: str
-    weight: int
+    weight: int | None
 
 
 class SpreadConstraint(NamedTuple):
@@ -68,6 +68,14 @@ def parse_node_selector(selector: JsonObject | None) -> tuple[NodeTerm, ...] | N
     return None if selector is None else tuple(map(parse_node_term, selector.get("nodeSelectorTerms") or ()))
 
 
+def parse_preferred_nodes(node_affinity: JsonObject) -> tuple[tuple[int, NodeTerm], ...]:
+    """Return the (weight, term) pairs of a NodeAffinity's preferences."""
+    return tuple(
+        (entry.get("weight") or 0, parse_node_term(entry.get("preference") or {}))
+        for entry in node_affinity.get(PREFERRED) or ()
+    )
+
+
 def _parse_expressions(expressions: Iterable[JsonObject]) -> LabelSelector:
     requirements = []
     for expression in expressions:
@@ -96,7 +104,7 @@ def _parse_pod_selector(term: JsonObject, labels: Mapping[str, str]) -> LabelSel
     return intern_selector(*selector.requirements, *missing)
 
 
-def parse_pod_term(term: JsonObject, namespace: str, labels: Mapping[str, str], weight: int) -> PodTerm:
+def parse_pod_term(term: JsonObject, namespace: str, labels: Mapping[str, str], weight: int | None) -> PodTerm:
     """Parse a PodAffinityTerm. `namespace` and `labels` belong to the pod that declares the term."""
     selector = compile_label_selector(term.get("namespaceSelector"))
     return PodTerm(

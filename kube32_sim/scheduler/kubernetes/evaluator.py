@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from itertools import compress
 
 import numpy as np
@@ -11,9 +12,10 @@ from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import Decision
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
-from kube32_sim.scheduler.kubernetes.pipeline import run_filters, run_scores
+from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, run_filters, run_scores
 from kube32_sim.scheduler.kubernetes.plugins.volumes import select_volumes
 from kube32_sim.scheduler.kubernetes.preemption import preempt
+from kube32_sim.scheduler.kubernetes.profiles import SchedulerConfig
 from kube32_sim.scheduler.kubernetes.snapshot import Mask, SchedulingCycle, Snapshot
 
 ScoredNode = tuple[int, str]
@@ -25,9 +27,10 @@ class CycleEvaluator:
     `runner_up` is the score and name of the second-best node in the last selection, or None.
     """
 
-    def __init__(self, cache: SchedulerCache) -> None:
+    def __init__(self, cache: SchedulerCache, config: SchedulerConfig) -> None:
         self.runner_up: ScoredNode | None = None
-        self._cache, self._snapshot = cache, Snapshot(cache)
+        self._cache = cache
+        self._snapshot = Snapshot(cache, config)
         self._decisions: dict[PodSpec, tuple[Decision, ScoredNode | None]] = {}
         self._position = -1
 
@@ -52,12 +55,13 @@ class CycleEvaluator:
             return Decision(None, cycle.pod.blocked_reason or "no nodes available to schedule pods")
         diagnosis = run_filters(cycle)
         if not diagnosis.feasible.any():
-            return preempt(cycle, diagnosis, nominated)
+            return _run_post_filters(cycle, diagnosis, nominated)
         if nominated and diagnosis.feasible[rows[nominated]]:
             score, node = None, nominated
         else:
             score, node = self._select_best_node(cycle, diagnosis.feasible)
-        return Decision(node, score=score, volumes=select_volumes(cycle, rows[node]))
+        volumes = select_volumes(cycle, rows[node]) if "VolumeBinding" in cycle.profile.filters else ()
+        return Decision(node, score=score, volumes=volumes)
 
     def select_node(self, spec: PodSpec) -> ScoredNode | None:
         cycle = self._start_cycle(spec)
@@ -103,3 +107,22 @@ class CycleEvaluator:
         assert isinstance(spec, KubernetesPod)
         self._snapshot.update()
         return SchedulingCycle(self._snapshot, spec)
+
+
+def _run_post_filters(cycle: SchedulingCycle, diagnosis: Diagnosis, nominated: str) -> Decision:
+    """Return the decision for a pod that fits on no node, with the reasons of the profile's PostFilter plugins."""
+    message = diagnosis.format_message()
+    decision = Decision(None, nominated=nominated)
+    reasons = []
+    for plugin in cycle.profile.post_filters:
+        if plugin == "DefaultPreemption":
+            decision = preempt(cycle, diagnosis, nominated)
+            if decision.victims:
+                return replace(decision, message=message)
+            reasons.append(decision.message)
+        elif diagnosis.pre_filter_reason or "DynamicResources" not in cycle.profile.pre_filters:
+            # In kube-scheduler 1.34, DynamicResources fails if its PreFilter step has not run.
+            return Decision(None, f"{message} not found", nominated=nominated)
+        else:
+            reasons.append("no new claims to deallocate")
+    return replace(decision, message=f"{message} {', '.join(reasons)}".rstrip())

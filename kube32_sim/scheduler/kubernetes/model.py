@@ -21,10 +21,11 @@ from kube32_sim.scheduler.kubernetes.constraints import (
     PodTerm,
     SpreadConstraint,
     parse_node_selector,
-    parse_node_term,
     parse_pod_term,
+    parse_preferred_nodes,
     parse_spread_constraints,
 )
+from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_SCHEDULER
 from kube32_sim.scheduler.kubernetes.requests import (
     MAX_AMOUNT,
     SCORING_DEFAULTS,
@@ -53,7 +54,7 @@ RELATED_KINDS = {
 _DISK_SOURCES = frozenset({"awsElasticBlockStore", "azureDisk", "cinder", "gcePersistentDisk", "iscsi", "rbd"})
 _SPEC_FIELDS = (
     *("affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "hostNetwork", "overhead", "resources"),
-    *("priority", "preemptionPolicy", "resourceClaims", "schedulingGates"),
+    *("priority", "preemptionPolicy", "resourceClaims", "schedulingGates", "schedulerName"),
 )
 
 
@@ -96,6 +97,7 @@ class KubernetesPod(PodSpec):
     """
 
     namespace: str
+    scheduler_name: str
     pod_labels: Mapping[str, str]
     owner: tuple[str, ...]
     terminating: bool
@@ -212,6 +214,7 @@ def _parse_pod(encoded: bytes) -> PodRequirements:
         priority=fields.get("priority") or 0,
         preempts=fields.get("preemptionPolicy") != "Never",
         namespace=namespace,
+        scheduler_name=fields.get("schedulerName") or DEFAULT_SCHEDULER,
         pod_labels=labels,
         owner=tuple(fields.get("owner", ())),
         terminating=fields.get("terminating", False),
@@ -226,11 +229,8 @@ def _parse_pod(encoded: bytes) -> PodRequirements:
         identity=tuple(fields.get("identity", ())),
         disks=tuple(fields.get("disks", ())),
         required_nodes=parse_node_selector(nodes.get(REQUIRED)),
-        preferred_nodes=tuple(
-            (entry.get("weight") or 0, parse_node_term(entry.get("preference") or {}))
-            for entry in nodes.get(PREFERRED) or ()
-        ),
-        affinity=tuple(parse_pod_term(term, namespace, labels, 1) for term in attracting.get(REQUIRED) or ()),
+        preferred_nodes=parse_preferred_nodes(nodes),
+        affinity=tuple(parse_pod_term(term, namespace, labels, None) for term in attracting.get(REQUIRED) or ()),
         anti_affinity=tuple(parse_pod_term(term, namespace, labels, 0) for term in repelling.get(REQUIRED) or ()),
         preferred_pods=tuple(
             parse_pod_term(entry.get("podAffinityTerm") or {}, namespace, labels, sign * (entry.get("weight") or 0))

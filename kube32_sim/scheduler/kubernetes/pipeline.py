@@ -1,10 +1,12 @@
-"""Run the filter and score plugins in kube-scheduler's order and with its weights."""
+"""Run the filter and score plugins that a pod's profile enables, in kube-scheduler's order."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import NamedTuple
 
 import numpy as np
 
@@ -16,43 +18,76 @@ from kube32_sim.scheduler.kubernetes.plugins import (
     volume_limits,
     volumes,
 )
+from kube32_sim.scheduler.kubernetes.profiles import VOLUME_PLUGINS, KubeSchedulerProfile
 from kube32_sim.scheduler.kubernetes.snapshot import Mask, Numbers, PodChange, Rejection, SchedulingCycle
 
-PRE_FILTERS = (node_constraints.check_named_nodes, volumes.check_claims)
-NODE_FILTERS = (
-    node_constraints.filter_named_nodes,
-    node_constraints.filter_restricted,
-    node_constraints.filter_unschedulable,
-    node_constraints.filter_node_name,
-    node_constraints.filter_taints,
-    node_constraints.filter_node_affinity,
-)
+Filter = Callable[[SchedulingCycle], Iterable[Rejection]]
+
+# Each table maps the name of a plugin in `profiles.PLUGINS` to its steps.
+NODE_FILTERS: dict[str, tuple[Filter, ...]] = {
+    "NodeUnschedulable": (node_constraints.filter_unschedulable,),
+    "NodeName": (node_constraints.filter_node_name,),
+    "TaintToleration": (node_constraints.filter_taints,),
+    "NodeAffinity": (node_constraints.filter_node_affinity,),
+}
 """Filters that run first. They do not depend on other pods, so preemption does not repeat them."""
-CAPACITY_FILTERS = (node_resources.filter_host_ports, node_resources.filter_resources)
+CAPACITY_FILTERS: dict[str, tuple[Filter, ...]] = {
+    "NodePorts": (node_resources.filter_host_ports,),
+    "NodeResourcesFit": (node_resources.filter_resources,),
+}
 """Filters that run after `NODE_FILTERS`.
 
 A node's result depends only on its own pods, so one pass can include the nominated pods of all nodes.
 """
-TOPOLOGY_FILTERS = (
-    volumes.filter_disk_conflicts,
-    volumes.filter_exclusive_claims,
-    volume_limits.filter_volume_limits,
-    volumes.filter_volume_binding,
-    volumes.filter_volume_zone,
-    topology_spread.filter_topology_spread,
-    inter_pod_affinity.filter_affinity,
-    inter_pod_affinity.filter_anti_affinity,
-    inter_pod_affinity.filter_existing_anti_affinity,
-)
-SCORES = {
-    "TaintToleration": (node_constraints.score_taints, 3),
-    "NodeAffinity": (node_constraints.score_node_affinity, 2),
-    "NodeResourcesFit": (node_resources.score_least_allocated, 1),
-    "PodTopologySpread": (topology_spread.score_topology_spread, 2),
-    "InterPodAffinity": (inter_pod_affinity.score_inter_pod_affinity, 2),
-    "NodeResourcesBalancedAllocation": (node_resources.score_balanced_allocation, 1),
-    "ImageLocality": (node_resources.score_image_locality, 1),
+TOPOLOGY_FILTERS: dict[str, tuple[Filter, ...]] = {
+    "VolumeRestrictions": (volumes.filter_disk_conflicts, volumes.filter_exclusive_claims),
+    "NodeVolumeLimits": (volume_limits.filter_volume_limits,),
+    "VolumeBinding": (volumes.filter_volume_binding,),
+    "VolumeZone": (volumes.filter_volume_zone,),
+    "PodTopologySpread": (topology_spread.filter_topology_spread,),
+    "InterPodAffinity": (
+        inter_pod_affinity.filter_affinity,
+        inter_pod_affinity.filter_anti_affinity,
+        inter_pod_affinity.filter_existing_anti_affinity,
+    ),
 }
+SCORES = {
+    "TaintToleration": node_constraints.score_taints,
+    "NodeAffinity": node_constraints.score_node_affinity,
+    "NodeResourcesFit": node_resources.score_resources,
+    "PodTopologySpread": topology_spread.score_topology_spread,
+    "InterPodAffinity": inter_pod_affinity.score_inter_pod_affinity,
+    "NodeResourcesBalancedAllocation": node_resources.score_balanced_allocation,
+    "ImageLocality": node_resources.score_image_locality,
+}
+
+
+class Steps(NamedTuple):
+    """The steps of the plugins that a profile enables."""
+
+    pre_filters: list[Callable[[SchedulingCycle], str]]
+    node: list[Filter]
+    capacity: list[Filter]
+    topology: list[Filter]
+
+
+@lru_cache(maxsize=64)
+def _select_steps(profile: KubeSchedulerProfile) -> Steps:
+    def select(table: Mapping[str, tuple[Filter, ...]]) -> list[Filter]:
+        return [step for name in profile.filters for step in table.get(name, ())]
+
+    steps = Steps(
+        pre_filters=[],
+        node=[node_constraints.filter_restricted, *select(NODE_FILTERS)],
+        capacity=select(CAPACITY_FILTERS),
+        topology=select(TOPOLOGY_FILTERS),
+    )
+    if "NodeAffinity" in profile.pre_filters:
+        steps.pre_filters.append(node_constraints.check_named_nodes)
+        steps.node.insert(0, node_constraints.filter_named_nodes)
+    if not VOLUME_PLUGINS.isdisjoint(profile.pre_filters):
+        steps.pre_filters.append(volumes.check_claims)
+    return steps
 
 
 @dataclass(slots=True)
@@ -99,17 +134,18 @@ def run_filters(cycle: SchedulingCycle) -> Diagnosis:
     A node must pass twice: with and without the pods of equal or higher priority that are nominated to it.
     """
     snapshot = cycle.snapshot
-    if reason := cycle.pod.blocked_reason or next(filter(None, (plugin(cycle) for plugin in PRE_FILTERS)), ""):
+    steps = _select_steps(cycle.profile)
+    if reason := cycle.pod.blocked_reason or next(filter(None, (plugin(cycle) for plugin in steps.pre_filters)), ""):
         return Diagnosis(~snapshot.select_all_nodes(), [Rejection(snapshot.select_all_nodes(), reason)], reason)
     diagnosis = Diagnosis(snapshot.select_all_nodes())
     with_nominated = SchedulingCycle(snapshot, cycle.pod, _build_nominated_pod_changes(cycle, snapshot.nominated))
-    for plugin in NODE_FILTERS + CAPACITY_FILTERS:
+    for plugin in steps.node + steps.capacity:
         diagnosis.reject(plugin(with_nominated))
     for row in map(snapshot.rows.__getitem__, snapshot.nominated):
         if diagnosis.feasible[row] and (rejections := _filter_with_nominated_pods(cycle, row)):
             node = np.arange(len(snapshot.names)) == row
             diagnosis.reject([rejection._replace(nodes=node) for rejection in rejections])
-    for plugin in TOPOLOGY_FILTERS:
+    for plugin in steps.topology:
         diagnosis.reject(plugin(cycle))
     return diagnosis
 
@@ -140,7 +176,8 @@ def _filter_with_nominated_pods(cycle: SchedulingCycle, row: int) -> list[Reject
 
 
 def _find_first_rejections(cycle: SchedulingCycle, row: int) -> list[Rejection]:
-    for plugin in CAPACITY_FILTERS + TOPOLOGY_FILTERS:
+    steps = _select_steps(cycle.profile)
+    for plugin in steps.capacity + steps.topology:
         if rejections := [rejection for rejection in plugin(cycle) if rejection.nodes[row]]:
             return rejections
     return []
@@ -150,6 +187,6 @@ def run_scores(cycle: SchedulingCycle, feasible: Mask) -> dict[str, Numbers]:
     """Return the weighted scores of the plugins that apply to the pod. At least one node must be feasible."""
     return {
         name: scores if weight == 1 else scores * weight
-        for name, (plugin, weight) in SCORES.items()
-        if (scores := plugin(cycle, feasible)) is not None
+        for name, weight in cycle.profile.scores.items()
+        if name in SCORES and (scores := SCORES[name](cycle, feasible)) is not None
     }

@@ -14,7 +14,6 @@ from kube32_sim.scheduler.kubernetes.model import KubernetesPod
 from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, format_reasons, refilter_node
 from kube32_sim.scheduler.kubernetes.snapshot import PodChange, Rejection, SchedulingCycle
 
-MIN_CANDIDATES = 100  # The search stops at this many candidates, or at a tenth of the nodes if that is more.
 NOT_STARTED = "~"  # sorts after every timestamp
 
 
@@ -45,23 +44,24 @@ class PreemptionCandidate(NamedTuple):
 
 
 def preempt(cycle: SchedulingCycle, diagnosis: Diagnosis, nominated: str) -> Decision:
-    """Return the decision for a pod that fits on no node. `nominated` is its current nomination, or ""."""
+    """Return the decision for a pod that fits on no node. `nominated` is its current nomination, or "".
+
+    The decision's message is only this plugin's reason, and is empty if preemption helps.
+    """
     snapshot, pod, resolvable = cycle.snapshot, cycle.pod, diagnosis.select_resolvable_nodes()
-    message = diagnosis.format_message()
-    if diagnosis.pre_filter_reason:  # kube-scheduler 1.34 fails with "not found" here, before it tries preemption.
-        return Decision(None, f"{message} not found", nominated=nominated)
-    failure = f"{message} no new claims to deallocate, preemption:"
     if not pod.preempts:
-        return Decision(None, f"{failure} not eligible due to preemptionPolicy=Never.", nominated=nominated)
+        return Decision(None, "preemption: not eligible due to preemptionPolicy=Never.", nominated=nominated)
     if nominated and resolvable[snapshot.rows[nominated]] and _has_terminating_victims(cycle, nominated):
         reason = "not eligible due to a terminating pod on the nominated node."
-        return Decision(None, f"{failure} {reason}", nominated=nominated)
+        return Decision(None, f"preemption: {reason}", nominated=nominated)
 
     has_victims = snapshot.sum_pods(_has_lower_priority, pod.priority) > 0
     reasons = Counter[str]()
     reasons["Preemption is not helpful for scheduling"] = int(np.count_nonzero(~resolvable))
     reasons["No preemption victims found for incoming pod"] = int(np.count_nonzero(resolvable & ~has_victims))
-    candidates, enough = list[PreemptionCandidate](), max(MIN_CANDIDATES, int(np.count_nonzero(resolvable)) // 10)
+    candidates: list[PreemptionCandidate] = []
+    share = int(np.count_nonzero(resolvable)) * cycle.profile.min_candidate_nodes_percentage // 100
+    enough = max(cycle.profile.min_candidate_nodes_absolute, share)
     for row in np.flatnonzero(resolvable & has_victims).tolist():
         victims = _find_potential_victims(cycle, snapshot.names[row])
         if rejections := _refilter_without_victims(cycle, row, victims):
@@ -71,10 +71,10 @@ def preempt(cycle: SchedulingCycle, diagnosis: Diagnosis, nominated: str) -> Dec
         if len(candidates) >= enough and not all(candidate.violations for candidate in candidates):
             break
     if not candidates:
-        return Decision(None, f"{failure} {format_reasons(reasons, len(snapshot.names))}")
+        return Decision(None, f"preemption: {format_reasons(reasons, len(snapshot.names))}")
     node, victims, _ = max(candidates, key=PreemptionCandidate.compute_preference_key)
     displaced = tuple(entry.name for entry in snapshot.nominated.get(node, ()) if entry.spec.priority < pod.priority)
-    return Decision(None, message, nominated=node, victims=tuple(victim.key for victim in victims), displaced=displaced)
+    return Decision(None, nominated=node, victims=tuple(victim.key for victim in victims), displaced=displaced)
 
 
 def _has_terminating_victims(cycle: SchedulingCycle, node: str) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple, TypeVar, cast
 
 import numpy as np
@@ -19,6 +19,7 @@ from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kubernetes.constraints import PodTerm
 from kube32_sim.scheduler.kubernetes.model import KubernetesNode, KubernetesPod
+from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_PROFILE, KubeSchedulerProfile, SchedulerConfig
 
 Mask = NDArray[np.bool_]
 Numbers = NDArray[np.int64]
@@ -77,8 +78,9 @@ class Snapshot:
         scored_terms: All other affinity terms of bound pods.
     """
 
-    def __init__(self, cache: SchedulerCache) -> None:
+    def __init__(self, cache: SchedulerCache, config: SchedulerConfig) -> None:
         self.cache = cache
+        self.config = config
         self.names: list[str] = []
         self.rows: dict[str, int] = {}
         self.nodes: dict[str, KubernetesNode] = {}
@@ -214,6 +216,11 @@ class SchedulingCycle:
     snapshot: Snapshot
     pod: KubernetesPod
     changes: tuple[PodChange, ...] = ()
+    profile: KubeSchedulerProfile = field(init=False)
+
+    def __post_init__(self) -> None:
+        # Callers may ask where a pod of another scheduler would fit.
+        self.profile = self.snapshot.config.profiles.get(self.pod.scheduler_name, DEFAULT_PROFILE)
 
     def sum_pods(self, function: Callable[..., int], *args: Hashable) -> Numbers:
         """Return `Snapshot.sum_pods` with the hypothetical changes applied."""

@@ -75,3 +75,8 @@ def scheduling_message(pod: JsonObject) -> str:
 
 def affinity_spec(topology: str, kind: str = "podAntiAffinity", **match: str) -> JsonObject:
     return {"affinity": {kind: {REQUIRED: [{"labelSelector": {"matchLabels": match}, "topologyKey": topology}]}}}
+
+
+def build_scheduler_config(*profiles: JsonObject, **fields: Any) -> JsonObject:
+    type_meta = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+    return {**type_meta, "profiles": list(profiles), **fields}

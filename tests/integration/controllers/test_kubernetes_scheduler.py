@@ -10,12 +10,12 @@ from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES
 
 from kube32_sim import Cluster
 from kube32_sim.client import EXPLANATIONS, NAMESPACES, PODS, SERVICES, Resource
-from kube32_sim.scheduler.kubernetes import preemption
 from tests.integration.controllers.scheduler_harness import (
     HOSTNAME,
     REQUIRED,
     SchedulerHarness,
     affinity_spec,
+    build_scheduler_config,
     condition,
     scheduling_message,
 )
@@ -144,19 +144,22 @@ async def test_higher_priority_preemptor_takes_over_nomination(harness: Schedule
     assert [await harness.nominated(name) for name in ("middle", "high")] == ["", "n1"]
 
 
-@pytest.mark.parametrize("enough_candidates", [1, preemption.MIN_CANDIDATES])
-async def test_preemption_avoids_violating_disruption_budget(
-    harness: SchedulerHarness, monkeypatch: pytest.MonkeyPatch, enough_candidates: int
-) -> None:
-    monkeypatch.setattr(preemption, "MIN_CANDIDATES", enough_candidates)
-    await harness.node("n2")
-    await harness.pod("protected", level="low", labels={"app": "db"}, nodeName="n1")
-    await harness.pod("other", level="middle", nodeName="n2")
-    spec = {"maxUnavailable": 0, "selector": {"matchLabels": {"app": "db"}}}
-    await harness.client.create(BUDGETS, "default", {"metadata": {"name": "db"}, "spec": spec})
-    await harness.pod("p", cpu="2", level="high")
-    assert await placements(harness, "p") == [""]
-    assert await harness.terminating() == ["other"]
+@pytest.mark.parametrize("enough_candidates", [1, 100])
+async def test_preemption_avoids_violating_disruption_budget(enough_candidates: int) -> None:
+    args = {"minCandidateNodesAbsolute": enough_candidates}
+    config = build_scheduler_config({"pluginConfig": [{"name": "DefaultPreemption", "args": args}]})
+    async with Cluster(**OPTIONS, scheduler_config=config) as cluster:
+        harness = SchedulerHarness(cluster)
+        await harness.create_priority_classes()
+        await harness.node("n1")
+        await harness.node("n2")
+        await harness.pod("protected", level="low", labels={"app": "db"}, nodeName="n1")
+        await harness.pod("other", level="middle", nodeName="n2")
+        spec = {"maxUnavailable": 0, "selector": {"matchLabels": {"app": "db"}}}
+        await harness.client.create(BUDGETS, "default", {"metadata": {"name": "db"}, "spec": spec})
+        await harness.pod("p", cpu="2", level="high")
+        assert await placements(harness, "p") == [""]
+        assert await harness.terminating() == ["other"]
 
 
 @pytest.mark.parametrize(("allowed", "victims"), [(1, ["other"]), (2, ["db-0", "db-1"])])

@@ -67,9 +67,12 @@ def score_inter_pod_affinity(cycle: SchedulingCycle, feasible: Mask) -> Numbers 
     The score is the normalized sum of the weights of the incoming pod's preferred terms and of the existing pods' terms
     that select the incoming pod.
     """
-    parts = [term.weight * _count_matches(cycle, term) for term in cycle.pod.preferred_pods]
+    if cycle.profile.ignore_preferred_terms_of_existing_pods and not cycle.pod.preferred_pods:
+        return None
+    parts = [(term.weight or 0) * _count_matches(cycle, term) for term in cycle.pod.preferred_pods]
     for term in _find_terms_selecting_pod(cycle, cycle.snapshot.scored_terms):
-        parts.append(term.weight * _count_declarations(cycle, term))
+        weight = cycle.profile.hard_pod_affinity_weight if term.weight is None else term.weight
+        parts.append(weight * _count_declarations(cycle, term))
     if not any(map(np.count_nonzero, parts)):
         return None
     scores = sum(parts, cycle.snapshot.create_zero_array())

@@ -103,7 +103,12 @@ def find_allowed_node_names(terms: tuple[NodeTerm, ...] | None) -> set[str] | No
 
 
 def filter_node_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
-    yield Rejection(~compute_node_affinity_mask(cycle), "node(s) didn't match Pod's node affinity/selector")
+    mismatched = ~compute_node_affinity_mask(cycle)
+    if (added := cycle.profile.added_required_nodes) is not None:
+        allowed = cycle.snapshot.get_or_compute(_match_nodes, (), added)
+        yield Rejection(~allowed, "node(s) didn't match scheduler-enforced node affinity")
+        mismatched &= allowed
+    yield Rejection(mismatched, "node(s) didn't match Pod's node affinity/selector")
 
 
 def compute_node_affinity_mask(cycle: SchedulingCycle) -> Mask:
@@ -122,9 +127,9 @@ def _match_nodes(snapshot: Snapshot, selector: Labels, terms: tuple[NodeTerm, ..
 def score_node_affinity(cycle: SchedulingCycle, feasible: Mask) -> Numbers | None:
     """Score nodes by the weights of the preferred node affinity terms that they match.
 
-    Return None if the pod has no such terms.
+    Return None if neither the pod nor its profile has such terms.
     """
-    terms = cycle.pod.preferred_nodes
+    terms = cycle.pod.preferred_nodes + cycle.profile.added_preferred_nodes
     return _normalize_scores(cycle.snapshot.map_nodes(_sum_weights, terms), feasible) if terms else None
 
 

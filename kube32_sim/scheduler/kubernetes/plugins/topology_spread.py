@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from math import log
 
 import numpy as np
 
 from kube32_sim.apimachinery.selectors import LabelSelector, Requirement, compile_label_selector
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
-from kube32_sim.scheduler.kubernetes.constraints import SpreadConstraint, intern_selector
+from kube32_sim.scheduler.kubernetes.constraints import SpreadConstraint, intern_selector, parse_spread_constraints
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
 from kube32_sim.scheduler.kubernetes.plugins.node_constraints import (
     compute_node_affinity_mask,
@@ -24,7 +24,7 @@ SPREAD_OWNERS = (("v1", "ReplicationController"), ("apps/v1", "ReplicaSet"), ("a
 
 def filter_topology_spread(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject each node for the first DoNotSchedule constraint that it violates."""
-    constraints = [constraint for constraint in cycle.pod.spread if constraint.required]
+    constraints = [constraint for constraint in _list_constraints(cycle) if constraint.required]
     if not constraints:
         return
     labeled, remaining = _select_labeled_nodes(cycle, constraints), cycle.snapshot.select_all_nodes()
@@ -48,8 +48,12 @@ def score_topology_spread(cycle: SchedulingCycle, feasible: Mask) -> Numbers | N
     A node that lacks the topology key of an explicit constraint scores 0. Return None if no ScheduleAnyway or default
     constraint applies.
     """
-    explicit = [constraint for constraint in cycle.pod.spread if not constraint.required]
-    constraints = explicit if cycle.pod.spread else _build_default_constraints(cycle)
+    explicit = [constraint for constraint in _list_constraints(cycle) if not constraint.required]
+    constraints = explicit
+    if not cycle.pod.spread and cycle.profile.default_constraints is None:
+        if (selector := _deduce_selector(cycle)) is None:
+            return None
+        constraints = [SpreadConstraint(selector, key, max_skew) for key, max_skew in DEFAULT_MAX_SKEW.items()]
     if not constraints:
         return None
     labeled = _select_labeled_nodes(cycle, explicit)
@@ -73,11 +77,17 @@ def score_topology_spread(cycle: SchedulingCycle, feasible: Mask) -> Numbers | N
     return np.where(scored, MAX_SCORE * (highest + lowest - rounded) // highest if highest else MAX_SCORE, 0)
 
 
-def _build_default_constraints(cycle: SchedulingCycle) -> list[SpreadConstraint]:
-    """Return the default hostname and zone spread constraints for a pod that declares none.
+def _list_constraints(cycle: SchedulingCycle) -> Sequence[SpreadConstraint]:
+    """Return the pod's constraints, or else those that its profile lists. The system defaults are not included."""
+    listed = cycle.profile.default_constraints
+    if cycle.pod.spread or not listed or (selector := _deduce_selector(cycle)) is None:
+        return cycle.pod.spread
+    constraints = parse_spread_constraints({"topologySpreadConstraints": listed}, {})
+    return [constraint._replace(selector=selector) for constraint in constraints]
 
-    They select pods with the same Services and controller. The list is empty if neither provides a selector.
-    """
+
+def _deduce_selector(cycle: SchedulingCycle) -> LabelSelector | None:
+    """Return the selector of default constraints: pods with the same Services and controller. None if there is none."""
     pod, cache = cycle.pod, cycle.snapshot.cache
     labels: dict[str, str] = {}
     requirements: tuple[Requirement, ...] = ()
@@ -93,9 +103,8 @@ def _build_default_constraints(cycle: SchedulingCycle) -> list[SpreadConstraint]
         else:
             requirements = compile_label_selector(selector).requirements
     if not labels and not requirements:
-        return []
-    combined = intern_selector(*requirements, *(Requirement(key, "=", (value,)) for key, value in labels.items()))
-    return [SpreadConstraint(combined, key, max_skew) for key, max_skew in DEFAULT_MAX_SKEW.items()]
+        return None
+    return intern_selector(*requirements, *(Requirement(key, "=", (value,)) for key, value in labels.items()))
 
 
 def _select_labeled_nodes(cycle: SchedulingCycle, constraints: list[SpreadConstraint]) -> Mask:

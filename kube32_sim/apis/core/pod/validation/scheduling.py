@@ -68,14 +68,14 @@ def _validate_toleration(toleration: JsonObject, path: str) -> list[FieldError]:
 def validate_affinity(affinity: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if node := affinity.get("nodeAffinity"):
-        errors += _validate_node_affinity(node, f"{path}.nodeAffinity")
+        errors += validate_node_affinity(node, f"{path}.nodeAffinity")
     for kind in ("podAffinity", "podAntiAffinity"):
         if terms := affinity.get(kind):
             errors += _validate_pod_affinity(terms, f"{path}.{kind}")
     return errors
 
 
-def _validate_node_affinity(affinity: JsonObject, path: str) -> list[FieldError]:
+def validate_node_affinity(affinity: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if _REQUIRED in affinity:
         errors += validate_node_selector(affinity[_REQUIRED] or {}, f"{path}.{_REQUIRED}")
