@@ -26,6 +26,7 @@ MAX_SCRIPTS = 32  # nested scripts to follow
 MAX_WORDS = 1000
 
 _EVAL = re.compile(r"\beval\b")
+_QUOTED = re.compile(r"""'[^'\n]{0,2000}'|"[^"\n]{0,2000}\"""")
 _COMMENT = re.compile(r"^[ \t]*#.*", re.MULTILINE)
 _HOST_STATE = re.compile(
     r"(?:\$\{?|\(\( ?)(SECONDS|SRANDOM|EPOCHSECONDS|EPOCHREALTIME)\b|(%\([^)]{0,50}\)T)|(?:^|[;&\n] {0,50})(time) "
@@ -44,18 +45,18 @@ _MISREAD_OPTIONS = {
 }
 _WAITS = re.compile(r"\bsleep\b|\btail\b[^\n;|]{0,100} -\w{0,5}[fF]\b")
 # Waiting for a background `sleep` at once is the same as sleeping in the foreground.
-_AWAITED_SLEEP = re.compile(r"\bsleep [^\n;&|]{1,100}&\s{0,100}(?:\w{1,50}=\$!;?\s{0,100})?wait\b")
+_AWAITED_SLEEP = re.compile(r"\b(?:sleep|tail) [^\n;&|]{1,100}&\s{0,100}(?:\w{1,50}=\$!;?\s{0,100})?wait\b")
 _BACKGROUND = re.compile(r"(?<![&<>|])&(?![&>])")
 # bashkit passes on the output of a redirected or piped compound command only when that command ends.
 _DELAYED_OUTPUT = re.compile(
-    r"(?:\bdone|[;\n][ \t]{0,100}\}|\bsleep\b[^()]{0,200}\))[ \t]{0,10}(?:\|(?!\|)|2>&1|[1&]?>(?!>? ?/dev/null))"
-    r"|\bexec +[1&]?>"
+    r"(?:[;\n][ \t]{0,100}(?:done|\})|\bsleep\b[^()]{0,200}\))"
+    r"[ \t]{0,10}(?:\|(?!\|)|2>&1|[1&]?>(?!>? ?/dev/null))"
 )
 _ENDLESS_LOOP = re.compile(r"\b(?:while +(?:true|:|\[ 1 \]|sleep \S{1,20})|until +false)\s{0,10}[;\n]|^yes\b[^|]*$")
 _LOOP_EXIT = re.compile(r"\b(?:break|exit|return)\b")
 _TRAP = re.compile(r"""\btrap +(?:-- +)?('[^']{0,2000}'|"[^"]{0,2000}"|[^\s;]{1,100})((?: +\w{1,10}){1,20})""")
 _FINAL_SLEEP = re.compile(r"(?:^|[;\n]|&&) {0,100}(?:exec )?sleep [\w.]{1,20};?\Z")
-_REPETITION = re.compile(r"\b(?:while|until|for|trap|function|xargs|eval|source|timeout)\b|\(\)|(?:^|[\s;])\. ")
+_REPETITION = re.compile(r"\b(?:while|until|for|trap|function|xargs|eval|source|tail)\b|\(\)|(?:^|[\s;])\. ")
 
 
 def has_waits(script: str) -> bool:
@@ -107,6 +108,16 @@ class ScriptChecker:
         self._has_long_command = False
         self._defines_hidden_functions = False
 
+    @property
+    def text(self) -> str:
+        """The scripts that were checked, without comments."""
+        return _COMMENT.sub("", "\n".join(self._scripts))
+
+    @property
+    def is_self_contained(self) -> bool:
+        """Whether the script runs no other scripts."""
+        return len(self._scripts) == 1 and not self.may_recurse
+
     def find_obstacle(self, script: str) -> str:
         """Return why a script cannot be run, as a clause, or ""."""
         try:
@@ -114,7 +125,7 @@ class ScriptChecker:
         except bashkit.BashError as error:
             self.may_recurse = True
             return f"the sandbox's shell cannot parse the script ({error})"
-        text = _COMMENT.sub("", "\n".join(self._scripts))
+        text = self.text
         for name in self._programs:
             # A file that the script mentions again may be one that it creates.
             may_appear = text.count(posixpath.basename(name)) > 1 and "chmod" in text
@@ -126,15 +137,17 @@ class ScriptChecker:
             return f"the sandbox cannot make `{match[match.lastindex or 0]}` reproducible"
         if _ENDLESS_DEVICE.search(text) and (_LARGE_HEAD.search(text) or not re.search(r"\b(?:head|dd)\b", text)):
             return "the sandbox's devices hold only 1 MiB"
-        if has_waits(text) and _BACKGROUND.search(_AWAITED_SLEEP.sub("", text)):
+        code = _QUOTED.sub("_", text)
+        first_wait = _WAITS.search(code)
+        if has_waits(text) and _BACKGROUND.search(_AWAITED_SLEEP.sub("", code)):
             return "the sandbox cannot run background jobs concurrently"
-        if has_waits(text) and _DELAYED_OUTPUT.search(text):
+        if first_wait and (_DELAYED_OUTPUT.search(code, first_wait.start()) or re.search(r"\bexec +[1&]?>", code)):
             return "the sandbox cannot redirect the output of a loop or group while it sleeps"
         return ""
 
     def find_hazard(self) -> str:
         """Return why the checked script must not run even in `exec`, or "". bashkit would overflow its stack."""
-        text = _COMMENT.sub("", "\n".join([*self._scripts, *self._context.variables.values()]))
+        text = "\n".join([self.text, *self._context.variables.values()])
         if self._eval_count and len(_EVAL.findall(text)) > self._eval_count:
             return "the sandbox does not support `eval` inside `eval`"
         return f"the sandbox allows only {MAX_WORDS} words in a command" if self._has_long_command else ""

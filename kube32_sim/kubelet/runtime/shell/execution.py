@@ -13,6 +13,7 @@ from kube32_sim.storage.logs import Stream
 
 MAX_OUTPUT_BYTES = 10_000_000  # for a whole script; bashkit drops what follows without notice
 MAX_BURST_BYTES = 2 << 20  # between two waits of a container's own script
+MAX_BURST_CHUNKS = 20_000  # changes between stdout and stderr, each of which is a write to the log
 MAX_SKIPPED_SLEEPS = 10
 MAX_BACKLOG_BYTES = 16 << 10
 
@@ -63,6 +64,7 @@ class Abandoned(NamedTuple):
     endless: bool = False
 
 
+Output = list[tuple[Stream, bytearray]]
 Outcome = Exited | Abandoned
 Request = Sleep | ReadInput | RefreshVolume | Outcome
 
@@ -105,8 +107,8 @@ class Execution:
         self.has_stdin = has_stdin
         self.stdin = bytearray()
         self.stdin_closed = not has_stdin
-        self.output: list[tuple[Stream, bytes]] = []
-        self.backlog: list[tuple[float, list[tuple[Stream, bytes]]]] = []
+        self.output: Output = []
+        self.backlog: list[tuple[float, Output]] = []
         self.may_run_ahead = False
         self.sent_signals: list[str] = []
         self.received_signal = ""
@@ -128,10 +130,14 @@ class Execution:
     def print(self, data: bytes, stream: Stream = "stdout") -> None:
         if self.outcome is not None or not data:
             return
-        self.output.append((stream, data))
+        if self.output and self.output[-1][0] == stream:
+            self.output[-1][1].extend(data)
+        else:
+            self.output.append((stream, bytearray(data)))
         self._printed += len(data)
         self._burst += len(data)
-        if self._printed > MAX_OUTPUT_BYTES or (self._burst > MAX_BURST_BYTES and not self.interactive):
+        too_fast = self._burst > MAX_BURST_BYTES and not self.interactive
+        if too_fast or self._printed > MAX_OUTPUT_BYTES or len(self.output) > MAX_BURST_CHUNKS:
             self.exceed_limit("output")
 
     def end(self, outcome: Outcome) -> None:

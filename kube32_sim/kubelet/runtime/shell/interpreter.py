@@ -48,17 +48,17 @@ _CONTINUE_COMMAND = "__continue"
 _NOT_FOUND_HINT = "The sandbox has no other programs. A ContainerBehavior can answer this command (spec.exec).\n"
 _NOT_FOUND = re.compile(r": (\S+): command not found.*")
 # Messages with which bashkit reports its own gaps, and errors that the image's variables would have prevented.
+# They start with the shell's position or a utility's name, which sets them apart from a script's own messages.
 _SANDBOX_ERROR = re.compile(
-    r"^(?:error: (?:unexpected argument|invalid value)"
-    r"|[\w./-]{1,200}: .{0,200}(?:not (?:yet )?(?:implemented|supported)|(?:invalid|unrecognized|unknown|unsupported) "
-    r"(?:option|predicate|command)|limit.{0,30}(?:exceeded|reached)"
-    r"|exceeds .{0,10}(?:limit|max)|nesting (?:depth|too deep)|recursion level|output truncated|syntax error"
-    r"|Resource temporarily unavailable|bad substitution)"
-    r"|[\w./-]{1,200}: line \d+: [A-Z][A-Z0-9_]{0,100}: ).{0,200}",
+    r"^(?:error: (?:unexpected argument|invalid value) '"
+    rf"|(?:\S{{1,200}}: line \d+|{'|'.join(map(re.escape, sorted(PROGRAMS)))}): .{{0,200}}"
+    r"(?:not (?:yet )?(?:implemented|supported)"
+    r"|(?:invalid|unrecognized|unknown|unsupported) (?:option|predicate|command)"
+    r"|limit.{0,30}(?:exceeded|reached)|exceeds .{0,10}(?:limit|max)|nesting (?:depth|too deep)|recursion level"
+    r"|output truncated|syntax error|Resource temporarily unavailable|bad substitution)"
+    r"|\S{1,200}: line \d+: [A-Z][A-Z0-9_]{0,100}: ).{0,200}",
     re.MULTILINE,
 )
-
-
 _stack_size_lock = threading.Lock()
 
 
@@ -136,10 +136,10 @@ class Interpreter:
             return Abandoned(obstacle)
         if hazard := checker.find_hazard():
             return Abandoned(hazard)
-        execution.endless = analysis.is_endless(script)
+        execution.endless = analysis.is_endless(checker.text)
         execution.traps = analysis.find_traps(script)
-        execution.repeatable &= "RANDOM" not in script
-        self._sleep_is_final = analysis.ends_with_only_sleep(script)
+        execution.repeatable &= "RANDOM" not in checker.text
+        self._sleep_is_final = analysis.ends_with_only_sleep(script) and checker.is_self_contained
         self._may_recurse = checker.may_recurse
         run_script = partial(self._run_script, self._wrap(script, invocation))
         return _call_with_large_stack(run_script) if self._may_recurse else run_script()
@@ -323,7 +323,7 @@ class Interpreter:
     def _check_messages(self, stderr: str) -> None:
         if self._execution.interactive:
             return
-        if match := _NOT_FOUND.search(stderr[:4096]):
+        if ": line " in stderr and (match := _NOT_FOUND.search(stderr[:4096])):
             self._execution.abandon(describe_unknown_program(match[1]))
         elif match := _SANDBOX_ERROR.search(stderr[-4096:]):
             reason = f"the sandbox's shell reported: {match[0]}"

@@ -9,8 +9,6 @@ import threading
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable
-from itertools import groupby
-from operator import itemgetter
 
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, Signal, yield_to_loop
 from kube32_sim.kubelet.runtime.shell.execution import (
@@ -230,16 +228,16 @@ class Process:
         if execution.backlog:
             for moment, output in execution.backlog:
                 await self._wait_until(moment)
-                for stream, data in _merge_chunks(output):
-                    self._write_output(data, stream, moment)
+                for stream, data in output:
+                    self._write_output(bytes(data), stream, moment)
             execution.backlog = []
             await self._wait_until(execution.time)
         output = execution.output
         execution.output = []
         # A script that is abandoned before it first waits counts as not run.
         if self._has_waited or execution.interactive or not isinstance(request, Abandoned) or request.endless:
-            for stream, data in _merge_chunks(output):
-                self._write_output(data, stream, execution.time)
+            for stream, data in output:
+                self._write_output(bytes(data), stream, execution.time)
         self._has_waited = True
         while execution.sent_signals:
             self._signal_container(execution.sent_signals.pop(0))
@@ -277,8 +275,3 @@ class Process:
         finally:
             if cancel is not None:
                 cancel()
-
-
-def _merge_chunks(output: list[tuple[Stream, bytes]]) -> list[tuple[Stream, bytes]]:
-    """Join adjacent chunks of the same stream, because each write to a log has a cost."""
-    return [(stream, b"".join(data for _, data in chunks)) for stream, chunks in groupby(output, itemgetter(0))]

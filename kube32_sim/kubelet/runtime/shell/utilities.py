@@ -201,7 +201,7 @@ class Utilities:
 
     def _pgrep(self, call: BuiltinContext) -> BuiltinResult | str:
         """List the container's shell. Which other processes a real container has is unknown."""
-        return "1\n" if call.argv and call.argv[-1] in ("sh", "bash") else self._reject(call)
+        return "1\n" if call.argv and call.argv[-1] in ("sh", "bash", "trap") else self._reject(call)
 
     def _kill(self, call: BuiltinContext) -> BuiltinResult | str:
         """Signal the container's main process, which is process 1."""

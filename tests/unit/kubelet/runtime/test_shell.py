@@ -56,6 +56,10 @@ def count_shells() -> int:
         ("timeout 3 sh -c 'echo a; sleep 10; echo no'", 124, 3, "a\n"),
         ("timeout 3 sh -c 'sleep 1; exit 2'", 2, 1, ""),
         ("x=1; name=x; eval echo \\$$$name", 0, 0, "1\n"),
+        ("echo 'ERROR: rate limit exceeded' >&2; exit 1", 1, 0, "ERROR: rate limit exceeded\n"),
+        ("sleep 1; echo done > /tmp/state; echo 'a & b'", 0, 1, "a & b\n"),
+        ("for i in 1 2; do echo $i; done > /tmp/f; sleep 1; cat /tmp/f", 0, 1, "1\n2\n"),
+        ("/etc/app/run.sh x; sleep 5", 0, 7, "/etc/app/run.sh x\n"),
         ("trap 'echo bye' EXIT; exit 5", 5, 0, "bye\n"),
         ("trap 'echo stop; exit 7' TERM; kill 1; echo no", 7, 0, "stop\n"),
         ("/etc/app/run.sh x", 4, 2, "/etc/app/run.sh x\n"),
@@ -144,6 +148,7 @@ async def test_args_run_only_if_they_name_a_standard_program(pod: FakePod, spec:
         ["tail", "-f", "/dev/null"],
         ["sh", "-c", "while true; do sleep 30; done"],
         ["sh", "-c", "echo ready; tail -f /dev/null"],
+        ["sh", "-c", "tail -f /dev/null & wait"],
         ["sh", "-c", "echo ready && sleep 3600"],
     ],
 )
