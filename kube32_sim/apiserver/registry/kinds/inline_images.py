@@ -83,7 +83,9 @@ class InlineImageHook(KindHook):
     async def commit(self, write: Write) -> None:
         # etcd commits each write separately, so a crash would lose a module that is written after its object.
         if write.modules and not write.request.dry_run:
-            await self._persist(write.modules)
+            # The module that an update replaces is still referenced now, but will not be afterwards.
+            retained = MAX_UNREFERENCED if write.current is None else MAX_UNREFERENCED - 1
+            await self._persist(write.modules, retained)
 
     def extract(self, request: WriteRequest, obj: JsonObject, modules: Modules) -> None:
         """Replace the inline Wasm modules in an object's annotations with their digests and sizes.
@@ -121,22 +123,22 @@ class InlineImageHook(KindHook):
             raise errors.request_entity_too_large(f"Request entity too large: {reason}", option)
         return module
 
-    async def _persist(self, modules: Modules) -> None:
-        """Store each Wasm module that is not stored yet, after garbage-collecting old unreferenced modules."""
+    async def _persist(self, modules: Modules, retained: int) -> None:
+        """Store each Wasm module that is not stored yet, after deleting all but `retained` unreferenced modules."""
         for digest, module in modules.items():
             if self._store.get(BLOBS, digest) is None:
-                await self._collect_garbage()
+                await self._collect_garbage(retained)
                 await self._blobs.write(digest, module)
 
-    async def _collect_garbage(self) -> None:
+    async def _collect_garbage(self, retained: int) -> None:
         images = [blob for blob in self._store.list(BLOBS) if is_sha256(blob.name)]
-        if len(images) <= MAX_UNREFERENCED:
+        if len(images) <= retained:
             return
         find_digests = re.compile(f'"{WASM_SHA256}":"([0-9a-f]+)"'.encode()).findall
         objects = (stored for resource in ANNOTATION_PATHS for stored in self._store.list_unordered(resource))
         referenced = {digest.decode() for stored in objects for digest in find_digests(stored.raw)}
         unreferenced = sorted((blob.revision, blob.name) for blob in images if blob.name not in referenced)
-        for _, name in unreferenced[:-MAX_UNREFERENCED]:
+        for _, name in unreferenced[:-retained]:
             await self._blobs.delete(name)
 
 
