@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
@@ -14,6 +14,7 @@ from kube32_sim.client import Client
 from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.runtime import sources
+from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.container import Container, ProbeResult, Sandbox
 from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imported
 from kube32_sim.kubelet.runtime.interface import (
@@ -25,10 +26,7 @@ from kube32_sim.kubelet.runtime.interface import (
     find_container,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures
-from kube32_sim.storage.logs import Stream
-
-if TYPE_CHECKING:
-    from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.storage.logs import LogStore, Stream
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
 IMPORTED_REASON = "it was already running when it was imported"
@@ -37,10 +35,22 @@ _SUCCESS = ProbeResult(success=True)
 _NO_RUN = Run()
 
 
+class SharedRuntime(Protocol):
+    """What the pods of all local nodes have in common. `manager.ContainerRuntime` implements this."""
+
+    clock: Clock
+    logs: LogStore
+    strict: bool
+    behaviors: BehaviorSet
+    pods: dict[str, PodRuntime]
+
+    def create_sandbox(self, pod: PodRuntime) -> Sandbox: ...
+
+
 class NodeHandle(NamedTuple):
     """What the pods of one node have in common. `wake` makes the kubelet sync the given pod."""
 
-    runtime: ContainerRuntime
+    runtime: SharedRuntime
     client: Client
     host_ip: str
     on_board: bool
