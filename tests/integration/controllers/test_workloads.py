@@ -11,6 +11,7 @@ from kube32_controllers.upstream.daemonset.controller import SelfBindingDaemonSe
 from kube32_controllers.upstream.deployment.controller import DeploymentController
 from kube32_controllers.upstream.job import UpstreamJobController
 from kube32_controllers.upstream.replicaset import ReplicaSetController
+from kube32_controllers.upstream.ttl_after_finished import TTLAfterFinishedController
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.builtin import build_builtin_table
@@ -80,7 +81,7 @@ class WorkloadHarness:
 @asynccontextmanager
 async def workload_harness(*nodes):
     async with control_plane() as plane:
-        for controller in (DeploymentController(), ReplicaSetController()):
+        for controller in (DeploymentController(), ReplicaSetController(), TTLAfterFinishedController()):
             plane.run(controller, None)
         for controller in (SelfBindingDaemonSetController(), UpstreamJobController()):
             plane.run(controller, 1.0)
