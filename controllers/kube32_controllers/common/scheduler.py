@@ -222,10 +222,15 @@ class Scheduler(SweepingController):
     def explain_by_node(self, pod: JsonObject) -> dict[str, str]:
         """Return a dict that maps each node name, in sorted order, to the reason why the pod does not fit on that node.
 
-        The reason is "" if the pod fits.
+        The reason is "" if the pod fits and no node has been selected for it yet.
         """
         info = self.cache.waiting.get(get_pod_key(pod)) or self.cache.read_pod(pod)
-        return dict(sorted(self.algorithm.explain(info, self.cache.table.nodes.values()).items()))
+        reasons = self.algorithm.explain(info, self.cache.table.nodes.values())
+        if reservation := self._reservations.get(info.key):
+            claims = ", ".join(claim for claim, _ in reservation.decision.volumes)
+            reasons = {node: reason or "fits, but was not selected" for node, reason in reasons.items()}
+            reasons[reservation.placement.node] = f"selected; waiting for PersistentVolumeClaims to be bound: {claims}"
+        return dict(sorted(reasons.items()))
 
     def handle_heartbeat(self, event: Any) -> bool:
         """Return whether a scheduling pass is needed: pods are pending and the cache has changed."""

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
@@ -163,6 +163,8 @@ class ExplanationResource:
         if pod is not None and (containers := self._explain_containers(pod)):
             status["containers"] = containers
         notices += self._build_notices(pod)
+        if pod is not None and pod["spec"].get("nodeName") and get_nested(pod, "status.phase") == "Pending":
+            notices += self._describe_volume_failure(pod_ref, pod)
         if not may_list and pod is not None and self._is_pending(pod):
             notices.append("per-node results require permission to list nodes")
         if notices:
@@ -281,6 +283,14 @@ class ExplanationResource:
         elif self._scheduler is None:
             notices.append("the scheduler is disabled (--controllers)")
         return notices
+
+    def _describe_volume_failure(self, pod_ref: ObjectRef, pod: JsonObject) -> list[str]:
+        """Return the latest attach or mount failure of a pod whose sandbox is not ready. Only Events report these."""
+        if get_nested(pod, "status.podIP"):
+            return []
+        events = [stored.get_object() for stored in sorted(self._list_events(pod_ref), key=lambda item: item.revision)]
+        failures = [event for event in events if event.get("reason") in ("FailedAttachVolume", "FailedMount")]
+        return [f"the pod is waiting for its volumes: {event.get('message', '')}" for event in failures[-1:]]
 
     def _is_pending(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for the built-in scheduler."""

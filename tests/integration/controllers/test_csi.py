@@ -10,7 +10,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.csi import SIMULATED_DRIVER
 from kube32_sim.apis.sim.annotations import FAULT
-from kube32_sim.client import EVENTS, NODES, PODS, Resource
+from kube32_sim.client import EVENTS, EXPLANATIONS, NODES, PODS, Resource
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.interface import SELECTED_NODE
@@ -86,6 +86,20 @@ async def test_pod_waits_for_an_external_attacher():
         await sim.client.patch(ATTACHMENTS, "", name, {"status": {"attached": True}}, subresource="status")
         await sim.advance(3)
         assert await sim.phases(PODS) == {"a": "Running"}
+
+
+async def test_why_names_the_volume_step_that_a_pod_waits_for(sim):
+    async def explain(name):
+        return (await sim.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": name}}}))["status"]
+
+    await create_claim(sim)
+    await sim.create(STORAGE_CLASSES, storage_class("disk.example.com", metadata={"name": "external"}))
+    await sim.create(CLAIMS, claim_manifest("unbound", storageClassName="external"))
+    for pod in (consumer("a", "linux-0"), consumer("b", "linux-1"), consumer("c", "linux-0", claim="unbound")):
+        await sim.create(PODS, pod)
+    assert "notes" not in await explain("a")
+    assert "Multi-Attach error" in (await explain("b"))["notes"][0]
+    assert (await explain("c"))["nodes"][0]["reason"].endswith("PersistentVolumeClaims to be bound: unbound")
 
 
 async def test_driver_can_opt_out_of_attachment(sim):

@@ -170,10 +170,7 @@ def _request_volume(
     if provisioner.startswith("kubernetes.io/"):
         yield _build_event(claim, "Warning", "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
     elif get_annotations(claim).get(_PROVISIONER_KEYS[0]) != provisioner:
-        annotations = dict.fromkeys(_PROVISIONER_KEYS, provisioner)
-        if provisioner != storage_class["provisioner"]:
-            annotations["pv.kubernetes.io/migrated-to"] = provisioner
-        yield _build_patch(CLAIMS, claim, annotations)
+        yield _build_patch(CLAIMS, claim, dict.fromkeys(_PROVISIONER_KEYS, provisioner))
     elif is_simulated(provisioner, provisioners):
         yield from plan_provisioning(claim, storage_class, lister)
     else:

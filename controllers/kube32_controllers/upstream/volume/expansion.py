@@ -49,10 +49,8 @@ class VolumeExpander(Controller):
         if self._requests.get(key) == get_requested_bytes(claim):
             return ReconcileResult()
         self._requests[key] = get_requested_bytes(claim)
-        volume = lister.get(VOLUMES, "", claim["spec"]["volumeName"]) or {"spec": {}}
-        event_type = "Normal" if find_csi_volume(volume["spec"]) else "Warning"
         message = "waiting for an external controller to expand this PVC"
-        return ReconcileResult((_build_event(claim, event_type, "ExternalExpanding", message, "volume_expand"),))
+        return ReconcileResult((_build_event(claim, "Normal", "ExternalExpanding", message, "volume_expand"),))
 
 
 class CSIResizer(Controller):
