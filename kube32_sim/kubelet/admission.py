@@ -30,6 +30,7 @@ FAILED_MOUNT = "FailedMount"
 FAILED_SANDBOX = "FailedCreatePodSandBox"
 CONTAINER_CREATING = "ContainerCreating"
 SANDBOX_REASONS = (FAILED_MOUNT, FAILED_SANDBOX)  # only an Event reports these
+ATTACHMENT_RETRY_SECONDS = 120.0  # notices that a volume no longer needs to be attached
 RETRY_SECONDS = {FAILED_MOUNT: 2.0, FAILED_SANDBOX: 10.0, INSUFFICIENT_MEMORY: 5.0, CONFIG_ERROR: 10.0}
 """Retry delays for the rejection reasons that leave a pod waiting. Any other reason fails the pod."""
 
@@ -38,13 +39,13 @@ RETRY_SECONDS = {FAILED_MOUNT: 2.0, FAILED_SANDBOX: 10.0, INSUFFICIENT_MEMORY: 5
 class Rejection:
     """The reason and message for a pod that cannot run. `container` is set if one container is the cause.
 
-    No Event is recorded for a rejection that `is_silent`.
+    A pod that `awaits_attachment` gets no Event, and is admitted again as soon as its volumes are attached.
     """
 
     reason: str
     message: str
     container: str = ""
-    is_silent: bool = False
+    awaits_attachment: bool = False
 
     @property
     def summary(self) -> str:

@@ -180,6 +180,7 @@ class Kubelet:
             await self._process_due_resets()
             if self._is_running and self._node.node_type.chip:
                 await try_call(self._firmware.sync, f"updating the firmware of {self.name}")
+            self._pods.requeue_attached_pods(self._node.node)
             for number, entry in enumerate(self._pods.list_due_pods() if self._is_running else (), 1):
                 if number > 1:
                     await self._throttle.acquire()

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, already_exists
-from kube32_sim.apimachinery.meta import get_annotations, strip_managed_fields
+from kube32_sim.apimachinery.meta import get_annotations, get_nested, strip_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.pod.requests import Amounts
@@ -332,6 +332,8 @@ class NodeStatusManager:
             self._on_change()
         fault = self.fault
         if get_annotations(node).get(FIRMWARE_TARGET) != get_annotations(self.node or node).get(FIRMWARE_TARGET):
+            self._on_change()
+        if get_nested(node, "status.volumesAttached") != get_nested(self.node, "status.volumesAttached"):
             self._on_change()
         self._set_node(node)
         if not same_node:

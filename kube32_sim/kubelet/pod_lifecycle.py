@@ -14,6 +14,7 @@ from math import inf
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.kubelet.admission import (
+    ATTACHMENT_RETRY_SECONDS,
     CAPABILITY_FAILURE,
     CONFIG_ERROR,
     FAILED_MOUNT,
@@ -65,12 +66,13 @@ def reject_pod(state: PodState, rejection: Rejection, now: float) -> AdvanceResu
         event = PodLifecycleEvent("Warning", reason, rejection.message.removeprefix("Pod was rejected: "))
     if reason not in RETRY_SECONDS:
         return AdvanceResult(state._replace(failure=rejection, is_terminal=True, blocked=None, admit_at=None), (event,))
+    if rejection.awaits_attachment:
+        return AdvanceResult(state._replace(blocked=rejection, admit_at=now + ATTACHMENT_RETRY_SECONDS))
     repeated = state.blocked is not None and state.blocked.message == rejection.message
-    events = () if repeated or rejection.is_silent else (event,)
     delay = RETRY_SECONDS[reason]
-    if reason == FAILED_MOUNT:  # A volume is usually attached just after its pod is scheduled.
+    if reason == FAILED_MOUNT:  # A claim is often bound just after its pod is scheduled.
         delay = min(delay, max(0.1, now - state.started))
-    return AdvanceResult(state._replace(blocked=rejection, admit_at=now + delay), events)
+    return AdvanceResult(state._replace(blocked=rejection, admit_at=now + delay), () if repeated else (event,))
 
 
 def advance(pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:

@@ -79,6 +79,16 @@ class PodManager:
             entry.grant for entry in self._entries.values() if entry.grant is not None and entry.cached.running
         )
 
+    def requeue_attached_pods(self, node: JsonObject | None) -> None:
+        """Make the pods due that were waiting for volumes which the Node now lists as attached."""
+        for entry in self._volume_users.values():
+            state = entry.state
+            if state is None or state.blocked is None or not state.blocked.awaits_attachment:
+                continue
+            if state.admit_at is not None and check_attached(entry.volumes or (), node) is None:
+                entry.state = state._replace(admit_at=self._clock.now())
+                entry.due = 0.0
+
     def find_new_volumes_in_use(self, node: JsonObject) -> list[str] | None:
         """Return the new value of the Node's `status.volumesInUse`, or None if it must not be written."""
         reported = (node.get("status") or {}).get("volumesInUse") or []

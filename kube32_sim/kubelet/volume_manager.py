@@ -33,7 +33,7 @@ def check_attached(names: tuple[str, ...], node: JsonObject | None) -> Rejection
     As upstream, the kubelet waits silently. The attach/detach controller records the Events.
     """
     if names and not {entry["name"] for entry in get_nested(node, "status.volumesAttached") or ()}.issuperset(names):
-        return Rejection(FAILED_MOUNT, "waiting for volumes to be attached", is_silent=True)
+        return Rejection(FAILED_MOUNT, "waiting for volumes to be attached", awaits_attachment=True)
     return None
 
 

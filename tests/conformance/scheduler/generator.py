@@ -206,20 +206,20 @@ class ObjectGenerator(Random):
         if self.random() < 0.03:
             spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
             return [{"name": "scratch", "ephemeral": {"volumeClaimTemplate": {"spec": spec}}}]
-        if self.random() < 0.25:
-            return [{"name": "disk", **self._inline_disk()}]
+        if self.random() < 0.35:
+            return self._inline_disks()
         names = [f"claim{number}" for number in self.subset(range(CLAIMS))]
         return [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]
 
-    def _inline_disk(self) -> JsonObject:
+    def _inline_disks(self) -> list[JsonObject]:
         sources = {
             "awsElasticBlockStore": {"volumeID": self.one_of("vol-1", "vol-2")},
             "gcePersistentDisk": {"pdName": "disk"},
             "iscsi": {"targetPortal": "10.0.0.1", "iqn": "iqn.2001-04.com.example:disk", "lun": self.randint(0, 1)},
             "rbd": {"monitors": self.subset(("a", "b", "c")), "image": "disk"},
         }
-        source = self.choice(list(sources))
-        return {source: sources[source] | self.maybe(0.5, readOnly=True)}
+        chosen = self.sample(list(sources), 2)
+        return [{"name": source.lower(), source: sources[source] | self.maybe(0.5, readOnly=True)} for source in chosen]
 
     def _affinity(self, rate: float) -> JsonObject:
         def terms(required: Any, field: str, generate: Callable[[], JsonObject]) -> JsonObject:

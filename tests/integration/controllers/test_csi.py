@@ -60,7 +60,7 @@ async def read_pod_nodes(sim):
 
 async def test_volume_is_provisioned_attached_detached_and_deleted(sim):
     await create_claim(sim)
-    await sim.create(PODS, consumer("a", "linux-1"), wait=1)
+    await sim.create(PODS, consumer("a", "linux-1"), wait=0)
     assert await sim.phases(PODS) == {"a": "Running"}
     (name,) = await sim.read(VOLUMES)
     status = (await sim.read(NODES, "status"))["linux-1"]
@@ -84,7 +84,7 @@ async def test_pod_waits_for_an_external_attacher():
         assert "timed out waiting for external-attacher" in message
         (name,) = await sim.read(ATTACHMENTS)
         await sim.client.patch(ATTACHMENTS, "", name, {"status": {"attached": True}}, subresource="status")
-        await sim.advance(3)
+        await sim.advance(0)
         assert await sim.phases(PODS) == {"a": "Running"}
 
 
@@ -139,6 +139,15 @@ async def test_volume_leaves_a_dead_node_after_six_minutes_or_once_it_is_out_of_
         await sim.client.patch(NODES, "", "linux-0", {"spec": {"taints": taints}})
     await sim.advance(10)
     assert await sim.phases(PODS) == {"b": "Running"}
+
+
+async def test_pod_that_waits_for_attachment_can_be_deleted(sim):
+    await create_claim(sim)
+    await sim.create(PODS, consumer("a", "linux-0"))
+    await sim.create(PODS, consumer("b", "linux-1"))
+    await sim.delete(PODS, "b")
+    assert await sim.phases(PODS) == {"a": "Running"}
+    assert await list_nodes_with(sim, "volumesInUse") == ["linux-0"]
 
 
 async def test_attachment_survives_a_restart(tmp_path):

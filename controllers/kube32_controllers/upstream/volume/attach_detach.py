@@ -53,11 +53,14 @@ class Attachment:
     """What the controller remembers about one volume on one node, until the volume is detached.
 
     Attributes:
+        name: Name of the VolumeAttachment.
+        unique_name: The volume's name in the Node's status, or "" if no pod has needed the volume yet.
         unwanted_since: Unix time since which no pod on the node has needed the volume, or None.
         reported: The last failure that was recorded as an Event.
     """
 
     name: str
+    unique_name: str = ""
     unwanted_since: float | None = None
     reported: str = ""
 
@@ -89,7 +92,7 @@ class AttachDetachController(Controller):
         if resource == CLAIMS:
             return [spec["volumeName"]] if spec.get("volumeName") else []
         if resource == NODES:
-            return sorted(self._keys_by_node.get(get_name(obj), ()))
+            return self._list_unsettled_keys(obj)
         if resource == DRIVERS:
             return map(get_name, lister.list(VOLUMES))
         if resource == VOLUMES:
@@ -99,6 +102,14 @@ class AttachDetachController(Controller):
             return []
         self._track(key, spec["nodeName"], get_name(obj))
         return [key]
+
+    def _list_unsettled_keys(self, node: JsonObject) -> Iterator[str]:
+        """Yield the keys of the volumes that are on their way to or from a node."""
+        attached = {entry["name"] for entry in get_nested(node, "status.volumesAttached") or ()}
+        for key in sorted(self._keys_by_node.get(get_name(node), ())):
+            state = self._attachments[key][get_name(node)]
+            if state.unwanted_since is not None or state.unique_name not in attached:
+                yield key
 
     def _track(self, key: str, node: str, name: str) -> Attachment:
         self._keys_by_node.setdefault(node, set()).add(key)
@@ -153,6 +164,7 @@ class AttachDetachController(Controller):
         assert source is not None
         pods = consumers[node_name]
         state = self._track(key, node_name, build_attachment_name(source, node_name))
+        state.unique_name = source.unique_name
         state.unwanted_since = None
         node = lister.get(NODES, "", node_name)
         if node is None:
