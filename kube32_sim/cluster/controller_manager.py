@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from kube32_controllers.common.node_monitor import LocalLease, NodeTimeouts, find_no_lease
-from kube32_controllers.common.scheduler import COMPONENT as SCHEDULER_COMPONENT
+from kube32_controllers.common.pre_bind import COMPONENT as SCHEDULER_COMPONENT
 from kube32_controllers.common.scheduler import Scheduler
 
 from kube32_sim.apimachinery.resources import ResourceTable
