@@ -10,7 +10,7 @@ from dataclasses import replace
 from kube32_sim.cli.banner import format_banner
 from kube32_sim.client.kubeconfig import to_absolute_path
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import KUBECONFIG, ServeOptions
+from kube32_sim.options import ServeOptions
 from kube32_sim.storage.gc_pause import pause_gc
 
 
@@ -22,12 +22,13 @@ def _tune_gc() -> None:
 
 
 async def serve(options: ServeOptions) -> None:
-    """Start a cluster, print the banner and run until cancelled."""
-    path = to_absolute_path(options.kubeconfig or KUBECONFIG)
+    """Start a cluster, and run until cancelled. If the options name a kubeconfig, print how to use it."""
+    path = None if options.kubeconfig is None else to_absolute_path(options.kubeconfig)
     async with AsyncExitStack() as stack:
         with pause_gc():  # avoid repeatedly scanning the objects being loaded from the store
             cluster = await stack.enter_async_context(Cluster(replace(options, kubeconfig=path)))
             _tune_gc()
-        # Print all lines in one write, so that closing the pipe after the first line cannot stop the server.
-        print("\n".join(format_banner(options, cluster.url, cluster.port, path)), flush=True)
+        if path is not None:
+            # Print all lines in one write, so that closing the pipe after the first line cannot stop the server.
+            print("\n".join(format_banner(options, cluster.url, cluster.port, path)), flush=True)
         await asyncio.get_running_loop().create_future()

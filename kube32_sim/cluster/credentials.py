@@ -7,21 +7,28 @@ from __future__ import annotations
 
 import secrets
 from itertools import count
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kube32_sim.apis.core.service_account_tokens import SigningKey, generate_key_pem
-from kube32_sim.options import StoreConfig
+from kube32_sim.apiserver.authentication.key_files import read_signing_key, read_verification_keys
+from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
     from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
 
 
-async def ensure_signing_key(store: Store, config: StoreConfig) -> SigningKey:
-    """Load or create the token signing key."""
-    if config.kind == "memory":
-        return SigningKey()  # generated on first use, because that takes about 100 ms
-    return SigningKey(await store.get_or_create_private("account-tokens", generate_key_pem))
+async def ensure_signing_key(store: Store, options: ServeOptions) -> SigningKey:
+    """Load or create the token signing key. Raise OptionError if a key file is unusable."""
+    if options.service_account_signing_key_file is not None:
+        pem = read_signing_key(options.service_account_signing_key_file)
+    elif options.store_config.kind == "memory":
+        pem = None  # generated on first use, because that takes about 100 ms
+    else:
+        pem = await store.get_or_create_private("account-tokens", generate_key_pem)
+    also_trusted = [key for path in options.service_account_key_files for key in read_verification_keys(Path(path))]
+    return SigningKey(pem, issuer=options.service_account_issuer, also_trusted=also_trusted)
 
 
 async def ensure_ca(store: Store, now: float) -> CertificateAuthority:

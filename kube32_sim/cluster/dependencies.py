@@ -139,7 +139,7 @@ def build_fork_dependencies(state: ForkState) -> ClusterDependencies:
 
 async def _load_credentials(options: ServeOptions, store: Store) -> Credentials:
     users_by_token, token = await _load_tokens(options, store)
-    key = await ensure_signing_key(store, options.store_config)
+    key = await ensure_signing_key(store, options)
     context, ca = await _build_server_tls(options, store)
     return Credentials(users_by_token=users_by_token, token=token, key=key, context=context, ca=ca)
 

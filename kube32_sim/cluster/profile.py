@@ -20,6 +20,7 @@ from kube32_sim.options import (
     OptionError,
     ServeOptions,
 )
+from kube32_sim.options.admission import DEFAULT_PLUGINS
 from kube32_sim.scheduler.algorithms import load_scheduler_config
 
 
@@ -32,7 +33,6 @@ class ApiRules:
         board_annotations: Validate the annotations that assign GPIO pins to hardware buses or hold a Wasm module.
         kube32_group: Serve `kube32.io`, store inline modules by digest, and move evicted Wasm pods.
         computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
-        taint_new_nodes: Add the not-ready taint to a node on creation.
         quota_in_admission: Admission reads and increases the usage in a ResourceQuota's status.
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind, even a Job.
         extra_namespaces: Initial namespaces in addition to upstream's.
@@ -40,14 +40,12 @@ class ApiRules:
         strict: Serve only kube32's API, with a board's limits, no Service addresses and no namespace checks.
         skip_simulated_webhooks: Skip an admission webhook, with a warning, if its backends are ready simulated pods.
         system_config_maps: Publish kube-apiserver's ConfigMaps in kube-system.
-        service_accounts: Run ServiceAccount admission.
         token_volumes: ServiceAccount admission adds the token volume to pods.
     """
 
     lenient: bool
     board_annotations: bool
     computed_endpoints: bool
-    taint_new_nodes: bool
     quota_in_admission: bool
     cascade_by_default: bool = False
     extra_namespaces: tuple[str, ...] = ()
@@ -55,7 +53,6 @@ class ApiRules:
     strict: bool = False
     skip_simulated_webhooks: bool = False
     system_config_maps: bool = False
-    service_accounts: bool = True
     token_volumes: bool = False
     kube32_group: bool = False
 
@@ -67,6 +64,7 @@ class Profile:
     Attributes:
         scheduler: Name of the algorithm, as in `--scheduler-profile`.
         load_node_types: Returns the node types by name. Deferred, so that a cluster without nodes starts faster.
+        admission_plugins: The names of the enabled admission plugins.
         replica_sets: Deployments own their pods through ReplicaSets.
         controllers: The enabled controllers by name, in start order.
         unavailable_controllers: Names that `--controllers` enables, but that this profile has no controller for.
@@ -77,6 +75,7 @@ class Profile:
     scheduler: str
     load_node_types: Callable[[], Mapping[str, NodeType]]
     kubelet: KubeletRules = DEFAULT_KUBELET_RULES
+    admission_plugins: frozenset[str] = frozenset(DEFAULT_PLUGINS)
     replica_sets: bool = False
     controllers: Mapping[str, ControllerDescriptor] = field(default_factory=dict)
     unavailable_controllers: tuple[str, ...] = ()
@@ -94,13 +93,13 @@ KUBE32 = Profile(
         warn_about_boards=True,
         extra_namespaces=(KUBE32_NAMESPACE,),
         computed_endpoints=True,
-        taint_new_nodes=False,
         quota_in_admission=False,
         lenient=True,
         board_annotations=True,
         kube32_group=True,
     ),
     scheduler="kube32",
+    admission_plugins=frozenset(DEFAULT_PLUGINS) - {"TaintNodesByCondition"},
     load_node_types=get_builtin_node_types,
 )
 
@@ -111,7 +110,6 @@ KUBERNETES = Profile(
         system_config_maps=True,
         token_volumes=True,
         computed_endpoints=False,
-        taint_new_nodes=True,
         quota_in_admission=True,
         lenient=False,
         board_annotations=False,
@@ -152,12 +150,16 @@ def resolve_profile(options: ServeOptions) -> Profile:
         scheduler=scheduler,
     )
 
+    plugins = base.admission_plugins
     if options.strict:
-        api = replace(profile.api, strict=True, service_accounts=False)
+        plugins -= {"ServiceAccount"}
+        api = replace(profile.api, strict=True)
         profile = replace(profile, api=api, kubelet=KubeletRules(wasm_only=True))
     if base is KUBERNETES and not profile.has_controllers:
         # A standalone kube-apiserver, as in envtest: nothing creates ServiceAccounts, and no add-on needs the CA.
-        profile = replace(profile, api=replace(profile.api, service_accounts=False, system_config_maps=False))
+        plugins -= {"ServiceAccount"}
+        profile = replace(profile, api=replace(profile.api, system_config_maps=False))
+    profile = replace(profile, admission_plugins=(plugins | options.enabled_plugins) - options.disabled_plugins)
     if base is KUBERNETES and profile.scheduler != base.scheduler:
         # The other schedulers bind pods that the upstream kubelet would reject.
         profile = replace(profile, kubelet=profile.kubelet._replace(checks_placement=False))

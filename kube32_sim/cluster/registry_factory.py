@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -23,8 +25,11 @@ from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
 from kube32_sim.kubelet.usage import simulate_usage
 from kube32_sim.options import ServeOptions, parse_webhook_routes
+from kube32_sim.options.admission import UNSIMULATED_PLUGINS
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.watch import WatchBroadcaster
+
+log = logging.getLogger(__name__)
 
 
 def build_registry(
@@ -43,6 +48,8 @@ def build_registry(
         broadcasters: All broadcasters of the store, whose watchers need computed resources to be kept up to date.
         pod_binding: None unless the scheduler binds pods when they are created.
     """
+    for name in sorted(profile.admission_plugins.intersection(UNSIMULATED_PLUGINS)):
+        log.warning("--enable-admission-plugins enables %s, which is not simulated and has no effect", name)
     api = profile.api
     table = deps.table
     store = deps.store
@@ -63,7 +70,7 @@ def build_registry(
         config=build_admission_config(options),
         authorizer=authorizer,
         signing_key=deps.credentials.key,
-        dynamic_admission=DynamicAdmission(table, reader, policies, webhooks),
+        dynamic_admission=DynamicAdmission(table, reader, policies, webhooks, profile.admission_plugins),
         webhook_client=webhook_client,
         pod_binding=pod_binding,
         computed=ComputedEndpoints(store, broadcasters, clock, ids) if api.computed_endpoints else None,

@@ -77,11 +77,13 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
     profile = resolve_profile(options)
     return AdmissionConfig(
         default_toleration_seconds=options.default_toleration_seconds,
-        taint_new_nodes=profile.api.taint_new_nodes,
+        plugins=profile.admission_plugins,
         board_annotations=profile.api.board_annotations,
         require_namespace=not profile.api.strict,
         resolve_classes=not profile.api.strict,
-        service_accounts=profile.api.service_accounts,
+        require_default_account=(
+            "ServiceAccount" in options.enabled_plugins and "serviceaccount" not in profile.controllers
+        ),
         token_volumes=profile.api.token_volumes,
         unreconciled_warnings=profile.has_controllers,
         controllers=frozenset(profile.controllers),
@@ -101,7 +103,7 @@ def get_placement_options(options: ServeOptions) -> dict[str, str]:
     values["not_ready_timeout"], values["eviction_timeout"] = options.node_timeouts
     values["lease_interval"] = options.heartbeat.renew_interval  # Always set: only old recordings lack this key.
     values["storage_provisioners"] = " ".join(options.storage_provisioners) or None
-    return {name: str(value) for name, value in values.items() if value is not None and value is not False}
+    return {name: str(value) for name, value in values.items() if value not in (None, "") and value is not False}
 
 
 def load_faults(options: ServeOptions, clock: Clock) -> FaultScenarioResource:

@@ -24,6 +24,7 @@ class Section(Enum):
     NODE_FAILURE = "node failure and eviction"
     SERVICES = "service networking"
     ACCESS = "TLS, authentication and authorization"
+    ADMISSION = "admission"
     STORAGE = "storage"
     LEADER_ELECTION = "leader election"
     LIMITS = "request and watch limits"

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias, TypedDict, Unpack
 
 from kube32_sim.apimachinery.util.hosts import is_loopback
+from kube32_sim.options.admission import parse_admission_plugins
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
 from kube32_sim.options.errors import OptionError, format_choices, format_invalid_value
 from kube32_sim.options.groups import (
@@ -357,6 +358,39 @@ class ServeOptions(OptionSet):
         section=Section.ACCESS,
         check=parse_authorization_modes,
     ).field()
+    service_account_issuer: str | None = Option(
+        Text("URL"),
+        help="Issuer and default audience of ServiceAccount tokens.",
+        default_text="https://kubernetes.default.svc.cluster.local",
+        section=Section.ACCESS,
+    ).field()
+    service_account_signing_key_file: Path | None = Option(
+        File(),
+        help="Sign ServiceAccount tokens with this PEM-encoded RSA or ECDSA private key.",
+        default_text="a generated key",
+        section=Section.ACCESS,
+    ).field()
+    service_account_key_files: Sequence[str] = Option(
+        TextList("FILE"),
+        help="Also accept ServiceAccount tokens that the PEM-encoded keys or certificates in this file verify.",
+        default=(),
+        section=Section.ACCESS,
+        flag="--service-account-key-file",
+    ).field()
+    enable_admission_plugins: str = Option(
+        Text("LIST"),
+        help="Comma-separated list of kube-apiserver's admission plugins to run in addition to the default ones.",
+        default="",
+        section=Section.ADMISSION,
+        recorded=True,
+    ).field()
+    disable_admission_plugins: str = Option(
+        Text("LIST"),
+        help="Comma-separated list of default admission plugins to turn off.",
+        default="",
+        section=Section.ADMISSION,
+        recorded=True,
+    ).field()
     store: str = Option(
         Text("URL"),
         help="Storage backend: memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX].",
@@ -396,6 +430,7 @@ class ServeOptions(OptionSet):
         _check_profiles(self)
         _check_clock(self)
         _check_access_options(self)
+        _check_admission_plugins(self)
         _check_replica_options(self)
 
     @property
@@ -431,6 +466,14 @@ class ServeOptions(OptionSet):
     @property
     def authorization_modes(self) -> tuple[str, ...]:
         return parse_authorization_modes(self.authorization_mode)
+
+    @property
+    def enabled_plugins(self) -> frozenset[str]:
+        return parse_admission_plugins("--enable-admission-plugins", self.enable_admission_plugins)
+
+    @property
+    def disabled_plugins(self) -> frozenset[str]:
+        return parse_admission_plugins("--disable-admission-plugins", self.disable_admission_plugins)
 
     @property
     def store_config(self) -> StoreConfig:
@@ -523,6 +566,11 @@ class OptionKeywords(TypedDict, total=False):
     client_ca_file: PathLike | None
     allow_anonymous: bool
     authorization_mode: str
+    service_account_issuer: str | None
+    service_account_signing_key_file: PathLike | None
+    service_account_key_files: Sequence[str]
+    enable_admission_plugins: str
+    disable_admission_plugins: str
     store: str
     etcd: EtcdTlsOptions
     election: LeaderElectionOptions
@@ -575,6 +623,12 @@ def _check_clock(options: ServeOptions) -> None:
         raise OptionError(f"--clock-speed requires --clock ticking, not {options.clock}")
     if options.start_time is not None and options.clock == "real":
         raise OptionError("--start-time requires --clock virtual or --clock ticking, not real")
+
+
+def _check_admission_plugins(options: ServeOptions) -> None:
+    if both := options.enabled_plugins & options.disabled_plugins:
+        names = ", ".join(sorted(both))
+        raise OptionError(f"--enable-admission-plugins and --disable-admission-plugins both list {names}")
 
 
 def _check_replica_options(options: ServeOptions) -> None:

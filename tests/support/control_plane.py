@@ -50,7 +50,7 @@ class ControlPlane:
         broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
         self.journal = Journal(self.clock)
         addresses = ServiceAllocators(ids, "10.96.0.0/16", (30000, 32767))
-        config = AdmissionConfig(default_toleration_seconds=300, taint_new_nodes=False, service_accounts=False)
+        config = AdmissionConfig(plugins=AdmissionConfig().plugins - {"TaintNodesByCondition"})
         registry = Registry(
             table=table,
             store=self.store,

@@ -65,9 +65,20 @@ def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: Write
 def _resolve_param_kind(kind: JsonObject, cluster: ObjectReader) -> AuthorizationAttributes:
     """Return the authorization attributes for a paramKind. The resource is `*` if the kind is unknown."""
     group, version = split_api_version(kind["apiVersion"])
-    resource_type = _get_builtin_resources().get_by_kind(group, version, kind["kind"])
-    plural = resource_type.plural if resource_type is not None else _find_custom_plural(group, kind["kind"], cluster)
+    plural, _ = resolve_kind(group, version, kind["kind"], cluster)
     return AuthorizationAttributes("", group, version, plural)
+
+
+def resolve_kind(group: str, version: str, kind: str, cluster: ObjectReader) -> tuple[str, bool]:
+    """Return the plural of a built-in or custom kind, and whether it is namespaced. An unknown kind's plural is `*`."""
+    resource_type = _get_builtin_resources().get_by_kind(group, version, kind)
+    if resource_type is not None:
+        return resource_type.plural, resource_type.namespaced
+    for definition in cluster.list(CRD_RESOURCE):
+        spec = definition["spec"]
+        if spec["group"] == group and spec["names"]["kind"] == kind:
+            return spec["names"]["plural"], spec["scope"] == "Namespaced"
+    return "*", False
 
 
 @cache
@@ -75,14 +86,6 @@ def _get_builtin_resources() -> ResourceTable:
     from kube32_sim.apis.builtin import build_builtin_table  # avoids an import cycle through the strategies
 
     return build_builtin_table()
-
-
-def _find_custom_plural(group: str, kind: str, cluster: ObjectReader) -> str:
-    for definition in cluster.list(CRD_RESOURCE):
-        spec = definition["spec"]
-        if spec["group"] == group and spec["names"]["kind"] == kind:
-            return str(spec["names"]["plural"])
-    return "*"
 
 
 def _format_user(user: User) -> str:

@@ -1,4 +1,4 @@
-"""Sign and verify ServiceAccount tokens, which are RS256 JSON Web Tokens as in Kubernetes.
+"""Sign and verify ServiceAccount tokens, which are JSON Web Tokens as in Kubernetes.
 
 Every cluster has its own signing key, because forks and snapshots keep the UIDs that tokens refer to. A server with
 persistent storage also persists its key (see `cluster.credentials`).
@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import binascii
 import hashlib
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING
@@ -19,50 +20,97 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User, build_service_account_user
 
 if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
+    from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 
 
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 LEGACY_ISSUER = "kubernetes/serviceaccount"  # issuer of the non-expiring tokens stored in Secrets
 AUDIENCE = "https://kubernetes.default.svc"
-API_AUDIENCES = (AUDIENCE, ISSUER)  # audiences that the API server accepts
 CONFIGURATION_PATH, JWKS_PATH = "/.well-known/openid-configuration", "/openid/v1/jwks"
 TOKEN_SECRET_TYPE = "kubernetes.io/service-account-token"
 NAME_ANNOTATION = "kubernetes.io/service-account.name"
 UID_ANNOTATION = "kubernetes.io/service-account.uid"
-_ALGORITHM = "RS256"
+_ALGORITHM_BY_CURVE = {"secp256r1": "ES256", "secp384r1": "ES384", "secp521r1": "ES512"}
 _CREDENTIAL_PREFIX = "authentication.kubernetes.io/"
 _LEGACY_PREFIX = "kubernetes.io/serviceaccount/"
 
 
-class SigningKey:
-    """An RSA key for tokens. It is loaded from `pem`, or generated on first use if `pem` is None.
+class VerificationKey:
+    """A public key that verifies tokens. Raises ValueError unless it is an RSA key or an ECDSA key on a NIST curve.
 
-    A fork passes the original cluster's key as `parent`, so that it accepts the original's tokens but cannot sign any.
+    Attributes:
+        id: The key ID (`kid`) in token headers and in the JSON Web Key Set.
     """
 
-    def __init__(self, pem: bytes | None = None, *, parent: SigningKey | None = None) -> None:
+    def __init__(self, key: PublicKeyTypes) -> None:
+        from cryptography.hazmat.primitives.asymmetric import ec, rsa
+        from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
+        if isinstance(key, rsa.RSAPublicKey):
+            self.algorithm = "RS256"
+        elif isinstance(key, ec.EllipticCurvePublicKey) and key.curve.name in _ALGORITHM_BY_CURVE:
+            self.algorithm = _ALGORITHM_BY_CURVE[key.curve.name]
+        else:
+            raise ValueError("the key must be an RSA key, or an ECDSA key on P-256, P-384 or P-521")
+        self.key: rsa.RSAPublicKey | ec.EllipticCurvePublicKey = key
+        der = key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+        self.id = _encode_base64url(hashlib.sha256(der).digest())
+
+
+class SigningKey:
+    """The key and issuer of a cluster's tokens.
+
+    Args:
+        pem: An RSA or ECDSA private key. If None, an RSA key is generated on first use.
+        issuer: The issuer, which is also the API server's only audience. If None, the defaults apply.
+        also_trusted: Further keys whose tokens are accepted.
+        parent: For a fork, the original cluster's key. The fork accepts the original's tokens but cannot sign any.
+
+    Attributes:
+        audiences: The audiences that the API server accepts. The first is the default of new tokens.
+    """
+
+    def __init__(
+        self,
+        pem: bytes | None = None,
+        *,
+        issuer: str | None = None,
+        also_trusted: Sequence[VerificationKey] = (),
+        parent: SigningKey | None = None,
+    ) -> None:
         self._pem = pem
-        self.trusted_keys: tuple[SigningKey, ...] = (self,) if parent is None else (self, *parent.trusted_keys)
+        self._also_trusted = also_trusted
+        self._parent = parent
+        self.issuer: str = issuer or ISSUER
+        self.audiences: tuple[str, ...] = (issuer,) if issuer else (AUDIENCE, ISSUER)
+        if parent is not None:
+            self.issuer = parent.issuer
+            self.audiences = parent.audiences
 
     @cached_property
-    def private_key(self) -> RSAPrivateKey:
-        from cryptography.hazmat.primitives.asymmetric import rsa
+    def private_key(self) -> RSAPrivateKey | EllipticCurvePrivateKey:
+        """The private key. Raises ValueError or TypeError if `pem` is unusable."""
+        from cryptography.hazmat.primitives.asymmetric import ec, rsa
         from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
         if self._pem is None:
             return _generate_key()
         key = load_pem_private_key(self._pem, None)
-        assert isinstance(key, rsa.RSAPrivateKey)
+        if not isinstance(key, rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey):
+            raise ValueError("the key must be an RSA or ECDSA key")
         return key
 
     @cached_property
-    def id(self) -> str:
-        """The key ID (`kid`) in token headers and in the JSON Web Key Set."""
-        from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+    def public_key(self) -> VerificationKey:
+        return VerificationKey(self.private_key.public_key())
 
-        der = self.private_key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-        return _encode_base64url(hashlib.sha256(der).digest())
+    @cached_property
+    def trusted_keys(self) -> Sequence[VerificationKey]:
+        inherited = () if self._parent is None else self._parent.trusted_keys
+        by_id = {key.id: key for key in (self.public_key, *self._also_trusted, *inherited)}
+        return tuple(by_id.values())
 
 
 def _generate_key() -> RSAPrivateKey:
@@ -95,7 +143,8 @@ def sign_token(claims: JsonObject, key: SigningKey) -> str:
     from jwt import api_jws
 
     # Kubernetes tokens have no "typ" header.
-    return api_jws.encode(orjson.dumps(claims), key.private_key, _ALGORITHM, headers={"kid": key.id, "typ": None})
+    headers = {"kid": key.public_key.id, "typ": None}
+    return api_jws.encode(orjson.dumps(claims), key.private_key, key.public_key.algorithm, headers=headers)
 
 
 def read_unverified_issuer(token: str) -> str:
@@ -116,7 +165,7 @@ def verify_token(token: str, key: SigningKey) -> JsonObject | None:
 
     The caller must check the audience, and must check the expiry against the cluster's clock.
     """
-    if read_unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
+    if read_unverified_issuer(token) not in (key.issuer, LEGACY_ISSUER):
         return None
     from jwt import PyJWTError
 
@@ -128,11 +177,11 @@ def verify_token(token: str, key: SigningKey) -> JsonObject | None:
 
 
 @lru_cache(maxsize=64)
-def _verify_signature(token: str, key: SigningKey) -> bytes:
+def _verify_signature(token: str, key: VerificationKey) -> bytes:
     """Return a token's payload, or raise if `key` did not sign it. Cached because clients reuse their token."""
     from jwt import api_jws
 
-    verified = api_jws.decode_complete(token, key.private_key.public_key(), algorithms=[_ALGORITHM])
+    verified = api_jws.decode_complete(token, key.key, algorithms=[key.algorithm])
     # PyJWT accepts several base64 spellings of one signature. Only the issued spelling is valid.
     if verified["header"].get("kid") != key.id or token.rpartition(".")[2] != _encode_base64url(verified["signature"]):
         raise ValueError("the token has the wrong key ID or a non-canonical signature")
@@ -144,21 +193,22 @@ def build_jwks(key: SigningKey) -> JsonObject:
     return {"keys": [_build_jwk(trusted_key) for trusted_key in key.trusted_keys]}
 
 
-def _build_jwk(key: SigningKey) -> JsonObject:
-    from jwt.algorithms import RSAAlgorithm
+def _build_jwk(key: VerificationKey) -> JsonObject:
+    from jwt import get_algorithm_by_name
 
-    jwk = RSAAlgorithm.to_jwk(key.private_key.public_key(), as_dict=True)
-    return {"use": "sig", "kty": "RSA", "kid": key.id, "alg": _ALGORITHM, "n": jwk["n"], "e": jwk["e"]}
+    jwk = get_algorithm_by_name(key.algorithm).to_jwk(key.key, as_dict=True)
+    jwk.pop("key_ops", None)  # Upstream states the purpose only as `use`.
+    return {"use": "sig", "kid": key.id, "alg": key.algorithm, **jwk}
 
 
-def build_openid_configuration(address: str) -> JsonObject:
+def build_openid_configuration(address: str, key: SigningKey) -> JsonObject:
     """Return the OpenID provider configuration. `address` is the server's `host:port`."""
     return {
-        "issuer": ISSUER,
+        "issuer": key.issuer,
         "jwks_uri": f"https://{address}{JWKS_PATH}",
         "response_types_supported": ["id_token"],
         "subject_types_supported": ["public"],
-        "id_token_signing_alg_values_supported": [_ALGORITHM],
+        "id_token_signing_alg_values_supported": sorted({trusted.algorithm for trusted in key.trusted_keys}),
     }
 
 

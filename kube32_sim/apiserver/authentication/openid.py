@@ -26,4 +26,5 @@ def serve_document(path: str, method: str, address: str, key: SigningKey) -> web
         raise errors.method_not_allowed()
     if path == JWKS_PATH:
         return build_response(orjson.dumps(build_jwks(key)), 200, "application/jwk-set+json", (), CACHE_HEADERS)
-    return build_response(orjson.dumps(build_openid_configuration(address)), 200, "application/json", (), CACHE_HEADERS)
+    configuration = build_openid_configuration(address, key)
+    return build_response(orjson.dumps(configuration), 200, "application/json", (), CACHE_HEADERS)

@@ -38,7 +38,8 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
     if not request.name:
         raise errors.bad_request("Name parameter required.")
     stored_node = registry.store.get(NODES, node)
-    labels = select_topology_labels(stored_node.labels) if stored_node else {}
+    copies_labels = "PodTopologyLabels" in registry.admission_plugins
+    labels = select_topology_labels(stored_node.labels) if stored_node and copies_labels else {}
 
     def assign_node(pod: JsonObject) -> JsonObject:
         _check_preconditions(request, pod["metadata"], metadata)

@@ -7,7 +7,7 @@ webhooks, one reinvocation round if the object changed, validating policies, val
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Protocol
 
 import orjson
@@ -22,6 +22,7 @@ from kube32_sim.apis.conversion import run_with_conversions
 from kube32_sim.apiserver.admission.request import CREATE, AdmissionRequest, PolicyDispatcher
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.write import SubresourceView, Write
+from kube32_sim.options.admission import DEFAULT_PLUGINS
 
 INVALID_MANAGED_FIELDS_WARNING = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "
@@ -46,7 +47,10 @@ class WebhookDispatcher(Protocol):
 
 
 class DynamicAdmission:
-    """The admission policies and webhooks. In each phase, the policies run before the webhooks."""
+    """The admission policies and webhooks. In each phase, the policies run before the webhooks.
+
+    `plugins` names the enabled admission plugins, of which there is one for each dispatcher and phase.
+    """
 
     def __init__(
         self,
@@ -54,11 +58,13 @@ class DynamicAdmission:
         cluster: ObjectReader,
         policies: PolicyDispatcher | None = None,
         webhooks: WebhookDispatcher | None = None,
+        plugins: Collection[str] = DEFAULT_PLUGINS,
     ) -> None:
         self._table = table
         self._cluster = cluster
         self.policies = policies
         self.webhooks = webhooks
+        self.plugins = plugins
         self._dispatchers = [dispatcher for dispatcher in (policies, webhooks) if dispatcher is not None]
 
     async def stop(self) -> None:
@@ -150,8 +156,10 @@ class AdmissionAttempt:
         view: SubresourceView | None = None,
         rerun_plugins: Callable[[JsonObject], None] | None = None,
     ) -> None:
-        self._policies = dynamic.policies
-        self._webhooks = dynamic.webhooks
+        self._mutating_policies = dynamic.policies if "MutatingAdmissionPolicy" in dynamic.plugins else None
+        self._mutating_webhooks = dynamic.webhooks if "MutatingAdmissionWebhook" in dynamic.plugins else None
+        self._validating_policies = dynamic.policies if "ValidatingAdmissionPolicy" in dynamic.plugins else None
+        self._validating_webhooks = dynamic.webhooks if "ValidatingAdmissionWebhook" in dynamic.plugins else None
         self._request = request
         self._size = size
         self._view = view
@@ -185,17 +193,19 @@ class AdmissionAttempt:
         request.name = name
         if obj is not None:
             request.obj = obj if self._view is None else self._view.from_parent(obj)
-        if self._policies is not None and self._policies.is_active:
-            await run_with_conversions(self._policies.validate, request, size=self._size)
-        if self._webhooks is not None and self._webhooks.is_active:
-            await self._webhooks.validate(request)
+        if self._validating_policies is not None and self._validating_policies.is_active:
+            await run_with_conversions(self._validating_policies.validate, request, size=self._size)
+        if self._validating_webhooks is not None and self._validating_webhooks.is_active:
+            await self._validating_webhooks.validate(request)
 
     async def _run_mutators(self, *, reinvocation: bool) -> None:
         request = self._request
-        if self._policies is not None and self._policies.is_active:
-            await run_with_conversions(self._apply_policies, self._policies, request.obj, reinvocation, size=self._size)
-        if self._webhooks is not None and self._webhooks.is_active:
-            await self._webhooks.mutate(request, reinvocation=reinvocation)
+        if self._mutating_policies is not None and self._mutating_policies.is_active:
+            await run_with_conversions(
+                self._apply_policies, self._mutating_policies, request.obj, reinvocation, size=self._size
+            )
+        if self._mutating_webhooks is not None and self._mutating_webhooks.is_active:
+            await self._mutating_webhooks.mutate(request, reinvocation=reinvocation)
 
     def _apply_policies(self, policies: PolicyDispatcher, obj: JsonObject | None, reinvocation: bool) -> None:
         self._request.obj = obj  # Undo partial mutations, because each conversion webhook call restarts this step.

@@ -112,6 +112,7 @@ class Registry:
         self.clock = clock
         self.ids = ids
         self.authorizer = authorizer
+        self.admission_plugins = config.plugins
         self.signing_key = signing_key or SigningKey()
         self.lookup = StoreObjectReader(store)
         self.dynamic_admission = dynamic_admission or DynamicAdmission(table, self.lookup)

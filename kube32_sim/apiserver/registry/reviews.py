@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis import authorization
-from kube32_sim.apis.core.service_account_tokens import AUDIENCE, ISSUER, SigningKey, sign_token
+from kube32_sim.apis.core.service_account_tokens import SigningKey, sign_token
 
 _AUTHORIZATION = "authorization.k8s.io"
 _AUTHENTICATION = "authentication.k8s.io"
@@ -161,10 +161,10 @@ def issue_token(
         binding: Claims for the bound object, such as `{"pod": {"name": ..., "uid": ...}}`.
     """
     spec = dict(request.get("spec") or {})
-    spec["audiences"] = spec.get("audiences") or [AUDIENCE]
+    spec["audiences"] = spec.get("audiences") or [key.audiences[0]]
     seconds = spec.setdefault("expirationSeconds", _HOUR)
     source = account["metadata"]
-    token = sign_token(_build_claims(source, spec, int(now), ids, binding), key)
+    token = sign_token(_build_claims(source, spec, int(now), ids, binding, key.issuer), key)
     metadata = {key: source[key] for key in ("name", "namespace", "uid") if key in source}
     return {
         "kind": "TokenRequest",
@@ -189,7 +189,7 @@ def check_token_request(request: JsonObject) -> None:
 
 
 def _build_claims(
-    account: JsonObject, spec: JsonObject, issued_at: int, ids: IdGenerator, binding: JsonObject
+    account: JsonObject, spec: JsonObject, issued_at: int, ids: IdGenerator, binding: JsonObject, issuer: str
 ) -> JsonObject:
     namespace = account.get("namespace", "")
     name = account.get("name", "")
@@ -198,7 +198,7 @@ def _build_claims(
         "aud": spec["audiences"],
         "exp": issued_at + spec["expirationSeconds"],
         "iat": issued_at,
-        "iss": ISSUER,
+        "iss": issuer,
         "jti": ids.generate_uid(),
         "kubernetes.io": {**account_claims, **binding},
         "nbf": issued_at,

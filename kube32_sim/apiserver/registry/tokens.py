@@ -14,8 +14,6 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core import service_account_tokens
 from kube32_sim.apis.core.service_account_tokens import (
-    API_AUDIENCES,
-    ISSUER,
     LEGACY_ISSUER,
     SigningKey,
     build_user_from_claims,
@@ -56,16 +54,16 @@ class BearerTokenAuthenticator:
 
     def authenticate_token(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
         """Authenticate a token, or return None if it is neither a static token nor from a known issuer."""
-        targets = audiences or API_AUDIENCES
+        targets = audiences or self._key.audiences
         user = self._find_static_user(token)
         if user is not None:
-            return _check_audiences(user, API_AUDIENCES, targets)
-        if service_account_tokens.read_unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
+            return _check_audiences(user, self._key.audiences, targets)
+        if service_account_tokens.read_unverified_issuer(token) not in (self._key.issuer, LEGACY_ISSUER):
             return None
         claims = service_account_tokens.verify_token(token, self._key)
         if claims is None:
             return AuthenticationResult(None)
-        result = _check_audiences(build_user_from_claims(claims), claims.get("aud") or API_AUDIENCES, targets)
+        result = _check_audiences(build_user_from_claims(claims), claims.get("aud") or self._key.audiences, targets)
         failure = result.failure or self._check_expiry(claims) or self._check_revoked(claims, token)
         return AuthenticationResult(None, failure=failure) if failure else result
 

@@ -12,6 +12,7 @@ from kube32_sim.cli.arguments import (
     clock,
     completion,
     diff,
+    envtest,
     faults,
     fork,
     kubelet,
@@ -43,6 +44,7 @@ COMMANDS: Mapping[str, Callable[[Commands], None]] = {
     "record": record.add_parser,
     "replay": replay.add_parser,
     "scenario": scenario.add_parser,
+    "envtest": envtest.add_parser,
     "completion": completion.add_parser,
 }
 """Functions that register the commands, in the order shown by `--help`."""

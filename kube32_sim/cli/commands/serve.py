@@ -6,10 +6,10 @@ import argparse
 import errno
 import os
 import socket
+from dataclasses import replace
 
-from kube32_sim.apimachinery.types import Work
 from kube32_sim.cli.arguments.serve import build_serve_options
-from kube32_sim.options import CommandError, OptionError
+from kube32_sim.options import KUBECONFIG, CommandError, OptionError, ServeOptions
 
 BIND_ERRNOS = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
 PORT_HINT = "; choose another port with --port N, or a free one with --port 0"
@@ -17,18 +17,17 @@ PORT_HINT = "; choose another port with --port N, or a free one with --port 0"
 
 def run(parsed: argparse.Namespace) -> int:
     """Serve until stopped and return the exit code. Raises CommandError or OSError if startup fails."""
-    run_server = _build_server_runner(parsed)
-    from kube32_sim.cli.process import run_until_stopped
-
-    run_until_stopped(run_server)
+    _check_host_resolves(parsed.host)
+    options = build_serve_options(parsed)
+    run_server(replace(options, kubeconfig=options.kubeconfig or KUBECONFIG))
     return 0
 
 
-def _build_server_runner(parsed: argparse.Namespace) -> Work:
-    _check_host_resolves(parsed.host)
-    options = build_serve_options(parsed)
+def run_server(options: ServeOptions) -> None:
+    """Run a cluster until SIGTERM or SIGINT. Raises CommandError, OptionError or OSError if startup fails."""
+    from kube32_sim.cli.process import run_until_stopped
 
-    async def run_server() -> None:
+    async def serve_or_fail() -> None:
         from kube32_sim.cli.server import serve
         from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 
@@ -43,7 +42,7 @@ def _build_server_runner(parsed: argparse.Namespace) -> Work:
             hint = PORT_HINT if error.errno == errno.EADDRINUSE else ""
             raise OSError(f"cannot listen on {options.host}:{options.port}: {reason}{hint}") from error
 
-    return run_server
+    run_until_stopped(serve_or_fail)
 
 
 def _check_host_resolves(host: str) -> None:

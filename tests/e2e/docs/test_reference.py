@@ -12,12 +12,14 @@ from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import KIB, SD, load_board_types, load_machine_types
+from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSIMULATED_PLUGINS
 from tests.conformance.compatibility import render_compatibility
 from tests.e2e.docs.generators import render_api_types, render_commands
 from tests.e2e.docs.python_api import render_python_api
 from tests.support.documents import Page
 
 NODES_PAGE = Page("docs/reference/nodes.md")
+CONTROL_PLANE_PAGE = Page("docs/reference/control-plane.md")
 
 
 def format_ranges(numbers: Iterable[int]) -> str:
@@ -95,6 +97,13 @@ def test_controller_table_is_up_to_date() -> None:
         enabled = f"with `{row.enabled}`" if isinstance(row.enabled, str) else row.enabled.value
         rows.append([f"`{name}`", ", ".join(profiles), aliases, enabled])
     Page("docs/reference/profiles.md").check_table(["Controller", "Profiles", "Aliases", "Enabled"], rows)
+
+
+def test_admission_plugin_table_is_up_to_date() -> None:
+    rows = [[f"`{name}`", "yes", "yes"] for name in sorted(DEFAULT_PLUGINS)]
+    rows += [[f"`{name}`", "no", "yes"] for name in OPTIONAL_PLUGINS]
+    rows += [[f"`{name}`", "no", "no"] for name in UNSIMULATED_PLUGINS]
+    CONTROL_PLANE_PAGE.check_table(["Admission plugin", "Enabled by default", "Simulated"], rows)
 
 
 def test_all_annotations_and_faults_are_documented() -> None:

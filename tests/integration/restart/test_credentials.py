@@ -48,9 +48,9 @@ async def test_kubeconfig_and_service_account_tokens_survive_restart(tmp_path: P
     async with RestartableCluster(tmp_path, **BARE, tls_self_signed=True) as server:
         first = server.cluster
         await first.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-        token, before, key = await request_token(first, "robot"), first.access, first.registry.signing_key.id
+        token, before, key = await request_token(first, "robot"), first.access, first.registry.signing_key.public_key.id
         second = await server.restart(mode)
-        assert second.registry.signing_key.id == key
+        assert second.registry.signing_key.public_key.id == key
         assert await get_username(Access(second.url, before.token, before.ca)) == "system:admin"
         assert await get_username(Access(second.url, token, before.ca)) == "system:serviceaccount:default:robot"
         assert (second.access.token, second.access.ca) == (before.token, before.ca)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import TypeVar
 
 from kube32_sim.apimachinery.strategy import ResourceInfo, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -17,6 +18,7 @@ from kube32_sim.apiserver.admission.plugins import (
     lifecycle,
     limit_ranger,
     nodes,
+    optional,
     pod_security,
     pod_topology,
     priority,
@@ -29,25 +31,31 @@ from kube32_sim.apiserver.admission.plugins import (
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig as AdmissionConfig
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
+T = TypeVar("T")
 Mutator = Callable[[str, JsonObject, JsonObject | None, WriteContext, AdmissionConfig], None]
 Validator = Callable[[JsonObject, JsonObject | None, WriteContext], None]
 WarningCollector = Callable[[JsonObject, JsonObject | None, WriteContext], Sequence[str]]
 
-_MUTATORS: Mapping[tuple[str, str], tuple[Mutator, ...]] = {
-    ("", "pods"): (
-        limit_ranger.mutate,
-        service_account.mutate,
-        priority.mutate,
-        tolerations.mutate,
-        runtime_class.mutate,
-        pod_topology.mutate,
-    ),
-    ("", "nodes"): (nodes.taint_new_node,),
-    ("", "persistentvolumeclaims"): (storage.set_default_storage_class, storage.add_protection_finalizer),
-    ("", "persistentvolumes"): (storage.add_protection_finalizer,),
-    ("storage.k8s.io", "volumeattributesclasses"): (storage.add_protection_finalizer,),
-    ("networking.k8s.io", "ingresses"): (storage.set_default_ingress_class,),
+_MUTATORS: Mapping[GroupResource, Mapping[str, Mutator]] = {
+    ("", "pods"): {
+        "LimitRanger": limit_ranger.mutate,
+        "ServiceAccount": service_account.mutate,
+        "AlwaysPullImages": optional.set_pull_policy,
+        "Priority": priority.mutate,
+        "DefaultTolerationSeconds": tolerations.mutate,
+        "RuntimeClass": runtime_class.mutate,
+        "PodTopologyLabels": pod_topology.mutate,
+    },
+    ("", "nodes"): {"TaintNodesByCondition": nodes.taint_new_node},
+    ("", "persistentvolumeclaims"): {
+        "DefaultStorageClass": storage.set_default_storage_class,
+        "StorageObjectInUseProtection": storage.add_protection_finalizer,
+    },
+    ("", "persistentvolumes"): {"StorageObjectInUseProtection": storage.add_protection_finalizer},
+    ("storage.k8s.io", "volumeattributesclasses"): {"StorageObjectInUseProtection": storage.add_protection_finalizer},
+    ("networking.k8s.io", "ingresses"): {"DefaultIngressClass": storage.set_default_ingress_class},
 }
+_SERVICES = ("", "services")
 _PODS = ("", "pods")
 _CLAIMS = ("", "persistentvolumeclaims")
 _PRIORITY_CLASSES = ("scheduling.k8s.io", "priorityclasses")
@@ -94,53 +102,72 @@ class PluginChain:
 
 def build_chain(resource_type: ResourceInfo, verb: str, subresource: str, config: AdmissionConfig) -> PluginChain:
     """Select the plugins for the verb "create", "update" or "delete"."""
-    if verb == "delete":
-        return PluginChain(verb, config, validators=[lambda obj, old, context: lifecycle.check_delete(context)])
     group_resource = resource_type.group_resource
-    validators = _select_validators(group_resource, verb, subresource, config)
-    checks_namespace = verb == "create" and resource_type.namespaced
+    if verb == "delete":
+        return PluginChain(verb, config, validators=_select_deletion_validators(group_resource, config))
+    validators = _keep_enabled(_find_validators(group_resource, verb, subresource, config), config)
+    if config.board_annotations and group_resource in board_annotations.ANNOTATION_PATHS:
+        validators.insert(0, board_annotations.validate)  # Subresource writes can also change annotations.
+    checks_namespace = verb == "create" and resource_type.namespaced and "NamespaceLifecycle" in config.plugins
+    has_quota = "ResourceQuota" in config.plugins
     if subresource:
         is_resize = subresource == "resize"
         return PluginChain(
             verb,
             config,
             checks_namespace=checks_namespace,
-            mutators=[limit_ranger.mutate] if is_resize else [],
+            mutators=[limit_ranger.mutate] if is_resize and "LimitRanger" in config.plugins else [],
             validators=validators,
-            enforces_quota=is_resize and config.resource_quota,
+            enforces_quota=is_resize and has_quota,
         )
     return PluginChain(
         verb,
         config,
         checks_namespace=checks_namespace,
-        mutators=_MUTATORS.get(group_resource, ()),
+        mutators=_keep_enabled(_MUTATORS.get(group_resource, {}), config),
         validators=validators,
-        policy_warnings=_select_policy_warnings(group_resource, verb),
+        policy_warnings=_select_policy_warnings(group_resource, verb) if "PodSecurity" in config.plugins else (),
         simulation_warnings=_select_simulation_warnings(resource_type, verb, config),
-        enforces_quota=resource_type.namespaced and config.resource_quota,
+        enforces_quota=resource_type.namespaced and has_quota,
     )
 
 
-def _select_validators(
+def _keep_enabled(plugins: Mapping[str, T], config: AdmissionConfig) -> list[T]:
+    return [plugin for name, plugin in plugins.items() if name in config.plugins]
+
+
+def _select_deletion_validators(group_resource: GroupResource, config: AdmissionConfig) -> list[Validator]:
+    if group_resource == NAMESPACES and "NamespaceLifecycle" in config.plugins:
+        return [lifecycle.check_namespace_deletion]
+    if group_resource == _PRIORITY_CLASSES:  # Upstream's registry checks this, so it cannot be disabled.
+        return [lifecycle.check_priority_class_deletion]
+    return []
+
+
+def _find_validators(
     group_resource: GroupResource, verb: str, subresource: str, config: AdmissionConfig
-) -> list[Validator]:
-    validators: list[Validator] = []
-    if config.board_annotations and group_resource in board_annotations.ANNOTATION_PATHS:
-        validators.append(board_annotations.validate)  # Subresource writes can also change annotations.
+) -> dict[str, Validator]:
+    """Return the validators that apply to a write by plugin name, whether or not they are enabled."""
+    validators: dict[str, Validator] = {}
     if group_resource in (_PODS, _CLAIMS) and subresource in ("", "resize"):
-        validators.append(lambda obj, old, context: limit_ranger.validate(verb, obj, context))
+        validators["LimitRanger"] = lambda obj, old, context: limit_ranger.validate(verb, obj, context)
+    if group_resource == _PODS and not subresource:
+        validators["AlwaysPullImages"] = optional.check_pull_policy
     if group_resource == _PODS and subresource in ("", "ephemeralcontainers"):
-        validators.append(_check_pod_security)
+        validators["PodSecurity"] = _check_pod_security
     if subresource:
         return validators
-    if group_resource == _PODS and verb == "create" and config.resolve_classes:
-        validators.append(lambda obj, old, context: runtime_class.validate(obj, context))
     if group_resource == NAMESPACES:
-        validators.append(pod_security.validate_namespace)
+        validators["PodSecurity"] = pod_security.validate_namespace
     if group_resource == _PRIORITY_CLASSES:
-        validators.append(lambda obj, old, context: priority.validate(obj, context))
+        validators["Priority"] = lambda obj, old, context: priority.validate(obj, context)
+    validators["OwnerReferencesPermissionEnforcement"] = optional.check_owner_permissions
     if group_resource == _CLAIMS and verb == "update":
-        validators.append(lambda obj, old, context: storage.check_resize(obj, old or {}, context))
+        validators["PersistentVolumeClaimResize"] = storage.check_resize
+    if group_resource == _PODS and verb == "create" and config.resolve_classes:
+        validators["RuntimeClass"] = lambda obj, old, context: runtime_class.validate(obj, context)
+    if group_resource == _SERVICES:
+        validators["DenyServiceExternalIPs"] = optional.deny_external_ips
     return validators
 
 

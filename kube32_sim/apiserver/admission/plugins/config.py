@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import DEFAULT_LIMITS
+from kube32_sim.options.admission import DEFAULT_PLUGINS
 
 
 @dataclass(frozen=True, slots=True)
@@ -14,30 +15,29 @@ class AdmissionConfig:
     """Settings for the built-in admission plugins.
 
     Attributes:
+        plugins: The names of the enabled plugins.
         default_toleration_seconds: Duration of the default not-ready and unreachable tolerations.
-        taint_new_nodes: Add the not-ready:NoSchedule taint to new nodes.
         board_annotations: Reject malformed `kube32.io/` pin annotations and inline modules.
         require_namespace: Reject new objects whose namespace does not exist.
         resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.
-        service_accounts: Default a pod's service account, and require a named one to exist.
-        token_volumes: With `service_accounts`, also mount the account's token in a pod's containers.
+        require_default_account: ServiceAccount admission also rejects a pod if the `default` account is missing.
+        token_volumes: ServiceAccount admission mounts the account's token in a pod's containers.
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
         controllers: Names of the running controllers, whose kinds need no such warning.
         storage_provisioners: The further provisioners that are simulated, whose claims need no warning.
         annotation_warnings: Warn about invalid simulator annotations, and about pods that never exit without one.
         may_run_script: Tells whether the command of a pod's container will be run, so that it may exit.
-        resource_quota: Enforce ResourceQuotas.
         quota_by_status: Read limits and usage from each quota's status instead of counting objects.
         quota_recount: Count objects even with `quota_by_status`, because the status can lag other replicas' writes.
         max_object_bytes: Maximum size of a stored object.
     """
 
+    plugins: frozenset[str] = frozenset(DEFAULT_PLUGINS) - {"ServiceAccount"}
     default_toleration_seconds: int = 300
-    taint_new_nodes: bool = True
     board_annotations: bool = False
     require_namespace: bool = True
     resolve_classes: bool = True
-    service_accounts: bool = False
+    require_default_account: bool = False
     token_volumes: bool = False
     unreconciled_warnings: bool = False
     controllers: frozenset[str] = frozenset()
@@ -46,7 +46,6 @@ class AdmissionConfig:
     may_run_script: Callable[[JsonObject, JsonObject], bool] = field(
         default=lambda pod, container: False, compare=False
     )
-    resource_quota: bool = True
     quota_by_status: bool = False
     quota_recount: bool = False
     max_object_bytes: int = DEFAULT_LIMITS.max_object_bytes

@@ -6,22 +6,14 @@ system PriorityClasses cannot be deleted.
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import forbidden, not_found
+from kube32_sim.apimachinery.errors import not_found
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
-_IMMORTAL_OBJECTS = {
-    **{
-        ("", "namespaces", name): "this namespace may not be deleted"
-        for name in ("default", "kube-system", "kube-public")
-    },
-    **{
-        ("scheduling.k8s.io", "priorityclasses", name): "this is a system priority class and cannot be deleted"
-        for name in ("system-cluster-critical", "system-node-critical")
-    },
-}
+_SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public")
+_SYSTEM_PRIORITY_CLASSES = ("system-cluster-critical", "system-node-critical")
 _EXEMPT_KINDS = frozenset(("LocalSubjectAccessReview", "Binding"))
 
 
@@ -51,9 +43,11 @@ def check_namespace(verb: str, obj: JsonObject, context: WriteContext, *, requir
         raise error
 
 
-def check_delete(context: WriteContext) -> None:
-    """Reject the deletion of system namespaces and system PriorityClasses."""
-    group, plural = context.resource_type.group_resource
-    reason = _IMMORTAL_OBJECTS.get((group, plural, context.name))
-    if reason is not None:
-        raise forbidden(group, plural, context.name, reason)
+def check_namespace_deletion(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
+    if context.name in _SYSTEM_NAMESPACES:
+        raise build_forbidden_error(context, obj, "this namespace may not be deleted")
+
+
+def check_priority_class_deletion(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
+    if context.name in _SYSTEM_PRIORITY_CLASSES:
+        raise build_forbidden_error(context, obj, "this is a system priority class and cannot be deleted")

@@ -12,7 +12,7 @@ _TAINT = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
 def taint_new_node(
     verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> None:
-    if verb != "create" or not config.taint_new_nodes:
+    if verb != "create":
         return
     taints = obj["spec"].get("taints") or []
     if not any(all(taint.get(key) == value for key, value in _TAINT.items()) for taint in taints):

@@ -17,23 +17,19 @@ MIRROR_POD_ANNOTATION = "kubernetes.io/config.mirror"
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    """Default a new pod's service account and image pull secrets, if `service_accounts` is enabled.
+    """Default a new pod's service account and image pull secrets.
 
     Mirror pods are skipped. The account must exist, except for `default`, which may not have been created yet in a new
-    namespace. The token is mounted if `token_volumes` is also enabled.
+    namespace. The token is mounted if `token_volumes` is enabled.
     """
-    if (
-        verb != "create"
-        or not config.service_accounts
-        or MIRROR_POD_ANNOTATION in (obj["metadata"].get("annotations") or {})
-    ):
+    if verb != "create" or MIRROR_POD_ANNOTATION in (obj["metadata"].get("annotations") or {}):
         return
     spec = obj["spec"]
     name = spec.get("serviceAccountName") or DEFAULT_SERVICE_ACCOUNT
     spec["serviceAccountName"] = spec["serviceAccount"] = name
     account = context.cluster.get(SERVICE_ACCOUNTS, context.namespace, name)
     if account is None:
-        if name != DEFAULT_SERVICE_ACCOUNT:
+        if name != DEFAULT_SERVICE_ACCOUNT or config.require_default_account:
             key = f"{context.namespace}/{name}"
             raise build_forbidden_error(
                 context, obj, f'error looking up service account {key}: serviceaccount "{name}" not found'

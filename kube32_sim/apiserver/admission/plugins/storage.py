@@ -68,9 +68,9 @@ _RESIZE_FORBIDDEN = (
 )
 
 
-def check_resize(obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
+def check_resize(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
     """Reject the expansion of a claim that is unbound or whose StorageClass does not allow it."""
-    if _get_requested_storage(obj) <= _get_requested_storage(old):
+    if old is None or _get_requested_storage(obj) <= _get_requested_storage(old):
         return
     if (old.get("status") or {}).get("phase") != "Bound":
         raise build_forbidden_error(context, obj, "Only bound persistent volume claims can be expanded")

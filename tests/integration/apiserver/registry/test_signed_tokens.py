@@ -72,7 +72,7 @@ def forge_token(header: JsonObject, body: JsonObject, signature: str = "") -> st
 @pytest.mark.parametrize("payload", [claims(), {**claims(), "exp": 1, "nbf": NOW * 2, "iat": NOW * 2, "aud": ["é"]}])
 def test_token_format_is_stable_and_verification_ignores_real_time(payload: JsonObject) -> None:
     """Tokens outlive upgrades, so build one without PyJWT, as earlier releases did."""
-    header = {"alg": "RS256", "kid": KEY.id}
+    header = {"alg": "RS256", "kid": KEY.public_key.id}
     signature = KEY.private_key.sign(
         forge_token(header, payload).removesuffix(".").encode(), padding.PKCS1v15(), SHA256()
     )

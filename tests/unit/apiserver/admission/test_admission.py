@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations
+from kube32_sim.options.admission import DEFAULT_PLUGINS
 from tests.support import admission
 from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod
 
@@ -266,7 +267,7 @@ def test_new_node_gets_not_ready_taint_if_enabled() -> None:
     mutated(node, context("nodes", name="n"))
     assert len(node["spec"]["taints"]) == 2
     other: JsonObject = {"metadata": {"name": "n"}, "spec": {}}
-    mutated(other, context("nodes", name="n"), AdmissionConfig(taint_new_nodes=False))
+    mutated(other, context("nodes", name="n"), AdmissionConfig(plugins=frozenset()))
     assert other["spec"] == {}
 
 
@@ -300,7 +301,7 @@ def test_ingress_gets_default_class() -> None:
     assert ingress["spec"] == {"ingressClassName": "c"}
 
 
-ACCOUNTS = AdmissionConfig(service_accounts=True)
+ACCOUNTS = AdmissionConfig(plugins=frozenset(DEFAULT_PLUGINS))
 
 
 def test_pod_gets_default_service_account_and_its_pull_secrets() -> None:
@@ -341,9 +342,7 @@ def test_pod_exceeding_cpu_quota_is_rejected() -> None:
         "limited: requests.cpu=1"
     )
     admission.validate("create", pod_requesting("400m"), None, context("pods", full), AdmissionConfig())
-    admission.validate(
-        "create", pod_requesting("2"), None, context("pods", full), AdmissionConfig(resource_quota=False)
-    )
+    admission.validate("create", pod_requesting("2"), None, context("pods", full), AdmissionConfig(plugins=frozenset()))
 
 
 def test_finished_pods_do_not_count_toward_quota() -> None:

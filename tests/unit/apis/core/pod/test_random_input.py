@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from kube32_sim.options.admission import DEFAULT_PLUGINS
 from tests.support import admission
 
 TABLE = build_builtin_table()
@@ -117,7 +118,7 @@ def random_object(key: str, kind: str, seed: int) -> JsonObject:
 
 
 def create(obj: JsonObject, context: WriteContext) -> str:
-    strategy, config = context.resource_type.strategy, AdmissionConfig(service_accounts=True)
+    strategy, config = context.resource_type.strategy, AdmissionConfig(plugins=frozenset(DEFAULT_PLUGINS))
     strategy.set_defaults(obj)
     admitted = is_admitted(admission.mutate, obj, context, config)
     strategy.prepare_create(obj, context)

@@ -1,0 +1,93 @@
+"""Test `--enable-admission-plugins`, `--disable-admission-plugins` and the ServiceAccount key options."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.users import User
+from kube32_sim.client import NODES, PODS, SERVICES, Resource
+from kube32_sim.options import OptionError, ServeOptions
+from tests.support import rbac
+from tests.support.objects import node, pod
+from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, rule
+
+CONFIG_MAPS = Resource("", "v1", "configmaps")
+CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
+CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings")
+
+
+def bare_cluster(**options) -> Cluster:
+    return Cluster(profile="kubernetes", controllers="none", nodes=0, clock="virtual", **options)
+
+
+async def test_disabled_plugins_neither_mutate_nor_reject() -> None:
+    disabled = "NamespaceLifecycle,Priority,DefaultTolerationSeconds,TaintNodesByCondition"
+    async with bare_cluster(disable_admission_plugins=disabled) as cluster:
+        spec = {**pod("web")["spec"], "priorityClassName": "missing"}
+        created = await cluster.client.create(PODS, "missing", {"metadata": {"name": "web"}, "spec": spec})
+        assert not created["spec"].keys() & {"priority", "tolerations"}
+        assert "taints" not in (await cluster.client.create(NODES, "", node("a")))["spec"]
+
+
+async def test_webhook_plugins_are_disabled_separately() -> None:
+    cluster = bare_cluster(disable_admission_plugins="MutatingAdmissionWebhook")
+    async with cluster, WebhookServer().serving() as server:
+        await server.configure(cluster, MUTATING, "mutate", rule(["pods"], ["CREATE"]))
+        await server.configure(cluster, VALIDATING, "validate", rule(["pods"], ["CREATE"]))
+        await cluster.client.create(PODS, "default", pod("web"))
+        assert server.called == ["validate"]
+
+
+async def test_service_account_plugin_needs_the_default_account_without_controllers() -> None:
+    async with bare_cluster(enable_admission_plugins="ServiceAccount") as cluster:
+        error = await expect_api_error(cluster.client.create(PODS, "default", pod("web")))
+        assert 'serviceaccount "default" not found' in error.message
+
+
+async def test_optional_plugins_run_if_enabled(caplog: pytest.LogCaptureFixture) -> None:
+    enabled = "AlwaysPullImages,DenyServiceExternalIPs,NodeRestriction"
+    async with bare_cluster(enable_admission_plugins=enabled) as cluster:
+        spec = {"containers": [{"name": "c", "image": "web:1", "imagePullPolicy": "Never"}]}
+        created = await cluster.client.create(PODS, "default", {"metadata": {"name": "web"}, "spec": spec})
+        assert created["spec"]["containers"][0]["imagePullPolicy"] == "Always"
+        service = {"metadata": {"name": "web"}, "spec": {"ports": [{"port": 80}], "externalIPs": ["192.0.2.1"]}}
+        error = await expect_api_error(cluster.client.create(SERVICES, "default", service))
+        assert error.message.endswith("Use of external IPs is denied by admission control")
+    assert "enables NodeRestriction, which is not simulated" in caplog.text
+
+
+async def test_owner_references_need_permissions() -> None:
+    async with bare_cluster(enable_admission_plugins="OwnerReferencesPermissionEnforcement") as cluster:
+        jane = cluster.client.with_identity("test", User("jane", "", ("system:authenticated",)))
+        owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "1", "blockOwnerDeletion": True}
+        owned = {"metadata": {"name": "owned", "ownerReferences": [owner]}}
+        error = await expect_api_error(jane.create(CONFIG_MAPS, "default", owned))
+        assert "cannot set blockOwnerDeletion" in error.message
+
+        role = {"metadata": {"name": "owner"}, "rules": [rbac.rule("update", "deployments/finalizers", "apps")]}
+        await cluster.client.create(CLUSTER_ROLES, "", role)
+        binding = {**rbac.binding("owner", "owner"), "subjects": [{"kind": "User", "name": "jane"}]}
+        await cluster.client.create(CLUSTER_ROLE_BINDINGS, "", binding)
+        await jane.create(CONFIG_MAPS, "default", owned)
+        orphan = {"metadata": {"ownerReferences": None}}
+        error = await expect_api_error(jane.patch(CONFIG_MAPS, "default", "owned", orphan))
+        assert "cannot set an ownerRef on a resource you can't delete" in error.message
+
+
+def test_unknown_and_conflicting_plugins_are_rejected() -> None:
+    with pytest.raises(OptionError, match='did you mean "LimitRanger"'):
+        ServeOptions(disable_admission_plugins="LimitRange")
+    with pytest.raises(OptionError, match="both list Priority"):
+        ServeOptions(enable_admission_plugins="Priority", disable_admission_plugins="Priority")
+
+
+async def test_unusable_key_files_stop_the_start(tmp_path: Path) -> None:
+    path = tmp_path / "key.pem"
+    path.write_text("no key")
+    with pytest.raises(OptionError, match=r"--service-account-signing-key-file .*key.pem: no PEM"):
+        await bare_cluster(service_account_signing_key_file=path).start()
+    with pytest.raises(OptionError, match=r"--service-account-key-file .*key.pem: no PEM"):
+        await bare_cluster(service_account_key_files=[str(path)]).start()
