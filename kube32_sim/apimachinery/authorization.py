@@ -140,7 +140,7 @@ class AdminAuthorizer:
 
     def decide(self, user: User, attributes: AuthorizationAttributes) -> Decision:
         if self._is_admin(user):
-            credential = "certificate" if user.has_client_certificate else "token from the token file"
+            credential = "certificate" if user.is_from_client_ca else "token from the token file"
             return Decision(True, f"kube32-sim: every user with a {credential} is an administrator")
         return NO_OPINION
 
@@ -148,7 +148,7 @@ class AdminAuthorizer:
         return ALLOW_ALL_RULES if self._is_admin(user) else SubjectRules((), ())
 
     def _is_admin(self, user: User) -> bool:
-        return user.name in self._names or (self._allow_certificates and user.has_client_certificate)
+        return user.name in self._names or (self._allow_certificates and user.is_from_client_ca)
 
 
 class AlwaysDenyAuthorizer:

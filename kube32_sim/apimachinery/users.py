@@ -16,7 +16,7 @@ class User:
     uid: str = ""
     groups: tuple[str, ...] = ()
     extra: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    has_client_certificate: bool = False
+    is_from_client_ca: bool = False  # authenticated by a certificate that --client-ca-file verifies
 
     @property
     def is_anonymous(self) -> bool:

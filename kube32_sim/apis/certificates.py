@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import binascii
 import re
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.errors import (
     FieldError,
@@ -25,6 +25,14 @@ from kube32_sim.apimachinery.validation.names import validate_path_segment
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.validation import validate_enum
 
+if TYPE_CHECKING:
+    from cryptography.x509 import CertificateSigningRequest
+
+GROUP = "certificates.k8s.io"
+CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
+KUBELET_CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
+KUBELET_SERVING_SIGNER = "kubernetes.io/kubelet-serving"
+_LEGACY_SIGNER = "kubernetes.io/legacy-unknown"
 _USAGES = (
     "any",
     "cert sign",
@@ -58,12 +66,44 @@ _MAX_DOMAIN_LENGTH = 253
 _MAX_SIGNER_LENGTH = 571
 
 
+def parse_request(encoded: str) -> CertificateSigningRequest:
+    """Parse and verify the base64 `spec.request` of a CertificateSigningRequest. Raise ValueError if it is invalid."""
+    if not _is_pem(encoded, "CERTIFICATE REQUEST"):
+        raise ValueError("PEM block type must be CERTIFICATE REQUEST")
+    from cryptography import exceptions, x509  # Most servers never import cryptography.
+
+    try:
+        request = x509.load_pem_x509_csr(base64.b64decode(encoded))
+        # The library decodes these parts on first use, which must not fail later in a controller.
+        _ = request.subject, request.extensions, request.public_key()
+        is_signed = request.is_signature_valid
+    except (
+        TypeError,
+        ValueError,
+        exceptions.UnsupportedAlgorithm,
+        x509.DuplicateExtension,
+        x509.InvalidVersion,
+        x509.UnsupportedGeneralNameType,
+    ):
+        raise ValueError("x509: malformed certificate request") from None
+    if not is_signed:
+        raise ValueError("x509: the signature of the certificate request is invalid")
+    return request
+
+
+def list_organizations(request: CertificateSigningRequest) -> list[str]:
+    """Return the organizations of a request's subject, which become the groups of a client certificate's user."""
+    return [str(attribute.value) for attribute in request.subject if attribute.rfc4514_attribute_name == "O"]
+
+
 def validate_signing_request(csr: JsonObject) -> list[FieldError]:
     spec = csr["spec"]
     errors: list[FieldError] = []
     request = spec.get("request") or ""
-    if not _is_pem(request, "CERTIFICATE REQUEST"):
-        errors.append(invalid_value("spec.request", request or None, "PEM block type must be CERTIFICATE REQUEST"))
+    try:
+        parse_request(request)
+    except ValueError as error:
+        errors.append(invalid_value("spec.request", request or None, str(error)))
     usages = spec.get("usages") or []
     if not usages:
         errors.append(required("spec.usages"))
@@ -154,6 +194,8 @@ def _select_conditions_of_type(status: JsonObject, kind: str) -> list[JsonObject
 def _validate_signer(name: str, path: str) -> list[FieldError]:
     if not name:
         return [required(path)]
+    if name == _LEGACY_SIGNER:
+        return [invalid_value(path, name, "the legacy signerName is not allowed via this API version")]
     parts = name.split("/")
     if len(parts) != 2:
         reason = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
@@ -241,5 +283,5 @@ def _populate_timestamps(conditions: list[JsonObject], old_conditions: list[Json
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("certificates.k8s.io", "CertificateSigningRequest"): CertificateSigningRequestStrategy(),
+    (GROUP, "CertificateSigningRequest"): CertificateSigningRequestStrategy(),
 }

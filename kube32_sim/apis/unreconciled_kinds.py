@@ -33,6 +33,7 @@ UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
 """Maps a group-resource to its display name and the limitation to warn about."""
 
 _CONTROLLERS = {
+    ("certificates.k8s.io", "certificatesigningrequests"): "csrsigning",
     ("apps", "replicasets"): "replicaset",
     ("", "replicationcontrollers"): "replicationcontroller",
     ("apps", "statefulsets"): "statefulset",

@@ -377,6 +377,8 @@ class Cluster:
             clock=self.clock,
             ca=self._credentials.ca_text,
             key=self._credentials.key,
+            authority=self._credentials.authority,
+            authorizer=self.registry.authorizer,
             cluster_metrics=self._metrics,
             find_local_lease=kubelets.find_lease,
         )

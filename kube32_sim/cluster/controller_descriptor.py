@@ -6,11 +6,12 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 from enum import Enum
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_controllers.common.node_monitor import NodeTimeouts
 from kube32_controllers.common.scheduler import Scheduler
 
+from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import Clock
@@ -18,6 +19,9 @@ from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.options import PROFILES, OptionError
 from kube32_sim.storage.interface import Store
+
+if TYPE_CHECKING:
+    from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,6 +34,8 @@ class ControllerContext:
         reconcile_interval: Seconds between the passes of kube32's loops.
         computed_resources: Resources that are computed when read, and therefore cannot be deleted.
         ca: The API server's CA certificate in PEM format, or "" without TLS.
+        authority: The CA whose client certificates the API server accepts, if any.
+        real_now: Returns real Unix time, whatever the cluster's clock says.
     """
 
     store: Store
@@ -42,6 +48,9 @@ class ControllerContext:
     computed_resources: Collection[GroupResource]
     ca: str
     signing_key: SigningKey
+    authority: CertificateAuthority | None
+    authorizer: Authorizer
+    real_now: Callable[[], float]
     storage_provisioners: Collection[str]
 
     @property

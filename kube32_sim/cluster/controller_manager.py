@@ -5,11 +5,13 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import TYPE_CHECKING
 
 from kube32_controllers.common.node_monitor import LocalLease, NodeTimeouts, find_no_lease
 from kube32_controllers.common.pre_bind import COMPONENT as SCHEDULER_COMPONENT
 from kube32_controllers.common.scheduler import Scheduler
 
+from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User, build_service_account_user
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, yield_to_loop
@@ -27,6 +29,9 @@ from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.storage.interface import Store
+
+if TYPE_CHECKING:
+    from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
 
 log = logging.getLogger(__name__)
 
@@ -145,6 +150,8 @@ class ControllerManager:
         clock: Clock,
         ca: str,
         key: SigningKey,
+        authority: CertificateAuthority | None = None,
+        authorizer: Authorizer = ALWAYS_ALLOW,
         cluster_metrics: ClusterMetrics | None = None,
         find_local_lease: Callable[[str], LocalLease | None] = find_no_lease,
     ) -> None:
@@ -161,6 +168,9 @@ class ControllerManager:
             computed_resources=ComputedEndpoints.group_resources if profile.api.computed_endpoints else (),
             ca=ca,
             signing_key=key,
+            authority=authority,
+            authorizer=authorizer,
+            real_now=RealClock().now,
             storage_provisioners=options.storage_provisioners,
         )
         self._lister = StoreLister(store)

@@ -239,6 +239,27 @@ def _create_metrics_api_service(context: ControllerContext) -> Controller:
     return MetricsApiServiceController()
 
 
+def _create_csr_approver(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.certificates.approver import ApprovingController
+
+    return ApprovingController(context.authorizer)
+
+
+def _create_csr_signer(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.certificates.signer import SigningController
+
+    from kube32_sim.apiserver.server.certificate_authority import generate_ca
+
+    authority = context.authority or generate_ca(context.real_now())
+    return SigningController(authority.certificate, authority.key, context.real_now)
+
+
+def _create_csr_cleaner(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.certificates.cleaner import CleanerController
+
+    return CleanerController()
+
+
 CONTROLLERS = (
     ControllerDescriptor(
         name="event-ttl",
@@ -549,6 +570,31 @@ CONTROLLERS = (
         triggers={("storage.k8s.io", "volumeattributesclasses"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
+    # Certificates
+    ControllerDescriptor(
+        name="csrapproving",
+        create=_create_csr_approver,
+        profiles=UPSTREAM,
+        aliases=("certificatesigningrequest-approving-controller",),
+        service_account="certificate-controller",
+        triggers={("certificates.k8s.io", "certificatesigningrequests"): ()},
+    ),
+    ControllerDescriptor(
+        name="csrsigning",
+        create=_create_csr_signer,
+        profiles=UPSTREAM,
+        aliases=("certificatesigningrequest-signing-controller",),
+        service_account="certificate-controller",
+        triggers={("certificates.k8s.io", "certificatesigningrequests"): ()},
+    ),
+    ControllerDescriptor(
+        name="csrcleaner",
+        create=_create_csr_cleaner,
+        profiles=UPSTREAM,
+        aliases=("certificatesigningrequest-cleaner-controller",),
+        service_account="certificate-controller",
+        triggers={("certificates.k8s.io", "certificatesigningrequests"): ()},
+    ),
     # Add-ons that charts expect
     ControllerDescriptor(
         name="root-ca-cert-publisher",
@@ -625,14 +671,8 @@ CONTROLLERS = (
 UNSIMULATED_CONTROLLERS = (
     "bootstrap-signer-controller",
     "bootstrapsigner",
-    "certificatesigningrequest-approving-controller",
-    "certificatesigningrequest-cleaner-controller",
-    "certificatesigningrequest-signing-controller",
     "cloud-node-lifecycle",
     "cloud-node-lifecycle-controller",
-    "csrapproving",
-    "csrcleaner",
-    "csrsigning",
     "device-taint-eviction-controller",
     "kube-apiserver-serving-clustertrustbundle-publisher-controller",
     "legacy-service-account-token-cleaner",

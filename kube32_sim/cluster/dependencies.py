@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import ssl
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -17,12 +17,13 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
-from kube32_sim.apiserver.authentication.client_certificates import configure_tls
+from kube32_sim.apiserver.authentication.client_certificates import configure_tls, trust_client_ca
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, ensure_signing_key, get_last_revision
+from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import ensure_profile, open_store, resolve_stored_profile
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.features.why.journal import Journal
@@ -112,7 +113,7 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
             # The revision keeps a restarted cluster from generating the same names and UIDs again.
             ids=IdGenerator(seed, get_last_revision(store)),
             table=table,
-            credentials=await _load_credentials(options, store),
+            credentials=await _load_credentials(replace(options, profile=profile), store),
             journal=Journal(clock, was_rolled_back=store.was_rolled_back),
             closers=(_StoreCloser(store, clock),),
             profile=profile,
@@ -141,7 +142,11 @@ async def _load_credentials(options: ServeOptions, store: Store) -> Credentials:
     users_by_token, token = await _load_tokens(options, store)
     key = await ensure_signing_key(store, options)
     context, ca = await _build_server_tls(options, store)
-    return Credentials(users_by_token=users_by_token, token=token, key=key, context=context, ca=ca)
+    authority = None
+    if context is not None and "csrsigning" in resolve_profile(options).controllers:
+        authority = await ensure_ca(store, RealClock().now())
+        trust_client_ca(context, authority.certificate.decode())
+    return Credentials(users_by_token=users_by_token, token=token, key=key, context=context, ca=ca, authority=authority)
 
 
 async def _load_tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User] | None, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Callable
 from functools import partial
 
@@ -95,9 +96,10 @@ def _build_authenticator(options: ServeOptions, credentials: Credentials, regist
     tokens = BearerTokenAuthenticator(
         static=credentials.users_by_token, now=registry.clock.now, cluster=registry.lookup, key=credentials.key
     )
+    requests_certificates = credentials.context is not None and credentials.context.verify_mode != ssl.CERT_NONE
     return Authenticator(
         tokens=tokens,
-        certificates=X509Authenticator() if options.client_ca_file is not None else None,
+        certificates=X509Authenticator() if requests_certificates else None,
         origins=build_origin_filter(options),
     )
 

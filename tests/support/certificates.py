@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import datetime
 import time
 from collections.abc import Sequence
@@ -13,6 +14,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID, ObjectIdentifier
 
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.certificates import CLIENT_SIGNER
 from kube32_sim.apiserver.authentication.client_certificates import UID_OID
 from kube32_sim.apiserver.server.certificate_authority import generate_ca, issue_server_certificate
 
@@ -27,6 +30,22 @@ NOW = datetime.datetime.now(datetime.UTC)
 DAY = datetime.timedelta(days=1)
 WHOAMI = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 PEM = serialization.Encoding.PEM
+_REQUEST_KEY = ec.generate_private_key(ec.SECP256R1())
+REQUEST_KEY_PEM = _REQUEST_KEY.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+
+
+def encode_request(subject: str, dns_name: str = "") -> str:
+    """Return a `spec.request` for the key `REQUEST_KEY_PEM` and a subject such as `CN=jane,O=developers`."""
+    builder = x509.CertificateSigningRequestBuilder(x509.Name.from_rfc4514_string(subject))
+    if dns_name:
+        builder = builder.add_extension(x509.SubjectAlternativeName([x509.DNSName(dns_name)]), critical=False)
+    return base64.b64encode(builder.sign(_REQUEST_KEY, hashes.SHA256()).public_bytes(PEM)).decode()
+
+
+def signing_request(name: str, subject: str, dns_name: str = "", **spec: object) -> JsonObject:
+    """Return a CertificateSigningRequest, by default for a client certificate."""
+    defaults = {"request": encode_request(subject, dns_name), "signerName": CLIENT_SIGNER, "usages": ["client auth"]}
+    return {"metadata": {"name": name}, "spec": defaults | spec}
 
 
 @dataclass

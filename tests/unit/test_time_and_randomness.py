@@ -54,6 +54,7 @@ ALLOWED = {
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},
     "kube32_sim/apiserver/server/certificate_authority.py": {"cryptography.x509.random_serial_number"},
+    "controllers/kube32_controllers/upstream/certificates/signer.py": {"cryptography.x509.random_serial_number"},
     # These modules interact with external programs, which run in real time.
     "kube32_sim/cluster/controller_manager.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/sync/wait.py": {"kube32_sim.apimachinery.util.clock.RealClock"},

@@ -37,9 +37,14 @@ def _request_client_certificates(context: ssl.SSLContext, ca_file: Path) -> None
     if b"CERTIFICATE-----" not in text:
         raise OptionError(f"{option}: the file contains no PEM certificate")
     try:
-        context.load_verify_locations(cadata=text.decode("utf-8", "replace"))
+        trust_client_ca(context, text.decode("utf-8", "replace"))
     except (ssl.SSLError, ValueError) as error:
         raise OptionError(f"{option}: the file contains an invalid certificate") from error
+
+
+def trust_client_ca(context: ssl.SSLContext, pem: str) -> None:
+    """Request client certificates, and accept those that a CA in `pem` has signed."""
+    context.load_verify_locations(cadata=pem)
     context.verify_mode = ssl.CERT_OPTIONAL
 
 
@@ -80,6 +85,8 @@ def _parse_identity(certificate: bytes) -> _CertificateIdentity:
     from cryptography.hazmat.primitives.hashes import SHA256
     from cryptography.x509.oid import NameOID, ObjectIdentifier
 
+    from kube32_sim.apiserver.server.certificate_authority import CA_COMMON_NAME
+
     parsed = x509.load_der_x509_certificate(certificate)
     start, end = parsed.not_valid_before_utc.timestamp(), parsed.not_valid_after_utc.timestamp()
 
@@ -91,6 +98,7 @@ def _parse_identity(certificate: bytes) -> _CertificateIdentity:
         return _CertificateIdentity(None, start, end)
     groups = (*list_subject_values(NameOID.ORGANIZATION_NAME), "system:authenticated")
     extra = {CREDENTIAL_ID_KEY: [f"X509SHA256={parsed.fingerprint(SHA256()).hex()}"]}
-    return _CertificateIdentity(
-        User(names[-1], uids[0] if uids else "", groups, extra, has_client_certificate=True), start, end
-    )
+    # A certificate from a CertificateSigningRequest must never make its holder an administrator by default.
+    is_from_client_ca = parsed.issuer.rfc4514_string() != f"CN={CA_COMMON_NAME}"
+    user = User(names[-1], uids[0] if uids else "", groups, extra, is_from_client_ca=is_from_client_ca)
+    return _CertificateIdentity(user, start, end)

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import ssl
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 
+if TYPE_CHECKING:
+    from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Credentials:
-    """A cluster's credentials. A fork inherits all but the signing key.
+    """A cluster's credentials. A fork inherits all but `key` and `authority`.
 
     Attributes:
         users_by_token: Static bearer tokens, or None if the server requires no authentication.
@@ -19,6 +23,8 @@ class Credentials:
         key: Signs ServiceAccount tokens.
         context: The server's TLS context, or None without TLS.
         ca: The PEM certificate that clients trust, or None without TLS.
+        authority: Signs CertificateSigningRequests, and the server accepts its client certificates. If None, requests
+            are signed by a temporary CA that nothing trusts.
     """
 
     users_by_token: dict[bytes, User] | None = field(repr=False)
@@ -26,6 +32,7 @@ class Credentials:
     key: SigningKey = field(repr=False)
     context: ssl.SSLContext | None
     ca: bytes | None
+    authority: CertificateAuthority | None = None
 
     @property
     def ca_text(self) -> str:

@@ -181,7 +181,7 @@ async def create_fork(
     fork: Fork[C] = Fork(
         fork_clock, fork_ids, store.revision, f"{scheme}://{get_client_host(options.host)}:{server.port}"
     )
-    credentials = replace(credentials, key=SigningKey(parent=credentials.key))
+    credentials = replace(credentials, key=SigningKey(parent=credentials.key), authority=None)
     await _remove_parent_tokens(fork_store, credentials.key)
     fork_state = ForkState(
         table=table,

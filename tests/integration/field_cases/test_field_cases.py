@@ -174,3 +174,10 @@ def test_provisioner_can_ask_for_another_node_before_the_pod_is_bound(cluster: B
     cluster.advance(15)
     assert cluster.get("pvc/data")["metadata"]["annotations"][selected_node] == "linux-1"
     assert "nodeName" not in cluster.get("pod/db")["spec"]
+
+
+def test_request_for_an_administrators_certificate_is_forbidden(cluster: BlockingCluster) -> None:
+    message = "use of kubernetes.io/kube-apiserver-client signer with system:masters group is not allowed"
+    with pytest.raises(ApiError, match=message) as caught:
+        apply_case(cluster, 29)
+    assert caught.value.code == 403

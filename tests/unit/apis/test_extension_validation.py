@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from tests.support.certificates import encode_request
 from tests.support.strategies import NOW, error_texts, run_create, run_update
 
 ADMISSION = "admissionregistration.k8s.io/v1"
@@ -175,8 +176,11 @@ def pem(kind: str) -> str:
     return base64.b64encode(f"-----BEGIN {kind}-----\nAAAA\n-----END {kind}-----\n".encode()).decode()
 
 
+REQUEST = encode_request("CN=jane")
+
+
 def request(**spec: Any) -> JsonObject:
-    defaults = {"request": pem("CERTIFICATE REQUEST"), "signerName": "example.com/s", "usages": ["client auth"]}
+    defaults = {"request": REQUEST, "signerName": "example.com/s", "usages": ["client auth"]}
     return build_object("certificates.k8s.io/v1", "CertificateSigningRequest", spec=defaults | spec)
 
 

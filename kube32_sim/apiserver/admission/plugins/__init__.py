@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import unreconciled_kinds
 from kube32_sim.apiserver.admission.plugins import (
     board_annotations,
+    certificates,
     lifecycle,
     limit_ranger,
     nodes,
@@ -55,6 +56,7 @@ _MUTATORS: Mapping[GroupResource, Mapping[str, Mutator]] = {
     ("storage.k8s.io", "volumeattributesclasses"): {"StorageObjectInUseProtection": storage.add_protection_finalizer},
     ("networking.k8s.io", "ingresses"): {"DefaultIngressClass": storage.set_default_ingress_class},
 }
+_SIGNING_REQUESTS = ("certificates.k8s.io", "certificatesigningrequests")
 _SERVICES = ("", "services")
 _PODS = ("", "pods")
 _CLAIMS = ("", "persistentvolumeclaims")
@@ -155,6 +157,10 @@ def _find_validators(
         validators["AlwaysPullImages"] = optional.check_pull_policy
     if group_resource == _PODS and subresource in ("", "ephemeralcontainers"):
         validators["PodSecurity"] = _check_pod_security
+    if group_resource == _SIGNING_REQUESTS and subresource == "approval":
+        validators["CertificateApproval"] = certificates.check_approval
+    if group_resource == _SIGNING_REQUESTS and subresource == "status":
+        validators["CertificateSigning"] = certificates.check_signing
     if subresource:
         return validators
     if group_resource == NAMESPACES:
@@ -166,6 +172,8 @@ def _find_validators(
         validators["PersistentVolumeClaimResize"] = storage.check_resize
     if group_resource == _PODS and verb == "create" and config.resolve_classes:
         validators["RuntimeClass"] = lambda obj, old, context: runtime_class.validate(obj, context)
+    if group_resource == _SIGNING_REQUESTS and verb == "create":
+        validators["CertificateSubjectRestriction"] = certificates.check_subject
     if group_resource == _SERVICES:
         validators["DenyServiceExternalIPs"] = optional.deny_external_ips
     return validators

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from tests.support.certificates import encode_request
 from tests.support.objects import manifest
 from tests.support.strategies import NOW, error_texts, run_create, run_update
 
@@ -205,8 +206,8 @@ def test_webhooks_are_defaulted_and_need_unique_names() -> None:
 
 
 def test_csr_approval_changes_only_through_approval_subresource() -> None:
-    group, lines = "certificates.k8s.io/v1", (f"-----{marker} CERTIFICATE REQUEST-----" for marker in ("BEGIN", "END"))
-    pem = base64.b64encode("\nAAAA\n".join(lines).encode()).decode()
+    group = "certificates.k8s.io/v1"
+    pem = encode_request("CN=jane")
     spec = {"request": pem, "signerName": "kubernetes.io/kube-apiserver-client", "usages": ["client auth"]}
     approved = {"type": "Approved", "status": "True", "reason": "Asked"}
     body = make_object(group, "CertificateSigningRequest", spec=spec, status={"conditions": [approved]})

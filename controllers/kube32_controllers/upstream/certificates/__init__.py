@@ -1,0 +1,1 @@
+"""Approve, sign and clean up CertificateSigningRequests, following kube-controller-manager."""
