@@ -41,6 +41,7 @@ _CONTROLLERS = {
     ("autoscaling", "horizontalpodautoscalers"): "horizontalpodautoscaling",
     ("", "persistentvolumeclaims"): "persistentvolume-binder",
     ("", "persistentvolumes"): "persistentvolume-binder",
+    ("resource.k8s.io", "resourceclaims"): "resourceclaim",
 }
 """Maps a group-resource to the controller that reconciles it. Only some profiles run these controllers."""
 

@@ -221,6 +221,12 @@ def _create_ephemeral_volume(context: ControllerContext) -> Controller:
     return EphemeralVolumeController()
 
 
+def _create_resource_claim(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.resource_claim import ResourceClaimController
+
+    return ResourceClaimController()
+
+
 def _create_root_ca_publisher(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.root_ca_publisher import RootCAPublisher
 
@@ -595,6 +601,14 @@ CONTROLLERS = (
         service_account="certificate-controller",
         triggers={("certificates.k8s.io", "certificatesigningrequests"): ()},
     ),
+    # Devices. `resolve_profile` removes this row unless the `kubernetes` scheduler is there to allocate them.
+    ControllerDescriptor(
+        name="resourceclaim",
+        create=_create_resource_claim,
+        aliases=("resourceclaim-controller", "resource-claim-controller"),
+        service_account="resource-claim-controller",
+        triggers={("", "pods"): (b'"resourceClaims":',), ("resource.k8s.io", "resourceclaims"): ()},
+    ),
     # Add-ons that charts expect
     ControllerDescriptor(
         name="root-ca-cert-publisher",
@@ -681,8 +695,6 @@ UNSIMULATED_CONTROLLERS = (
     "node-route-controller",
     "nodeipam",
     "podcertificaterequest-cleaner-controller",
-    "resource-claim-controller",
-    "resourceclaim-controller",
     "route",
     "selinux-warning-controller",
     "service-cidr-controller",

@@ -140,6 +140,8 @@ def resolve_profile(options: ServeOptions) -> Profile:
             raise OptionError("--scheduler-config requires the scheduler, which --controllers disables")
         load_scheduler_config(options.scheduler_config)  # Reject an invalid file before the store is opened.
         scheduler = KUBERNETES.scheduler
+    if scheduler != KUBERNETES.scheduler:  # The other schedulers allocate no devices.
+        controllers.pop("resourceclaim", None)
     if options.strict:  # kube32 has no ServiceAccounts.
         controllers.pop("serviceaccount", None)
         controllers.pop("serviceaccount-token", None)

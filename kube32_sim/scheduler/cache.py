@@ -166,6 +166,7 @@ class SchedulerCache:
         unsupported: Bound pods that have unsupported anti-affinity terms, by key.
         priorities: Number of assigned pods by priority.
         position: Increases with every change that can affect a decision. A rollback restores it.
+        object_versions: By related kind, a number that increases with every change, including a rollback.
     """
 
     def __init__(self, model: ResourceModel) -> None:
@@ -178,6 +179,7 @@ class SchedulerCache:
         self.unsupported: dict[str, PodInfo] = {}
         self.priorities: Counter[int] = Counter()
         self.position = 0
+        self.object_versions: Counter[str] = Counter()
         self._nodes: dict[str, NodeInfo] = {}
         self._assigned: dict[str, dict[str, PodInfo]] = {}
         self._outdated: set[str] = set()  # Boards whose next report will include more pods.
@@ -284,6 +286,7 @@ class SchedulerCache:
             objects[name] = obj
         elif not objects:
             del self._objects[kind, namespace]
+        self.object_versions[kind] += 1
         self.position += 1
 
     def put_node(self, obj: JsonObject, revision: int) -> None:

@@ -9,8 +9,9 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import ClassVar, Literal
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Placement
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.scheduler.cache import PodInfo, ResourceModel, SchedulerCache
@@ -34,6 +35,10 @@ class Decision:
         victims: Keys of the pods to evict, in order.
         displaced: Keys of the pending pods that lose their nomination.
         volumes: The pod's unbound claims, each with the volume to reserve for it, or "" to provision one.
+        resource_claims: The pod's ResourceClaims, each with its new allocation, or None if it already has one.
+        deallocate: A ResourceClaim whose allocation keeps the pod off the nodes that would fit it, or "".
+        reason: The reason of an unschedulable pod's PodScheduled condition. None if the failure is not reported,
+            because the pod is waiting for its ResourceClaims.
     """
 
     node: str | None
@@ -43,6 +48,9 @@ class Decision:
     victims: tuple[str, ...] = ()
     displaced: tuple[str, ...] = ()
     volumes: tuple[tuple[str, str], ...] = ()
+    resource_claims: tuple[tuple[str, JsonObject | None], ...] = ()
+    deallocate: str = ""
+    reason: Literal["Unschedulable", "SchedulerError"] | None = "Unschedulable"
 
 
 class SchedulingAlgorithm(ABC):

@@ -12,6 +12,7 @@ Key = tuple[str, str]  # (group, plural)
 _COMPUTED = "Computed from Services and pods"
 _CSI = "Affect scheduling and [attachment](statefulsets.md#csi-volumes) under `--profile kubernetes`"
 _RBAC = "Authorize ServiceAccounts and impersonated users, or all users with `--authorization-mode=RBAC`"
+_DEVICES = "Used by [the `kubernetes` scheduler](kube-scheduler.md#devices) to allocate devices"
 _REVIEWED = "Evaluated according to `--authorization-mode`"
 
 RECONCILED: Mapping[Key, str] = {
@@ -50,6 +51,9 @@ RECONCILED: Mapping[Key, str] = {
     ("networking.k8s.io", "ingressclasses"): "The default class is applied at admission",
     ("networking.k8s.io", "ipaddresses"): "Record and reserve cluster IPs",
     ("networking.k8s.io", "servicecidrs"): "Provide ranges for cluster IPs",
+    ("resource.k8s.io", "deviceclasses"): _DEVICES,
+    ("resource.k8s.io", "resourceclaimtemplates"): _DEVICES,
+    ("resource.k8s.io", "resourceslices"): _DEVICES,
     ("kube32.io", "checkpoints"): "See [The kube32.io API](kube32-api.md)",
     ("kube32.io", "devices"): "See [The kube32.io API](kube32-api.md)",
     ("kube32.io", "firmwarerollouts"): "See [The kube32.io API](kube32-api.md)",
@@ -71,9 +75,6 @@ STORED_ONLY: Mapping[Key, str] = {
     ("flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"): "Not enforced",
     ("node.k8s.io", "runtimeclasses"): "Applied to pods at admission; the handler is unused",
     ("storage.k8s.io", "volumeattributesclasses"): "Volumes are not modified",
-    ("resource.k8s.io", "deviceclasses"): "Devices are not allocated",
-    ("resource.k8s.io", "resourceclaimtemplates"): "Devices are not allocated",
-    ("resource.k8s.io", "resourceslices"): "Devices are not allocated",
 }
 """Stored only, without a warning."""
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from kube32_controllers.common.util.resource_claims import plan_reservation
 from kube32_controllers.common.volume_protection import CLAIMS, VOLUMES
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
@@ -42,7 +43,7 @@ def plan_pre_bind(pod: JsonObject, decision: Decision, cache: SchedulerCache) ->
     """Yield the writes that must precede a pod's binding.
 
     A volume that was chosen for a claim is reserved for it. Any other unbound claim is annotated with the node, so
-    that a volume is provisioned there.
+    that a volume is provisioned there. ResourceClaims are allocated, and reserved for the pod.
     """
     namespace = pod["metadata"]["namespace"]
     for name, volume in decision.volumes:
@@ -57,6 +58,10 @@ def plan_pre_bind(pod: JsonObject, decision: Decision, cache: SchedulerCache) ->
         else:
             patch = {"metadata": {"annotations": {SELECTED_NODE: decision.node}}}
             yield Patch(CLAIMS, namespace, name, patch, cause=cause)
+    for name, allocation in decision.resource_claims:
+        message = f"the pod that uses the claim {name} is to run on {decision.node}"
+        cause = Cause(COMPONENT, "DynamicResources", message, build_object_ref("Pod", pod))
+        yield from plan_reservation(cache.get_objects("ResourceClaim", namespace)[name], allocation, pod, cause)
 
 
 def check_volumes_bound(namespace: str, reservation: Reservation, lister: Lister, now: float) -> bool:

@@ -19,11 +19,12 @@ from kube32_controllers.common.pre_bind import (
     plan_pre_bind,
 )
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
+from kube32_controllers.common.util.resource_claims import build_deallocation
 from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement, build_object_ref, record_placement
 from kube32_sim.apimachinery.util.clock import format_rfc3339
-from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_terminating
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -270,8 +271,10 @@ class Scheduler(SweepingController):
             if self.cache.waiting.get(pod.key) is not pod:  # It changed while this pass was suspended.
                 continue
             decision = self.algorithm.schedule(pod)
-            if decision.node is not None or decision.nominated:
+            if decision.node is not None or decision.nominated or decision.deallocate:
                 yield pod.key
+            elif decision.reason is None:
+                continue
             elif pod.attempt_key not in self._attempt_counts or decision.message != pod.message:
                 rejected.append(pod)
         yield from self._select_next_rejected_batch(rejected)
@@ -320,6 +323,16 @@ class Scheduler(SweepingController):
         return [pod.key for pod in rejected]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        result = self._reconcile_pod(key, lister, now)
+        if self.cache.model.scheduler_names == SCHEDULER_NAMES or not result.actions:
+            return result
+        # Each profile of a scheduler configuration records Events under its own name.
+        namespace, _, name = key.partition("/")
+        pod = lister.get(PODS, namespace, name)
+        component = (pod and pod["spec"].get("schedulerName")) or COMPONENT
+        return replace(result, actions=tuple(_with_event_source(action, component) for action in result.actions))
+
+    def _reconcile_pod(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         record = self.cache.waiting.get(key)
         namespace, _, name = key.partition("/")
         pod = lister.get(PODS, namespace, name)
@@ -344,6 +357,8 @@ class Scheduler(SweepingController):
                 return ReconcileResult(writes, requeue_at=now + BIND_TIMEOUT)
             bind = build_bind_actions(pod, decision.node, placement, reset=self.algorithm.reclaims_pods)
             return ReconcileResult(writes + bind)
+        if decision.reason is None:
+            return ReconcileResult()
         tries = self._attempt_counts.get(record.attempt_key, 0) + 1
         self._attempt_counts[record.attempt_key] = tries
         requeue_at = now + get_retry_period(tries, len(self.cache.waiting), self._retry_interval)
@@ -374,6 +389,12 @@ class Scheduler(SweepingController):
         if not self.cache.model.policy.preemption:
             return build_unschedulable_actions(pod, decision.message, now)
         actions = list(_plan_nomination(pod, decision, now))
+        if decision.deallocate:
+            claim = self.cache.get_objects("ResourceClaim", pod["metadata"]["namespace"])[decision.deallocate]
+            text = "no node that can access the claim's devices fits the pod"
+            actions.append(
+                build_deallocation(claim, Cause(COMPONENT, "Deallocated", text, build_object_ref("Pod", pod)))
+            )
         for key in decision.victims + decision.displaced:
             namespace, _, name = key.partition("/")
             victim = lister.get(PODS, namespace, name)
@@ -386,13 +407,21 @@ class Scheduler(SweepingController):
         return tuple(actions)
 
 
+def _with_event_source(action: Action, component: str) -> Action:
+    if isinstance(action, Emit):
+        return replace(action, component=component)
+    if isinstance(action, Create) and action.success_event is not None:
+        return replace(action, success_event=replace(action.success_event, component=component))
+    return action
+
+
 def _plan_nomination(pod: JsonObject, decision: Decision, now: str) -> tuple[Action, ...]:
     status = pod.get("status") or {}
     if (status.get("nominatedNodeName") or "") != decision.nominated:
         condition = build_unschedulable_condition(decision.message, now, pod["metadata"].get("generation"))
         changed = with_condition(_with_nomination(status, decision.nominated), condition)
         return _build_status_update(pod, changed), build_failed_scheduling_event(pod, decision.message)
-    actions = build_unschedulable_actions(pod, decision.message, now)
+    actions = build_unschedulable_actions(pod, decision.message, now, decision.reason or "Unschedulable")
     return () if decision.nominated and len(actions) == 1 else actions  # the nomination was already reported
 
 

@@ -39,9 +39,11 @@ class Environment:
 
     Names may contain dots (`authorizer.requestResource`). The type checker is created on first use. Set `typed` if
     upstream knows the types of variables that are declared as `dyn` here, which affects the cost of some operators.
+    Set `bindings` to allow `cel.bind`.
     """
 
-    def __init__(self, variables: Mapping[str, CelType], *, typed: bool = False) -> None:
+    def __init__(self, variables: Mapping[str, CelType], *, typed: bool = False, bindings: bool = False) -> None:
+        self.bindings = bindings
         self.typed = typed
         self.variables = dict(variables)
         self._object_types = collect_object_types(self.variables.values())
@@ -49,7 +51,7 @@ class Environment:
 
     def extend(self, variables: Mapping[str, CelType]) -> Environment:
         """Return a new environment with additional variables."""
-        return Environment({**self.variables, **variables}, typed=self.typed)
+        return Environment({**self.variables, **variables}, typed=self.typed, bindings=self.bindings)
 
     def compile(self, expression: str, *, returns: Sequence[CelType] = ()) -> Program:
         """Type-check an expression and return a program that evaluates it.
@@ -96,7 +98,7 @@ class Environment:
             )
         report_work(_WORK_PER_EXPRESSION + _WORK_PER_CODE_POINT * len(expression))
         if self._checker is None:
-            self._checker = library.build_checker_environment(self.variables)
+            self._checker = library.build_checker_environment(self.variables, bindings=self.bindings)
         try:
             return self._checker.compile(expression)
         except RuntimeError as error:

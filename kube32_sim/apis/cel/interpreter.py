@@ -40,6 +40,7 @@ from kube32_sim.apis.cel.values import (
     NUMBERS,
     TYPE_NAMES,
     Duration,
+    MapOfMaps,
     OpaqueValue,
     OptionalValue,
     TypeValue,
@@ -361,7 +362,8 @@ def _look_up_member(container: Any, key: Any, *, optional: bool) -> Any:
         key = int(key)
         present, problem = 0 <= key < len(container), "index out of bounds"
     else:
-        present, problem = isinstance(container, dict) and key in container, "no such key"
+        present = isinstance(container, dict) and (key in container or type(container) is MapOfMaps)
+        problem = "no such key"
     if optional:
         return OptionalValue(True, container[key]) if present else NONE
     if not present:

@@ -40,8 +40,8 @@ class LibraryEnvironment(Protocol):
     def compile(self, expression: str) -> Expression: ...
 
 
-def build_checker_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment:
-    """Create an environment that type-checks expressions with the given variables."""
+def build_checker_environment(variables: Mapping[str, CelType], *, bindings: bool = False) -> LibraryEnvironment:
+    """Create an environment that type-checks expressions with the given variables. `bindings` adds `cel.bind`."""
     from cel_expr_python import cel
 
     optional = tuple((name, str(kind)) for name, kind in variables.items() if kind.name == "optional_type")
@@ -50,13 +50,13 @@ def build_checker_environment(variables: Mapping[str, CelType]) -> LibraryEnviro
     # Kubernetes parses with ANTLR. The library's default Pratt parser reports different syntax errors.
     options = cel.Options(enable_pratt_parser=False)
     environment: LibraryEnvironment = cel.NewEnv(
-        descriptor_pool=pool, config=_get_checker_config(optional), variables=rest, options=options
+        descriptor_pool=pool, config=_get_checker_config(optional, bindings), variables=rest, options=options
     )
     return environment
 
 
 @lru_cache(maxsize=8)
-def _get_checker_config(variables: tuple[tuple[str, str], ...]) -> object:
+def _get_checker_config(variables: tuple[tuple[str, str], ...], bindings: bool) -> object:
     from cel_expr_python import cel
 
     functions: dict[str, list[dict[str, str]]] = {}
@@ -65,7 +65,7 @@ def _get_checker_config(variables: tuple[tuple[str, str], ...]) -> object:
         functions.setdefault(overload.name, []).append(declared)
     config = {
         "stdlib": {"exclude_functions": [{"name": name} for name in REPLACED_FUNCTIONS]},
-        "extensions": _EXTENSIONS,
+        "extensions": [*_EXTENSIONS, {"name": "bindings"}] if bindings else _EXTENSIONS,
         "variables": [{"name": name, "type": kind} for name, kind in variables],
         "functions": [{"name": name, "overloads": declared} for name, declared in functions.items()],
     }

@@ -65,6 +65,13 @@ class LazyObject(dict[str, Any]):
         return value
 
 
+class MapOfMaps(dict[str, Any]):
+    """A map in which looking up a missing key gives an empty map, like the attributes of a device by domain."""
+
+    def __missing__(self, key: str) -> dict[str, Any]:
+        return {}
+
+
 NONE = OptionalValue(False)
 NUMBERS = (int, UInt, float)
 SIZED = (str, bytes, list, dict)
@@ -79,6 +86,7 @@ TYPE_NAMES: dict[type, str] = {
     list: "list",
     dict: "map",
     LazyObject: "map",
+    MapOfMaps: "map",
     Timestamp: "google.protobuf.Timestamp",
     Duration: "google.protobuf.Duration",
     TypeValue: "type",

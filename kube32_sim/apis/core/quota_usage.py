@@ -12,10 +12,12 @@ from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, pa
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_requests_and_limits
 from kube32_sim.apis.default_classes import get_storage_class
+from kube32_sim.apis.resource.pod_claims import MAX_DEVICES_PER_CLAIM, list_alternatives
 
 PODS = ("", "pods")
 CLAIMS = ("", "persistentvolumeclaims")
 SERVICES = ("", "services")
+RESOURCE_CLAIMS = ("resource.k8s.io", "resourceclaims")
 ONE = parse("1")
 ZERO = parse("0")
 _OBJECT_COUNT_RESOURCES = frozenset(
@@ -23,6 +25,7 @@ _OBJECT_COUNT_RESOURCES = frozenset(
 )
 _COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
 _STORAGE_CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
+_DEVICE_CLASS_SUFFIX = ".deviceclass.resource.k8s.io/devices"
 
 
 Scopes = frozenset[tuple[str, str]]  # scope names, each with a class name or ""
@@ -49,6 +52,8 @@ def find_group_resource(name: str) -> GroupResource | None:
         return SERVICES
     if name == "requests.storage" or _STORAGE_CLASS_SUFFIX in name:
         return CLAIMS
+    if name.endswith(_DEVICE_CLASS_SUFFIX):
+        return RESOURCE_CLAIMS
     return PODS if name in _COMPUTE_RESOURCES or name.startswith(("requests.", "limits.", "hugepages-")) else None
 
 
@@ -102,6 +107,8 @@ def compute_object_usage(group_resource: GroupResource, obj: JsonObject) -> Reso
         usage.update(_iter_service_usage(obj))
     if group_resource == CLAIMS:
         usage.update(_iter_claim_usage(obj))
+    if group_resource == RESOURCE_CLAIMS:
+        usage.update(_compute_device_usage(obj))
     return usage
 
 
@@ -173,6 +180,18 @@ def _iter_claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
         yield "requests.storage", size
         if class_prefix:
             yield f"{class_prefix}requests.storage", size
+
+
+def _compute_device_usage(claim: JsonObject) -> ResourceList:
+    """Return the most devices of each class that a ResourceClaim can be allocated."""
+    totals: Counter[str] = Counter()
+    for request in (claim["spec"].get("devices") or {}).get("requests") or ():
+        largest: Counter[str] = Counter()
+        for entry in list_alternatives(request):
+            count = MAX_DEVICES_PER_CLAIM if entry.get("allocationMode") == "All" else entry.get("count", 1)
+            largest[entry["deviceClassName"]] = max(largest[entry["deviceClassName"]], count)
+        totals += largest
+    return {f"{name}{_DEVICE_CLASS_SUFFIX}": parse(str(count)) for name, count in totals.items()}
 
 
 def matches_scopes(spec: Mapping[str, Any], group_resource: GroupResource, obj: JsonObject) -> bool:

@@ -39,7 +39,6 @@ from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, get_po
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
-from kube32_sim.scheduler.kubernetes.model import check_resource_claims
 
 _VOLUME_PATTERN = re.compile(r"spec\.volumes\[(\d+)\]")
 
@@ -85,6 +84,12 @@ def _load_kube32(
     state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
 ) -> SchedulingSimulation:
     return _load_cache(Kube32Algorithm(), state, partial(collect_kube32_warnings, state.nodes))
+
+
+def check_resource_claims(spec: JsonObject) -> str:
+    """Return the error for a pod that has dynamic resource claims, or ""."""
+    names = ", ".join(claim.get("name", "") for claim in spec.get("resourceClaims") or ())
+    return f"spec.resourceClaims ({names}): a preview does not allocate devices" if names else ""
 
 
 def _load_kubernetes(

@@ -8,6 +8,7 @@ from itertools import compress
 
 import numpy as np
 
+from kube32_sim.apis.resource.unsupported import EXTENDED_RESOURCE_MSG
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import Decision
@@ -54,6 +55,11 @@ class CycleEvaluator:
         if cycle.pod.blocked_reason or not rows:
             return Decision(None, cycle.pod.blocked_reason or "no nodes available to schedule pods")
         diagnosis = run_filters(cycle)
+        devices = diagnosis.devices
+        if devices is not None and devices.waiting_reason:
+            return Decision(None, devices.waiting_reason, reason=None)
+        if devices is not None and devices.error:
+            return Decision(None, devices.error, reason="SchedulerError")
         if not diagnosis.feasible.any():
             return _run_post_filters(cycle, diagnosis, nominated)
         if nominated and diagnosis.feasible[rows[nominated]]:
@@ -61,7 +67,8 @@ class CycleEvaluator:
         else:
             score, node = self._select_best_node(cycle, diagnosis.feasible)
         volumes = select_volumes(cycle, rows[node]) if "VolumeBinding" in cycle.profile.filters else ()
-        return Decision(node, score=score, volumes=volumes)
+        claims = () if devices is None else devices.reserve(rows[node])
+        return Decision(node, score=score, volumes=volumes, resource_claims=claims)
 
     def select_node(self, spec: PodSpec) -> ScoredNode | None:
         cycle = self._start_cycle(spec)
@@ -116,13 +123,21 @@ def _run_post_filters(cycle: SchedulingCycle, diagnosis: Diagnosis, nominated: s
     reasons = []
     for plugin in cycle.profile.post_filters:
         if plugin == "DefaultPreemption":
-            decision = preempt(cycle, diagnosis, nominated)
+            decision = replace(preempt(cycle, diagnosis, nominated), deallocate=decision.deallocate)
             if decision.victims:
                 return replace(decision, message=message)
             reasons.append(decision.message)
+        elif diagnosis.devices is not None:
+            reason, claim = diagnosis.devices.post_filter()
+            decision = replace(decision, deallocate=claim)
+            reasons.append(reason)
         elif diagnosis.pre_filter_reason or "DynamicResources" not in cycle.profile.pre_filters:
             # In kube-scheduler 1.34, DynamicResources fails if its PreFilter step has not run.
             return Decision(None, f"{message} not found", nominated=nominated)
         else:
             reasons.append("no new claims to deallocate")
+    for device_class in cycle.snapshot.cache.get_objects("DeviceClass").values():
+        if (device_class.get("spec") or {}).get("extendedResourceName") in cycle.pod.requests:
+            reasons.append(EXTENDED_RESOURCE_MSG)
+            break
     return replace(decision, message=f"{message} {', '.join(reasons)}".rstrip())

@@ -11,6 +11,7 @@ import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.resource.pod_claims import ClaimReference, list_claim_references
 from kube32_sim.kestrel.models import Node, PodSpec, Taint, Toleration, build_request
 from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, PodRequirements, ResourceModel
@@ -50,11 +51,14 @@ RELATED_KINDS = {
     ("storage.k8s.io", "csinodes"): "CSINode",
     ("storage.k8s.io", "csistoragecapacities"): "CSIStorageCapacity",
     ("storage.k8s.io", "volumeattachments"): "VolumeAttachment",
+    ("resource.k8s.io", "deviceclasses"): "DeviceClass",
+    ("resource.k8s.io", "resourceclaims"): "ResourceClaim",
+    ("resource.k8s.io", "resourceslices"): "ResourceSlice",
 }
 _DISK_SOURCES = frozenset({"awsElasticBlockStore", "azureDisk", "cinder", "gcePersistentDisk", "iscsi", "rbd"})
 _SPEC_FIELDS = (
     *("affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "hostNetwork", "overhead", "resources"),
-    *("priority", "preemptionPolicy", "resourceClaims", "schedulingGates", "schedulerName"),
+    *("priority", "preemptionPolicy", "schedulingGates", "schedulerName"),
 )
 
 
@@ -92,7 +96,7 @@ class KubernetesPod(PodSpec):
         scored_requests: The requests that NodeResourcesFit scores when placing this pod, without pod-level resources.
         scored_usage: The requests that NodeResourcesFit scores once this pod is bound.
         claims: For each PersistentVolumeClaim name, whether it belongs to an ephemeral volume.
-        identity: The pod's name and UID if it has an ephemeral volume, whose claim it must own. Otherwise empty.
+        identity: The pod's name and UID if it has an ephemeral volume or resource claims. Otherwise empty.
         disks: The inline volumes that are attached to a node.
     """
 
@@ -109,6 +113,7 @@ class KubernetesPod(PodSpec):
     host_ports: tuple[HostPort, ...]
     images: tuple[str, ...]
     claims: Mapping[str, bool]
+    resource_claims: tuple[ClaimReference, ...]
     identity: tuple[str, ...]
     disks: tuple[JsonObject, ...]
     required_nodes: tuple[NodeTerm, ...] | None
@@ -158,7 +163,9 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> PodRequirement
         ]
     fields["namespace"], fields["labels"] = metadata.get("namespace") or "default", metadata.get("labels") or {}
     fields["claims"] = dict(_iter_claims(metadata.get("name", ""), spec))
-    if any(fields["claims"].values()) and "uid" in metadata:
+    if spec.get("resourceClaims") and not spec.get("nodeName"):  # Bound replicas can share one record.
+        fields["resourceClaims"] = list(map(tuple, list_claim_references(obj)))
+    if ("resourceClaims" in fields or any(fields["claims"].values())) and "uid" in metadata:
         fields["identity"] = metadata["name"], metadata["uid"]
     if volumes := spec.get("volumes"):
         fields["disks"] = [volume for volume in volumes if not _DISK_SOURCES.isdisjoint(volume)]
@@ -226,6 +233,7 @@ def _parse_pod(encoded: bytes) -> PodRequirements:
         host_ports=tuple(_parse_host_ports(containers, bool(fields.get("hostNetwork")))),
         images=tuple(_normalize_image_name(container["image"]) for container in containers),
         claims=fields["claims"],
+        resource_claims=tuple(map(ClaimReference._make, fields.get("resourceClaims", ()))),
         identity=tuple(fields.get("identity", ())),
         disks=tuple(fields.get("disks", ())),
         required_nodes=parse_node_selector(nodes.get(REQUIRED)),
@@ -245,17 +253,6 @@ def _parse_pod(encoded: bytes) -> PodRequirements:
 def _find_blocked_reason(spec: JsonObject) -> str:
     if gates := spec.get("schedulingGates"):
         return f"waiting for scheduling gates: [{' '.join(gate.get('name', '') for gate in gates)}]"
-    return check_resource_claims(spec)
-
-
-def check_resource_claims(spec: JsonObject) -> str:
-    """Return the error for a pod that has dynamic resource claims, or ""."""
-    if claims := spec.get("resourceClaims"):
-        names = ", ".join(claim.get("name", "") for claim in claims)
-        return (
-            f"spec.resourceClaims ({names}): kube32-sim does not support dynamic resource allocation; "
-            "request an extended resource instead"
-        )
     return ""
 
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
@@ -20,6 +20,9 @@ from kube32_sim.scheduler.kubernetes.plugins import (
 )
 from kube32_sim.scheduler.kubernetes.profiles import VOLUME_PLUGINS, KubeSchedulerProfile
 from kube32_sim.scheduler.kubernetes.snapshot import Mask, Numbers, PodChange, Rejection, SchedulingCycle
+
+if TYPE_CHECKING:
+    from kube32_sim.scheduler.kubernetes.plugins.dynamic_resources import DynamicResources
 
 Filter = Callable[[SchedulingCycle], Iterable[Rejection]]
 
@@ -92,11 +95,15 @@ def _select_steps(profile: KubeSchedulerProfile) -> Steps:
 
 @dataclass(slots=True)
 class Diagnosis:
-    """The feasible nodes and, for each remaining node, the rejections from the first filter that it failed."""
+    """The feasible nodes and, for each remaining node, the rejections from the first filter that it failed.
+
+    `devices` is the DynamicResources plugin's state, if the pod has resource claims and the plugin has run.
+    """
 
     feasible: Mask
     rejections: list[Rejection] = field(default_factory=list)
     pre_filter_reason: str = ""
+    devices: DynamicResources | None = None
 
     def reject(self, rejections: Iterable[Rejection]) -> None:
         """Record the result of one filter for the nodes that are still feasible."""
@@ -135,9 +142,9 @@ def run_filters(cycle: SchedulingCycle) -> Diagnosis:
     """
     snapshot = cycle.snapshot
     steps = _select_steps(cycle.profile)
-    if reason := cycle.pod.blocked_reason or next(filter(None, (plugin(cycle) for plugin in steps.pre_filters)), ""):
-        return Diagnosis(~snapshot.select_all_nodes(), [Rejection(snapshot.select_all_nodes(), reason)], reason)
-    diagnosis = Diagnosis(snapshot.select_all_nodes())
+    diagnosis = _run_pre_filters(cycle, steps)
+    if diagnosis.pre_filter_reason:
+        return diagnosis
     with_nominated = SchedulingCycle(snapshot, cycle.pod, _build_nominated_pod_changes(cycle, snapshot.nominated))
     for plugin in steps.node + steps.capacity:
         diagnosis.reject(plugin(with_nominated))
@@ -147,7 +154,28 @@ def run_filters(cycle: SchedulingCycle) -> Diagnosis:
             diagnosis.reject([rejection._replace(nodes=node) for rejection in rejections])
     for plugin in steps.topology:
         diagnosis.reject(plugin(cycle))
+    if diagnosis.devices is not None:
+        diagnosis.reject(diagnosis.devices.filter(diagnosis.feasible))
     return diagnosis
+
+
+def _run_pre_filters(cycle: SchedulingCycle, steps: Steps) -> Diagnosis:
+    """Return a diagnosis in which all nodes are feasible, or none if a plugin rejects the pod itself."""
+    reason = cycle.pod.blocked_reason
+    devices = None
+    if not reason and cycle.pod.resource_claims and "DynamicResources" in cycle.profile.filters:
+        from kube32_sim.scheduler.kubernetes.plugins.dynamic_resources import DynamicResources
+
+        devices = DynamicResources(cycle.snapshot, cycle.pod)
+        reason = devices.waiting_reason
+    if not reason and (reason := next(filter(None, (plugin(cycle) for plugin in steps.pre_filters)), "")):
+        devices = None  # It is the last plugin, so it does not run.
+    if not reason and devices is not None:
+        reason = devices.pre_filter()
+    nodes = cycle.snapshot.select_all_nodes()
+    if reason:
+        return Diagnosis(~nodes, [Rejection(nodes, reason)], pre_filter_reason=reason, devices=devices)
+    return Diagnosis(nodes, devices=devices)
 
 
 def refilter_node(cycle: SchedulingCycle, row: int) -> list[Rejection]:

@@ -64,7 +64,10 @@ def preempt(cycle: SchedulingCycle, diagnosis: Diagnosis, nominated: str) -> Dec
     enough = max(cycle.profile.min_candidate_nodes_absolute, share)
     for row in np.flatnonzero(resolvable & has_victims).tolist():
         victims = _find_potential_victims(cycle, snapshot.names[row])
-        if rejections := _refilter_without_victims(cycle, row, victims):
+        rejections = _refilter_without_victims(cycle, row, victims)
+        if not rejections and diagnosis.devices is not None:  # Evictions free no devices, so one check is enough.
+            rejections = diagnosis.devices.filter(np.arange(len(snapshot.names)) == row)
+        if rejections:
             reasons.update(rejection.reason for rejection in rejections)
             continue
         candidates.append(_reprieve_victims(cycle, row, victims))

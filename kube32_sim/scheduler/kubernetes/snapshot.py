@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, TypeVar, cast
 import numpy as np
 from numpy.typing import NDArray
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kubernetes.constraints import PodTerm
@@ -95,6 +96,7 @@ class Snapshot:
         self._log: list[tuple[str, KubernetesPod, int]] = []
         self._log_start = 0  # position of the first entry that has not been trimmed
         self._position = self._layout = -1
+        self._indexes: dict[Hashable, tuple[int, Any]] = {}  # (object version, index)
 
     def update(self) -> None:
         """Update the snapshot with the nodes and pod assignments that have changed since the last call."""
@@ -150,6 +152,14 @@ class Snapshot:
             result = compute(self, *args)
         _put_in_cache(self._node_results, key, result)
         return result
+
+    def index_objects(self, kind: str, build: Callable[[list[JsonObject]], T]) -> T:
+        """Return `build(objects)` for all objects of a related kind, which is cached until one of them changes."""
+        version = self.cache.object_versions[kind]
+        if self._indexes.get(build, (None,))[0] != version:
+            self._indexes[build] = version, build(self.cache.list_objects(kind))
+        index: T = self._indexes[build][1]
+        return index
 
     def select_nodes(self, predicate: Callable[..., bool], *args: Hashable) -> Mask:
         """Return `predicate(node, *args)` for each node."""

@@ -44,6 +44,7 @@ _KINDS = {
     ("discovery.k8s.io", "v1"): "EndpointSlice",
     ("policy", "v1"): "PodDisruptionBudget",
     ("rbac.authorization.k8s.io", "v1"): "ClusterRole",
+    ("resource.k8s.io", "v1"): "ResourceClaim ResourceClaimTemplate",
     ("storage.k8s.io", "v1"): "CSIDriver StorageClass VolumeAttachment VolumeAttributesClass",
 }
 TYPES = {

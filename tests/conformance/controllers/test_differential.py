@@ -20,6 +20,7 @@ from kube32_sim.client.http import HttpClient
 from tests.conformance.controllers import (  # noqa: F401
     batch_scenarios,
     cluster_scenarios,
+    device_scenarios,
     service_scenarios,
     storage_scenarios,
     workload_scenarios,

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.scheduler.kubernetes.constraints import PREFERRED, REQUIRED
 
 HOSTNAME, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
-NAMESPACES = {"one": {"team": "a"}, "two": {"team": "b"}, "three": {}}
+NAMESPACES = {"one": {"team": "a", "resource.kubernetes.io/admin-access": "true"}, "two": {"team": "b"}, "three": {}}
 NODE_NAMES = tuple(f"n{number}" for number in range(7))
 NODE_LABELS = {ZONE: ("a", "b", "c"), "rack": ("1", "2", "3", ""), "disk": ("ssd", "hdd")}
 POD_LABELS = {"app": ("web", "db", "cache"), "tier": ("front", "back")}

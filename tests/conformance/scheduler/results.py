@@ -22,6 +22,7 @@ import orjson
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
+from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_CONFIG, SchedulerConfig
 from tests.support.objects import with_kind
 
 RECORDED_CASES = 150
@@ -61,8 +62,8 @@ def put_objects(algorithm: SchedulingAlgorithm, objects: Iterable[JsonObject]) -
             algorithm.cache.put_object(obj["kind"], obj)
 
 
-def build_algorithm(objects: Iterable[JsonObject]) -> SchedulingAlgorithm:
-    algorithm = KubernetesAlgorithm()
+def build_algorithm(objects: Iterable[JsonObject], config: SchedulerConfig = DEFAULT_CONFIG) -> SchedulingAlgorithm:
+    algorithm = KubernetesAlgorithm(config)
     put_objects(algorithm, objects)
     return algorithm
 
@@ -84,6 +85,8 @@ def simulate(algorithm: SchedulingAlgorithm, pod: JsonObject) -> JsonObject:
         "top": algorithm.list_nodes_with_score(spec, decision.score),
     }
     assert decision.node == result["top"][0]
+    if decision.resource_claims and len(result["top"]) == 1:
+        result["allocations"] = {name: allocation for name, allocation in decision.resource_claims if allocation}
     if len(feasible) > 1:
         plugins = algorithm.compute_plugin_scores(spec)
         result["totals"] = [totals[name] for name in feasible]

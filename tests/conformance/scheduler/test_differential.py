@@ -2,7 +2,7 @@
 
 Each seed starts one scheduler and runs 100 cases: ten pods in a row on each of ten clusters. Set
 `KUBE32_SIM_SCHEDULER_SEEDS` to run more seeds. kube-scheduler logs only its node and pod events, so all other objects
-are created before it starts.
+are created before it starts. The pods use its default profile and three random ones, and some claim devices.
 """
 
 from __future__ import annotations
@@ -16,9 +16,14 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.resource.pod_claims import get_allocation
 from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
+from kube32_sim.scheduler.kubernetes.profiles import SchedulerConfig
+from tests.conformance.scheduler.config_generator import RESOURCE_API, ConfiguredGenerator
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, build, namespaces
 from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
+from tests.integration.controllers.scheduler_harness import build_scheduler_config
 from tests.support.objects import pod_spec, with_kind
 from tests.support.real_control_plane import Component, RealControlPlane, object_path, running_control_plane
 
@@ -29,11 +34,8 @@ CLUSTERS, PODS_PER_CLUSTER = 10, 10
 
 # These settings do not change decisions. They give each pod one synchronous attempt, and leave volumes unbound.
 FEATURE_GATES = "--feature-gates=SchedulerAsyncPreemption=false,SchedulerPopFromBackoffQ=false"
-SETTINGS = {
-    "podInitialBackoffSeconds": 3600,
-    "podMaxBackoffSeconds": 3600,
-    "profiles": [{"plugins": {point: {"disabled": [{"name": "VolumeBinding"}]} for point in ("reserve", "preBind")}}],
-}
+BACKOFF = {"podInitialBackoffSeconds": 3600, "podMaxBackoffSeconds": 3600}
+NO_VOLUME_BINDING = {point: {"disabled": [{"name": "VolumeBinding"}]} for point in ("reserve", "preBind")}
 LOG_LEVELS = "--vmodule=schedule_one=10,eventhandlers=4,preemption=2"
 SENTINEL = build("v1", "Pod", "sentinel", {"namespace": "default"}, spec=pod_spec(nodeName="nowhere"))
 _updates = count()
@@ -58,6 +60,20 @@ def list_pods(plane: RealControlPlane) -> list[JsonObject]:
     """List the generated pods, without the gates that keep the nominated ones pending."""
     pods = plane.request("GET", "/api/v1/pods?fieldSelector=metadata.namespace!=default")["items"]
     return [with_kind("Pod", pod | {"spec": pod["spec"] | {"schedulingGates": []}}) for pod in pods]
+
+
+def list_claims(plane: RealControlPlane) -> list[JsonObject]:
+    claims = plane.request("GET", f"/apis/{RESOURCE_API}/resourceclaims")["items"]
+    return [claim | {"apiVersion": RESOURCE_API, "kind": "ResourceClaim"} for claim in claims]
+
+
+def read_new_allocations(plane: RealControlPlane, before: list[JsonObject]) -> JsonObject:
+    """Return the allocations that the scheduler has added since the claims were listed, by claim name."""
+    return {
+        new["metadata"]["name"]: get_allocation(new)
+        for old, new in zip(before, list_claims(plane), strict=True)
+        if get_allocation(new) and not get_allocation(old)
+    }
 
 
 def drop_used_ports(pod: JsonObject, used: set[object]) -> JsonObject:
@@ -117,21 +133,30 @@ def read_result(scheduler: Component, key: str) -> JsonObject:
 
 
 def run_cluster(
-    plane: RealControlPlane, scheduler: Component, generator: ObjectGenerator, related: list[JsonObject]
+    plane: RealControlPlane,
+    scheduler: Component,
+    generator: ConfiguredGenerator,
+    related: list[JsonObject],
+    config: SchedulerConfig,
 ) -> Iterator[JsonObject]:
     """Schedule pods on a new cluster, and yield each case with both results."""
     nodes = create_cluster(plane, generator)
     synchronize(plane, scheduler, nodes[0], '"Update event for node"')
     objects = [*namespaces(), *related, *nodes]
-    algorithm = build_algorithm(objects)
+    algorithm = build_algorithm(objects, config)
     for _ in range(PODS_PER_CLUSTER):
         synchronize(plane, scheduler, SENTINEL, '"Update event for scheduled pod" pod="default/sentinel"')
-        existing = list_pods(plane)
+        claims = list_claims(plane)
+        existing = list_pods(plane) + claims
         put_objects(algorithm, existing)
-        pod = plane.create(generator.pod())
+        pod = plane.create(generator.incoming_pod())
         expected = read_result(scheduler, get_pod_key(pod))
+        has_one_result = expected["outcome"] == "scheduled" and len(expected["top"]) == 1
+        allocates = "DynamicResources" in config.profiles[pod["spec"]["schedulerName"]].filters
+        if has_one_result and allocates and pod["spec"].get("resourceClaims"):
+            expected["allocations"] = read_new_allocations(plane, claims)
         yield {"objects": objects + existing, "pod": pod, "expected": expected, "actual": simulate(algorithm, pod)}
-        if expected["outcome"] == "scheduled" and len(expected["top"]) == 1:
+        if has_one_result:
             plane.request("PATCH", f"{object_path(pod)}/status", {"status": {"startTime": generator.start_time()}})
         else:  # A random choice among tied nodes would make the later cases irreproducible.
             plane.delete(pod)
@@ -140,11 +165,17 @@ def run_cluster(
 
 
 def run_seed(plane: RealControlPlane, seed: int) -> Iterator[JsonObject]:
-    generator = ObjectGenerator(seed)
-    related = [plane.create(obj) for obj in generator.related_objects()]
-    with plane.running_scheduler(FEATURE_GATES, LOG_LEVELS, **SETTINGS) as scheduler:
+    generator = ConfiguredGenerator(seed)
+    related = [plane.create(obj) for obj in (*generator.related_objects(), *generator.device_objects())]
+    profiles = generator.profiles()
+    config = parse_scheduler_config(build_scheduler_config(*profiles))
+    real_profiles = [profile | {"plugins": profile.get("plugins", {}) | NO_VOLUME_BINDING} for profile in profiles]
+    with plane.running_scheduler(FEATURE_GATES, LOG_LEVELS, profiles=real_profiles, **BACKOFF) as scheduler:
         for _ in range(CLUSTERS):
-            yield from run_cluster(plane, scheduler, generator, related)
+            for case in run_cluster(plane, scheduler, generator, related, config):
+                yield case | {"profiles": profiles}
+    for claim in list_claims(plane):
+        plane.request("PATCH", object_path(claim), {"metadata": {"finalizers": None}})
     for obj in related:
         plane.delete(obj)
 

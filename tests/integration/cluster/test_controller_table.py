@@ -19,7 +19,10 @@ def select(controllers: str, profile: str = "kubernetes") -> set[str]:
 
 @pytest.mark.parametrize("profile", PROFILES)
 def test_wildcard_enables_each_row_of_the_profile_once(profile: str) -> None:
-    assert sorted(select("*", profile)) == sorted(row.name for row in CONTROLLERS if profile in row.profiles)
+    expected = [row.name for row in CONTROLLERS if profile in row.profiles]
+    if profile == "kube32":  # Its scheduler allocates no devices.
+        expected.remove("resourceclaim")
+    assert sorted(select("*", profile)) == sorted(expected)
 
 
 @pytest.mark.parametrize("profile", PROFILES)

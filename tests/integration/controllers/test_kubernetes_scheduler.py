@@ -110,7 +110,7 @@ async def test_resource_claims_block_only_their_own_pod(harness: SchedulerHarnes
     await harness.pod("claiming", resourceClaims=claims)
     await harness.pod("plain")
     assert await placements(harness, "claiming", "plain") == ["", "n1"]
-    assert scheduling_message(await harness.get("claiming")).startswith("spec.resourceClaims (gpu): ")
+    assert not condition(await harness.get("claiming"))
 
 
 async def test_preemptor_reserves_node_until_victim_is_deleted(harness: SchedulerHarness) -> None:

@@ -60,6 +60,8 @@ async def test_pod_uses_profile_of_its_scheduler_name(scheduler: str, expected: 
     )
     async with Cluster(**OPTIONS, scheduler_config=config) as cluster:
         assert await place_two_pods(cluster, scheduler) == expected
+        events = await SchedulerHarness(cluster).events("Scheduled")
+        assert [event["source"]["component"] for event in events] == [scheduler for node in expected if node]
 
 
 async def test_fork_and_recording_keep_config_after_file_is_deleted(tmp_path: Path) -> None:

@@ -181,3 +181,17 @@ def test_request_for_an_administrators_certificate_is_forbidden(cluster: Blockin
     with pytest.raises(ApiError, match=message) as caught:
         apply_case(cluster, 29)
     assert caught.value.code == 403
+
+
+def test_replicas_run_while_devices_are_free(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 22)
+    assert len(cluster.list("resourceclaims")) == 3
+    running = list_running(cluster)
+    assert list(running.values()) == ["linux-1", "linux-1"]
+    [pending] = cluster.list("pods", fields="status.phase=Pending")
+    assert "2 cannot allocate all claims" in pending["status"]["conditions"][0]["message"]
+
+    cluster.delete(f"pod/{min(running)}")
+    cluster.advance(60)
+    assert pending["metadata"]["name"] in list_running(cluster)
+    assert len(cluster.list("resourceclaims")) == 3

@@ -21,7 +21,7 @@ def _to_nanos(value: Any) -> int:
     return value * quantity.NANO if isinstance(value, int) else int(value.text)
 
 
-def _parse_quantity(text: str) -> OpaqueValue:
+def parse_quantity(text: str) -> OpaqueValue:
     return _from_nanos(quantity.parse(text).nanos)
 
 
@@ -55,7 +55,7 @@ def _get_sign(value: OpaqueValue) -> int:
 _PAIR = (QUANTITY, QUANTITY)
 
 OVERLOADS: list[Overload] = [
-    declare_function("quantity", "string_to_quantity", ("string",), QUANTITY, _parse_quantity),
+    declare_function("quantity", "string_to_quantity", ("string",), QUANTITY, parse_quantity),
     declare_function("isQuantity", "is_quantity_string", ("string",), "bool", quantity.is_quantity),
     declare_function("sign", "quantity_sign", (QUANTITY,), "int", _get_sign),
     declare_method("isGreaterThan", "quantity_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),

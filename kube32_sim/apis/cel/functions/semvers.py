@@ -42,7 +42,7 @@ def _check_build_metadata(text: str) -> None:
         raise ValueError(f"Invalid character(s) found in build meta data {format_go_value(text)}")
 
 
-def _parse(text: str) -> OpaqueValue:
+def parse_semver(text: str) -> OpaqueValue:
     """Parse a version and drop its build metadata, which affects neither equality nor ordering."""
     if not text:
         raise ValueError("Version string empty")
@@ -74,7 +74,7 @@ def _normalize(text: str) -> str:
 
 
 def _to_semver(text: str, normalize: bool = False) -> OpaqueValue:
-    return _parse(_normalize(text) if normalize else text)
+    return parse_semver(_normalize(text) if normalize else text)
 
 
 def _get_component(value: OpaqueValue, index: int) -> int:

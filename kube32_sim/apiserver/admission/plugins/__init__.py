@@ -13,6 +13,7 @@ from typing import TypeVar
 from kube32_sim.apimachinery.strategy import ResourceInfo, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import unreconciled_kinds
+from kube32_sim.apis.resource import unsupported as unsupported_dra
 from kube32_sim.apiserver.admission.plugins import (
     board_annotations,
     certificates,
@@ -198,6 +199,8 @@ def _select_simulation_warnings(
         )
     if config.annotation_warnings and group_resource == _PODS and verb == "create":
         collectors.append(lambda obj, old, context: sim_annotations.collect_completion_warnings(obj, context, config))
+    if resource_type.group == "resource.k8s.io" and "resourceclaim" in config.controllers:
+        collectors.append(lambda obj, old, context: unsupported_dra.collect_warnings(resource_type.kind, obj))
     if config.unreconciled_warnings and verb == "create":
         collectors.append(
             lambda obj, old, context: unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers)

@@ -98,11 +98,15 @@ def _disks_conflict(first_volume: JsonObject, second_volume: JsonObject) -> bool
 
 def filter_exclusive_claims(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject all nodes while another pod uses one of the pod's ReadWriteOncePod claims."""
+    conflicts = 0
     for claim in _get_claims(cycle):
-        exclusive = "ReadWriteOncePod" in (_get_nested_field(claim, "spec", "accessModes") or ())
-        if exclusive and cycle.sum_pods(_uses_claim, cycle.pod.namespace, claim["metadata"]["name"]).any():
-            yield Rejection(cycle.snapshot.select_all_nodes(), CLAIM_IN_USE, resolvable=True)
-            return
+        if "ReadWriteOncePod" in (_get_nested_field(claim, "spec", "accessModes") or ()):
+            args = cycle.pod.namespace, claim["metadata"]["name"]
+            # kube-scheduler counts a claim once, however many pods use it, but then subtracts every victim.
+            conflicts += bool(cycle.snapshot.sum_pods(_uses_claim, *args).any())
+            conflicts += sum(change.delta for change in cycle.changes if _uses_claim(change.pod, *args))
+    if conflicts > 0:
+        yield Rejection(cycle.snapshot.select_all_nodes(), CLAIM_IN_USE, resolvable=True)
 
 
 def _uses_claim(pod: KubernetesPod, namespace: str, name: str) -> bool:

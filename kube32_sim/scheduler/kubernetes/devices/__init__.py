@@ -1,0 +1,1 @@
+"""Allocate the devices of ResourceSlices to ResourceClaims, for the DynamicResources plugin."""
