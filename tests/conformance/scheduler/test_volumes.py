@@ -1,0 +1,48 @@
+"""Volume rules that the recorded cases do not cover."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from tests.conformance.scheduler.results import build_algorithm, simulate
+from tests.support.objects import claim_manifest, manifest, node, pod, with_kind
+
+
+def pod_with_volume(name: str, source: JsonObject, **spec: object) -> JsonObject:
+    metadata = {"name": name, "namespace": "default", "uid": name}
+    return with_kind("Pod", pod(name, spec={"volumes": [{"name": "v", **source}], **spec}) | {"metadata": metadata})
+
+
+def bound_claim(name: str, mode: str) -> list[JsonObject]:
+    claim = claim_manifest(name, accessModes=[mode], volumeName="disk")
+    claim["metadata"] |= {"namespace": "default", "annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
+    return [claim, manifest("PersistentVolume", "disk", spec={})]
+
+
+@pytest.mark.parametrize(
+    ("source", "conflicts"),
+    [
+        ({"gcePersistentDisk": {"pdName": "disk"}}, True),
+        ({"gcePersistentDisk": {"pdName": "disk", "readOnly": True}}, False),
+        ({"awsElasticBlockStore": {"volumeID": "disk", "readOnly": True}}, True),
+    ],
+)
+def test_pods_on_one_node_share_an_inline_disk_only_for_reading(source: JsonObject, conflicts: bool) -> None:
+    algorithm = build_algorithm([with_kind("Node", node("n")), pod_with_volume("a", source, nodeName="n")])
+    message = simulate(algorithm, pod_with_volume("b", source)).get("message", "")
+    assert ("1 node(s) had no available disk" in message) == conflicts
+
+
+def test_pod_cannot_use_an_unrelated_claim_for_its_ephemeral_volume() -> None:
+    algorithm = build_algorithm([with_kind("Node", node("n")), *bound_claim("a-v", "ReadWriteOnce")])
+    result = simulate(algorithm, pod_with_volume("a", {"ephemeral": {"volumeClaimTemplate": {}}}))
+    assert "PVC default/a-v was not created for pod default/a (pod is not owner)" in result["message"]
+
+
+def test_preemption_counts_an_exclusive_claim_once() -> None:
+    source = {"persistentVolumeClaim": {"claimName": "data"}}
+    objects = bound_claim("data", "ReadWriteOncePod")
+    for name in "ab":
+        objects += [with_kind("Node", node(name)), pod_with_volume(name, source, nodeName=name)]
+    assert simulate(build_algorithm(objects), pod_with_volume("c", source, priority=1))["victims"] == ["default/a"]
