@@ -53,7 +53,7 @@ class PersistentVolumeBinder(Controller):
 
     watches: tuple[Resource, ...] = (VOLUMES, CLAIMS, STORAGE_CLASSES)
 
-    def __init__(self, provisioners: Collection[str]) -> None:
+    def __init__(self, provisioners: Collection[str] = ()) -> None:
         self._provisioners = provisioners
         self._pending: dict[str, None] = {}  # keys of the unbound claims, oldest first
 
@@ -108,7 +108,7 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
 
     watches = (*PersistentVolumeBinder.watches, PODS)
 
-    def __init__(self, provisioners: Collection[str]) -> None:
+    def __init__(self, provisioners: Collection[str] = ()) -> None:
         super().__init__(provisioners)
         self._pods = PodsByClaim()
 
