@@ -1,8 +1,8 @@
 """Match regular expressions in linear time with RE2, and report syntax errors as Go does.
 
 Go's regexp package and RE2 share one syntax. Compiled patterns are cached. Only a few large programs stay in the
-cache; the others are recompiled on demand. RE2 holds the GIL while it compiles, so a pattern that would take much more
-than a second is rejected, even if Go accepts it.
+cache; the others are recompiled on demand. RE2 holds the GIL while it compiles, so a pattern that would take more
+than half a second is rejected, even if Go accepts it.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ _CODES = {
 """RE2 error codes that Go words differently."""
 _LOOKBEHIND = ("(?<=", "(?<!")
 
-# These two limits are the simulator's own. Each allows about half a second of compile time.
-MAX_LENGTH = 100_000
-MAX_BRANCHES = 10_000
+# These limits are the simulator's own. A pattern that reaches both and `_LARGE_MEMORY_LIMIT` compiles in half a second.
+MAX_LENGTH = 25_000
+MAX_BRANCHES = 6_000
 
 _MAX_REPEATS = 1000
 _MAX_DEPTH = 1000
@@ -171,7 +171,7 @@ def _get_group_name_prefix(text: str) -> str:
 
 
 _SMALL_MEMORY_LIMIT = 1 << 20  # bytes per program
-_LARGE_MEMORY_LIMIT = 24 << 20  # enough for 1,000 repetitions of any Unicode class, which compile in about a second
+_LARGE_MEMORY_LIMIT = 8 << 20  # enough for 256 repetitions of a large Unicode class, as in AWS's tag patterns
 _MAX_SMALL_LENGTH = 4096  # RE2's compile time can be quadratic in the length, even within the memory limit.
 _SURROGATE = re.compile("[\ud800-\udfff]")
 

@@ -51,11 +51,12 @@ def test_invalid_large_pattern_raises_go_error_message(suffix, message):
     ("pattern", "text"),
     [
         (r"^[\p{L}\p{Z}\p{N}_.:/=+\-@]{1,256}$", "cost center/é"),
+        (r"^[\p{L}\p{M}\p{S}\p{N}\p{P}]{1,256}$", "é"),
         (r"^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.){0,15}[a-z]{2,63}$", "www.example.com"),
         (r"^arn:[^:]{1,1000}:[^:]{0,1000}:[^:]{0,1000}:[^:]{0,1000}:.{1,1000}$", "arn:aws:s3:::bucket"),
         ("[?*+|]" * 3000, "?" * 3000),
     ],
-    ids=["tag value", "host name", "ARN", "operators in a class"],
+    ids=["tag value", "user name", "host name", "ARN", "operators in a class"],
 )
 def test_large_patterns_of_real_schemas_are_accepted(pattern, text):
     assert compile_matcher(pattern)(text)
@@ -64,13 +65,13 @@ def test_large_patterns_of_real_schemas_are_accepted(pattern, text):
 @pytest.mark.parametrize(
     ("pattern", "limit"),
     [
-        ("x{0,1000}" * 200, "10,000 alternatives and optional repetitions"),
-        ("x?" * 10_001, "10,000 alternatives and optional repetitions"),
-        (f"(?:{'x?' * 1500}){{500}}", "10,000 alternatives and optional repetitions"),
-        (f"(?:{'x?' * 1500})(?i){{500}}", "10,000 alternatives and optional repetitions"),
-        ("|".join(f"w{number}" for number in range(10_002)), "10,000 alternatives and optional repetitions"),
-        ("x" * 100_001, "100,000 characters"),
-        (r"\pL{1000}" * 2, "24 MiB for the compiled program"),
+        ("x{0,1000}" * 200, "6,000 alternatives and optional repetitions"),
+        ("x?" * 6_001, "6,000 alternatives and optional repetitions"),
+        (f"(?:{'x?' * 1500}){{500}}", "6,000 alternatives and optional repetitions"),
+        (f"(?:{'x?' * 1500})(?i){{500}}", "6,000 alternatives and optional repetitions"),
+        ("|".join("w" for _ in range(6_002)), "6,000 alternatives and optional repetitions"),
+        ("x" * 25_001, "25,000 characters"),
+        (r"\pL{500}", "8 MiB for the compiled program"),
     ],
     ids=["counts", "question marks", "repeated group", "count after flags", "alternatives", "length", "program size"],
 )
