@@ -10,6 +10,7 @@ import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from textwrap import dedent
 from typing import Any, BinaryIO
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -244,7 +245,7 @@ def load_objects(source: Manifests) -> Iterator[JsonObject]:
         yield from _flatten(dict(source))
     elif isinstance(source, str | Path):
         yield from _load_text(source) if _is_inline(source) else _load_path(source)
-    elif isinstance(source, Iterable):
+    elif isinstance(source, Iterable) and not isinstance(source, bytes):
         for item in source:
             yield from load_objects(item)
     else:
@@ -267,7 +268,8 @@ def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
 
 
 def _load_text(text: str | Path) -> Iterator[JsonObject]:
-    for number, document in enumerate(parse_documents(str(text).encode()), 1):
+    # Text in source code is often indented, but YAML recognizes `---` only at the start of a line.
+    for number, document in enumerate(parse_documents(dedent(str(text)).encode()), 1):
         if document.error_message:
             raise ValueError(f"document {number}: {document.error_message}")
         if not isinstance(document.value, dict):

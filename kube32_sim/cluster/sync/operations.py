@@ -322,7 +322,7 @@ class ClusterOperations:
             fault: `stopped` (powered off), `partitioned` (running but unreachable), `brownout` (resets repeatedly) or
                 `slow` (responds late). `slow:2s` sets the delay, and `brownout:30s` sets the reset interval.
         """
-        if parse_fault(fault) is None:
+        if not isinstance(fault, str) or parse_fault(fault) is None:
             raise ValueError(f"invalid fault {fault!r}: must be one of {FAULT_SYNTAX}")
         await self._set_fault(node, fault)
 
@@ -331,6 +331,8 @@ class ClusterOperations:
         await self._set_fault(node, None)
 
     async def _set_fault(self, node: str, fault: str | None) -> None:
+        if not isinstance(node, str):
+            raise TypeError(f'node must be the name of a node, such as "esp32-node-02", not {type(node).__name__}')
         await self._wait_until_idle()
         client = self.cluster.client.with_identity(FIELD_MANAGER)  # Not strict, so that a full store accepts faults.
         await client.patch(NODES, "", node.removeprefix("node/"), {"metadata": {"annotations": {FAULT: fault}}})
@@ -383,7 +385,8 @@ class ClusterOperations:
         Raises:
             ApiError: The pod or container does not exist, or the container has not started.
         """
-        pod = await self._find_pod(reference if "/" in reference else f"pod/{reference}", namespace)
+        is_pod_name = isinstance(reference, str) and "/" not in reference
+        pod = await self._find_pod(f"pod/{reference}" if is_pod_name else reference, namespace)
         default = get_annotations(pod).get(DEFAULT_CONTAINER) or pod["spec"]["containers"][0]["name"]
         options = LogOptions(container or default, previous)
         registry = self.cluster.registry
