@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.sim.annotations import CPU_USAGE, FAULT
-from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, LEASES, NODES, PODS, Resource
+from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import Event
 from tests.support.objects import container, deployment, pod, pod_spec
@@ -264,3 +264,20 @@ async def test_paused_autoscaler_scales_at_the_same_times_as_a_polling_one(monke
     monkeypatch.setattr(AutoscalerController, "_can_pause", lambda *_: False)
     assert paused == await record_autoscaling()
     assert {1, 2, 6} <= {count for _, count in paused}
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_unschedulable_pod_keeps_its_event_but_leaves_time_idle(profile: str) -> None:
+    async with Cluster(profile=profile, clock="virtual") as cluster:
+        await cluster.client.create(PODS, "default", pod("p", spec={"nodeSelector": {"disk": "ssd"}}))
+        await cluster.advance("3h")
+        before = cluster.store.revision
+        await cluster.advance("24h5m")
+        assert cluster.store.revision - before < 1000
+        (event,) = (await cluster.client.list(EVENTS, "default")).items
+        assert parse_time(event["firstTimestamp"]) < cluster.clock.now() - 86400
+
+        name = (await list_node_names(cluster))[-1]
+        await cluster.client.patch(NODES, "", name, {"metadata": {"labels": {"disk": "ssd"}}})
+        await cluster.advance("1s")
+        assert (await cluster.client.get(PODS, "default", "p"))["spec"]["nodeName"] == name
