@@ -31,6 +31,8 @@ class PodEntry:
         resize_due: The next sync must compare the resources in the spec with those that the containers have.
         resume_due: The state was restored, and the runtime has not been given its containers yet.
         volumes: Unique names of the volumes that must be attached for the pod, or None until they are looked up.
+        awaits_write: Nothing has been written since an admission attempt failed.
+        paused_retries: The time of the last admission attempt and the period of the retries, while they are paused.
     """
 
     runtime: PodRuntime
@@ -45,6 +47,8 @@ class PodEntry:
     resize_due: bool = False
     resume_due: bool = False
     volumes: tuple[str, ...] | None = None
+    awaits_write: bool = False
+    paused_retries: tuple[float, float] = (0.0, 0.0)
 
     @property
     def cached(self) -> CachedPod:

@@ -22,6 +22,7 @@ from kube32_sim.kubelet.admission import (
     create_ledger,
     get_grant_restore_sort_key,
 )
+from kube32_sim.kubelet.admission_retry import AdmissionRetries
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.environment import check_environment, check_volumes
 from kube32_sim.kubelet.node_types import NodeType
@@ -61,6 +62,7 @@ class PodManager:
         self._on_board = node_type.reports_free_resources
         self._rules = rules
         self._wake = wake
+        self._retries = AdmissionRetries(runtime, wake)
         self._cidr_index = addresses.compute_node_cidr_index(name, linux=not self._on_board)
         self._host_ip = node_type.host_ip or addresses.format_node_ip(addresses.compute_node_cidr_index(name))
         self._node_handle = NodeHandle(runtime, client, self._host_ip, self._on_board, self._wake_pod)
@@ -294,6 +296,7 @@ class PodManager:
                 return  # The pod changed during the requests.
             now = self._clock.now()
             self._apply(entry, self._admit(entry, node, mount_error, config_errors, now))
+            self._retries.pause_if_futile(entry, now)
         else:
             now = self._clock.now()
         if entry.state is None:  # The pod was deleted before it started.

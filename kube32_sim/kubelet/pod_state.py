@@ -142,7 +142,8 @@ class PodState(NamedTuple):
         is_terminal: No container is running, and none will start.
         failure: Set after a final rejection, an exceeded deadline or power loss.
         on_board: Whether the pod runs on a board, and therefore follows kube32's rules.
-        admit_at: Time of the next admission attempt, if the pod or one of its containers waits for one.
+        admit_at: Time of the next admission attempt, if the pod or one of its containers waits for one. It is
+            infinite while the attempts are paused.
         blocked: The rejection that keeps all containers from starting, if admission will be retried.
         config_errors: On a Linux node, the containers whose environment refers to something that is missing.
         pending_resize: Why the resources in the spec have not been allocated, if they have not.

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
+from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
@@ -33,12 +34,35 @@ class ContainerRuntime:
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
         self.pods: dict[str, PodRuntime] = {}
         self._shell_host: ShellHost | None = None
+        self._store: Store | None = None
+        self._write_callbacks: list[Callback] = []
+        self._unsubscribe: Callback = do_nothing
 
     def follow_store(self, store: Store) -> None:
         """Read the ContainerBehaviors directly from a store, so that each applies as soon as it is written."""
+        self._store = store
         resource = (GROUP, PLURAL)
         self.behaviors.replace_all(stored.get_object() for stored in store.list(resource))
         store.subscribe(lambda event: self.behaviors.apply_event(event.type, event.stored.get_object()), [resource])
+
+    def call_on_next_write(self, callback: Callback) -> bool:
+        """Call `callback` once, on the store's next write other than a heartbeat.
+
+        Return False and do nothing if the caller should poll instead: with a remote store, or on the real clock.
+        """
+        if self._store is None or not isinstance(self.clock, VirtualClock):
+            return False
+        if not self._write_callbacks:
+            self._unsubscribe = self._store.subscribe(self._on_write)
+        self._write_callbacks.append(callback)
+        return True
+
+    def _on_write(self, _: object) -> None:
+        self._unsubscribe()
+        callbacks = self._write_callbacks
+        self._write_callbacks = []
+        for callback in callbacks:
+            callback()
 
     def get_pod(self, pod_uid: str) -> PodRuntime | None:
         return self.pods.get(pod_uid)

@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.sim.annotations import CPU_USAGE, FAULT
 from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.kubelet.admission_retry import AdmissionRetries
 from kube32_sim.storage.objects import Event
 from tests.support.objects import container, deployment, pod, pod_spec
 from tests.support.policies import binding, policy
@@ -26,6 +27,7 @@ PROFILES = ("kube32", "kubernetes")
 MONTH = 30 * 86400
 STEPS = 16
 LEASE_NAMESPACE = "kube-node-lease"
+CONFIG_MAPS = Resource("", "v1", "configmaps")
 CRON_JOBS = Resource("batch", "v1", "cronjobs")
 POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
 BINDINGS = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
@@ -281,3 +283,37 @@ async def test_unschedulable_pod_keeps_its_event_but_leaves_time_idle(profile: s
         await cluster.client.patch(NODES, "", name, {"metadata": {"labels": {"disk": "ssd"}}})
         await cluster.advance("1s")
         assert (await cluster.client.get(PODS, "default", "p"))["spec"]["nodeName"] == name
+
+
+async def start_pod_after_config_map(profile: str, spec: JsonObject) -> tuple[JsonObject, int]:
+    """Create a pod's ConfigMap late, and return the state of its container and the number of writes."""
+    async with Cluster(profile=profile, clock="virtual") as cluster:
+        await cluster.client.create(PODS, "default", pod("p", spec=spec))
+        await cluster.advance(200.5)
+        await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "unrelated"}})
+        await cluster.advance(402.75)
+        await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "settings"}})
+        await cluster.advance(30)
+        status = (await cluster.client.get(PODS, "default", "p"))["status"]
+        return status["containerStatuses"][0]["state"], cluster.store.revision
+
+
+NEEDS_VARIABLES = {"containers": [container(envFrom=[{"configMapRef": {"name": "settings"}}])]}
+NEEDS_VOLUME = {
+    "containers": [container(volumeMounts=[{"name": "settings", "mountPath": "/etc/settings"}])],
+    "volumes": [{"name": "settings", "configMap": {"name": "settings"}}],
+}
+
+
+@pytest.mark.parametrize(
+    ("profile", "spec"), [("kube32", NEEDS_VARIABLES), ("kubernetes", NEEDS_VARIABLES), ("kubernetes", NEEDS_VOLUME)]
+)
+async def test_pod_with_paused_retries_starts_at_the_same_time_as_a_polling_one(
+    profile: str, spec: JsonObject, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    paused, paused_writes = await start_pod_after_config_map(profile, spec)
+    monkeypatch.setattr(AdmissionRetries, "pause_if_futile", lambda *_: None)
+    polling, polling_writes = await start_pod_after_config_map(profile, spec)
+    assert "running" in paused
+    assert paused == polling
+    assert paused_writes < polling_writes - 100
