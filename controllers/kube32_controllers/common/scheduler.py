@@ -48,7 +48,7 @@ MAX_BACKOFF = 10.0
 IDLE_RETRY_PERIOD = 300.0  # seconds until an event-driven scheduler retries a pod although nothing has changed
 LONG_WAIT = 3600.0  # seconds
 EVENT_REFRESH_PERIOD = 1800.0  # seconds; as in client-go's event series, and short enough to keep the Event alive
-"""After a `LONG_WAIT`, a pod is retried only to refresh its Event, so that a simulated clock can skip the time between."""
+"""After a `LONG_WAIT`, a pod is retried only to refresh its Event, so that the clock can skip idle time."""
 RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing changes
 MAX_FAILURES_PER_PASS = 500  # reporting an unschedulable pod costs two writes
 PRE_BIND_BACKOFF = 1.0  # seconds until a pod is scheduled again after its volumes could not be bound
