@@ -120,6 +120,8 @@ class TickingClock(VirtualClock):
         async with self._advance_lock:
             self._hold()
             until = self._get_target_time()
+            # Give up waiting for one batch at most. At a high speed, the timers would otherwise keep the tasks busy.
+            self._is_overloaded = False
             try:
                 await self._wait_for_work()
                 batch_ends = self._real.monotonic() + MAX_BATCH_SECONDS

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import UTC, datetime
 from math import inf, nan
 from pathlib import Path
@@ -9,7 +10,15 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import EPOCH, RealClock, VirtualClock, format_rfc3339_micro, parse_time
+from kube32_sim.apimachinery.util.clock import (
+    EPOCH,
+    RealClock,
+    VirtualClock,
+    format_rfc3339_micro,
+    parse_time,
+    yield_to_loop,
+)
+from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import CLOCKS, JOBS, LEASES, NODES
 from kube32_sim.cluster.cluster import Cluster
@@ -79,6 +88,30 @@ async def test_task_that_is_never_idle_does_not_stop_the_clock(monkeypatch: pyte
         cluster.clock.task_counter.increment()
         await eventually(lambda: cluster.clock.now() > start + 60, "a minute passes")
         cluster.clock.task_counter.decrement()
+
+
+async def test_clock_waits_for_work_again_after_an_overload(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kube32_sim.apimachinery.util.ticking_clock.MAX_WAIT_FOR_IDLE", 0.05)
+    clock = TickingClock(speed=1_000_000)
+    signal = clock.new_signal()
+
+    async def work() -> None:
+        while True:
+            for _ in range(10):
+                await yield_to_loop()
+            await signal.wait()
+
+    clock.call_periodically(clock.now() + 1, 1, signal.set, can_skip=lambda: False)
+    worker = clock.spawn(work(), "worker")
+    clock.task_counter.increment()
+    clock.start()
+    start = clock.now()
+    await eventually(lambda: clock.now() > start + 10, "the clock gives up waiting")
+    clock.task_counter.decrement()
+    await eventually(lambda: clock.task_counter.times_idle > 0, "the worker catches up")
+    await clock.stop()
+    worker.cancel()
+    await asyncio.gather(worker, return_exceptions=True)
 
 
 @pytest.mark.parametrize("clock", [{"clock": "virtual"}, {"clock": "ticking", "clock_speed": CRAWL}])
