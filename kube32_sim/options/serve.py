@@ -161,7 +161,7 @@ class ServeOptions(OptionSet):
         recorded=True,
     ).field()
     node_lease_duration_seconds: int | None = Option(
-        Integer(minimum=1),
+        Integer(minimum=1, maximum=2**31 - 1),  # The Lease's field is an int32.
         help="Duration of a node's Lease in seconds.",
         default_text="three renewal intervals but at least 15, or 40 with --profile kubernetes",
         section=Section.NODES,
@@ -295,7 +295,7 @@ class ServeOptions(OptionSet):
         recorded=True,
     ).field()
     default_toleration_seconds: int = Option(
-        Integer(minimum=0),
+        Integer(minimum=0, maximum=2**63 - 1),  # The toleration's field is an int64.
         help="Seconds that pods tolerate a failed node's NoExecute taint, unless they set their own toleration.",
         default=300,
         section=Section.NODE_FAILURE,

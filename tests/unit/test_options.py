@@ -113,7 +113,9 @@ from kube32_sim.options import (
         ),
         ({"reconcile_interval": 0.0}, 'invalid value "0s" for --reconcile-interval: must be at least 10ms'),
         ({"lease_check_interval": 0.0}, 'invalid value "0s" for --lease-check-interval: must be at least 10ms'),
-        ({"default_toleration_seconds": -1}, 'invalid value "-1" for --default-toleration-seconds: must be at least 0'),
+        ({"default_toleration_seconds": -1}, 'invalid value "-1" for --default-toleration-seconds: must be between 0'),
+        ({"default_toleration_seconds": 2**63}, f'invalid value "{2**63}" for --default-toleration-seconds'),
+        ({"node_lease_duration_seconds": 2**31}, f'invalid value "{2**31}" for --node-lease-duration-seconds'),
         ({"tls_cert": Path("cert.pem")}, "--tls-cert and --tls-key"),
         ({"tls_key": Path("key.pem")}, "--tls-cert and --tls-key"),
         (

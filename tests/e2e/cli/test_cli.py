@@ -156,7 +156,7 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
         ),
         (
             "serve --node-lease-duration-seconds 0",
-            'invalid value "0" for --node-lease-duration-seconds: must be at least 1',
+            'invalid value "0" for --node-lease-duration-seconds: must be between 1 and 2147483647',
         ),
         (
             "serve --node-status-update-frequency 1ms",
@@ -164,7 +164,7 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
         ),
         (
             "kubelet --name a --node-lease-duration-seconds 0",
-            'invalid value "0" for --node-lease-duration-seconds: must be at least 1',
+            'invalid value "0" for --node-lease-duration-seconds: must be between 1 and 2147483647',
         ),
         (
             "serve --controllers everything",
