@@ -45,6 +45,7 @@ BOUNDED = re.compile(
             "kube32_sim.apimachinery.resources.Subresource",
             "kube32_sim.apimachinery.strategy.Strategy",
             "kube32_sim.apiserver.metrics.requests.",  # one series per verb, resource, scope and code
+            "kube32_sim.apimachinery.paths.Endpoint",  # the keys of those series
             "kube32_sim.storage.watch.WatchBroadcaster.events_sent",  # one counter per resource
         )
     )

@@ -33,7 +33,12 @@ class RequestMetrics:
 
     def record(self, info: RequestInfo | None, method: str, code: int, seconds: float) -> None:
         """Record a completed request and its latency. `info` is None for an unknown path."""
-        key = (code, method if info is None else info.endpoint)
+        if info is None:
+            key: object = (code, method)
+        elif info.kind == "discovery":  # The path may name any group, served or not.
+            key = (code, method, info.prefix)
+        else:
+            key = (code, info.endpoint)
         series = self._series.get(key)
         if series is None:
             series = self._series[key] = self._create_series(info, method, code)

@@ -8,7 +8,7 @@ import re
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery import errors, paths
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apimachinery.util.metrics import Histogram
 from kube32_sim.apiserver.metrics.collector import build_histograms
@@ -256,3 +256,10 @@ async def test_metrics_reference_lists_all_metrics(virtual_cluster: Cluster) -> 
     )
     table = [[f"`{name}`", kind, description] for name, description, kind in sorted([*rows, leader_row])]
     documents.Page("docs/reference/metrics.md").check_table(["Metric", "Type", "Description"], table)
+
+
+def test_discovery_of_unknown_groups_does_not_add_series() -> None:
+    metrics = RequestMetrics()
+    for number in range(10):
+        metrics.record(paths.parse("GET", f"/apis/group-{number}/v1", {}), "GET", 404, 0.0)
+    assert len(metrics._series) == 1
