@@ -33,9 +33,9 @@ async def resource_claim_shared_by_pods(both: Lockstep) -> None:
     for name in ("a", "b"):
         await both.create("Pod", pod(name, spec={"resourceClaims": [{"name": "gpu", "resourceClaimName": "shared"}]}))
         await both.run_pods()
-    await both.exit_pod(0, "a")
-    await both.delete("Pod", "b")
-    await both.run_pods()
+    for name in ("a", "b"):
+        await both.delete("Pod", name)
+        await both.run_pods()
     await allocate(both, "shared")
     await both.delete("ResourceClaim", "shared")
 

@@ -143,6 +143,9 @@ class DeviceSearch:
         for device in devices:
             if not self._is_free(request, device, assigned) or not self._can_add(request, device, assigned):
                 return
+            if not _satisfies_constraints(request, device, assigned):
+                problem = f"cannot add device {'/'.join(device.id)} because a claim constraint would not be satisfied"
+                raise AllocationError(f"claim {request.claim}, request {request.name}: {problem}")
             assigned += (Assignment(request, device),)
         if devices:
             yield assigned
@@ -159,7 +162,7 @@ class DeviceSearch:
                 continue
             if pool.duplicate:
                 raise AllocationError(f"pool {pool.name} is invalid: duplicate device name {pool.duplicate}")
-            if not self._can_add(request, device, assigned):
+            if not self._can_add(request, device, assigned) or not _satisfies_constraints(request, device, assigned):
                 continue
             extended = (*assigned, Assignment(request, device))
             exhausted = True
@@ -184,21 +187,25 @@ class DeviceSearch:
         return device.id not in self._in_use and not any(other.device is device for other in assigned)
 
     def _can_add(self, request: Request, device: Device, assigned: Assignments) -> bool:
-        """Return whether a free and selected device is supported, and satisfies the claim's limit and constraints."""
+        """Return whether a free and selected device is supported, and within the claim's limit."""
         self._steps += 1
         if self._steps > MAX_STEPS:
             raise SearchLimitError
         if device.unsupported_reason:
             self.unsupported_reasons.add(device.unsupported_reason)
             return False
-        siblings = [other for other in assigned if other.request.claim == request.claim]
-        for constraint in request.match_attributes:
-            _, attribute = constraint
-            value = device.get_attribute(attribute)
-            constrained = (other.device for other in siblings if constraint in other.request.match_attributes)
-            if value is None or next(constrained, device).get_attribute(attribute) != value:
-                return False
-        return len(siblings) < MAX_DEVICES_PER_CLAIM
+        return sum(other.request.claim == request.claim for other in assigned) < MAX_DEVICES_PER_CLAIM
+
+
+def _satisfies_constraints(request: Request, device: Device, assigned: Assignments) -> bool:
+    siblings = [other for other in assigned if other.request.claim == request.claim]
+    for constraint in request.match_attributes:
+        _, attribute = constraint
+        value = device.get_attribute(attribute)
+        constrained = (other.device for other in siblings if constraint in other.request.match_attributes)
+        if value is None or next(constrained, device).get_attribute(attribute) != value:
+            return False
+    return True
 
 
 def _summarize(assigned: Assignments, claim: str) -> frozenset[object]:

@@ -106,26 +106,25 @@ class DynamicResources:
 
     def _check_node(self, row: int) -> str:
         node = self._snapshot.nodes[self._snapshot.names[row]]
+        if row not in self._assignments:
+            inventory = self._snapshot.index_objects("ResourceSlice", Inventory)
+            in_use = self._snapshot.index_objects("ResourceClaim", collect_allocated_devices)
+            search = DeviceSearch(self._requests, inventory.list_pools(node.name, node.labels), in_use)
+            try:
+                assignments = search.run()
+            except SearchLimitError:
+                return "timed out trying to allocate devices"
+            if assignments is None:
+                skipped = "; ".join(sorted(search.unsupported_reasons))
+                return f"{CANNOT_ALLOCATE}: {skipped}" if skipped else CANNOT_ALLOCATE
+            self._assignments[row] = assignments
         reason = ""
         for name, claim in self._claims.items():
             terms = parse_node_selector((get_allocation(claim) or {}).get("nodeSelector"))
             if terms is not None and not any(term.matches(node.name, node.labels) for term in terms):
                 self._unreachable.add(name)
                 reason = "resourceclaim not available on the node"
-        if reason or row in self._assignments:
-            return reason
-        inventory = self._snapshot.index_objects("ResourceSlice", Inventory)
-        in_use = self._snapshot.index_objects("ResourceClaim", collect_allocated_devices)
-        search = DeviceSearch(self._requests, inventory.list_pools(node.name, node.labels), in_use)
-        try:
-            assignments = search.run()
-        except SearchLimitError:
-            return "timed out trying to allocate devices"
-        if assignments is None:
-            skipped = "; ".join(sorted(search.unsupported_reasons))
-            return f"{CANNOT_ALLOCATE}: {skipped}" if skipped else CANNOT_ALLOCATE
-        self._assignments[row] = assignments
-        return ""
+        return reason
 
     def post_filter(self) -> tuple[str, str]:
         """Return the plugin's reason for a pod that fits nowhere, and the name of a claim to deallocate, or ""."""
