@@ -296,7 +296,8 @@ class PodManager:
                 return  # The pod changed during the requests.
             now = self._clock.now()
             self._apply(entry, self._admit(entry, node, mount_error, config_errors, now))
-            self._retries.pause_if_futile(entry, now)
+            if not defer_writes:  # Otherwise, another pod can free its resources without a write.
+                self._retries.pause_if_futile(entry, now)
         else:
             now = self._clock.now()
         if entry.state is None:  # The pod was deleted before it started.

@@ -13,6 +13,7 @@ from kube32_sim.kubelet.runtime.container import Container
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.logs import LogStore
+from kube32_sim.storage.objects import Event
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.shell.process import ShellHost
@@ -46,7 +47,7 @@ class ContainerRuntime:
         store.subscribe(lambda event: self.behaviors.apply_event(event.type, event.stored.get_object()), [resource])
 
     def call_on_next_write(self, callback: Callback) -> bool:
-        """Call `callback` once, on the store's next write other than a heartbeat.
+        """Call `callback` once, on the store's next write other than a heartbeat or an Event.
 
         Return False and do nothing if the caller should poll instead: with a remote store, or on the real clock.
         """
@@ -57,7 +58,9 @@ class ContainerRuntime:
         self._write_callbacks.append(callback)
         return True
 
-    def _on_write(self, _: object) -> None:
+    def _on_write(self, event: Event) -> None:
+        if event.stored.group_resource == ("", "events"):
+            return
         self._unsubscribe()
         callbacks = self._write_callbacks
         self._write_callbacks = []

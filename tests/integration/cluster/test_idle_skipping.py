@@ -13,7 +13,7 @@ from kube32_controllers.upstream.autoscaler.controller import AutoscalerControll
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
 from kube32_sim.apis.sim.annotations import CPU_USAGE, FAULT
 from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
@@ -317,3 +317,22 @@ async def test_pod_with_paused_retries_starts_at_the_same_time_as_a_polling_one(
     assert "running" in paused
     assert paused == polling
     assert paused_writes < polling_writes - 100
+
+
+async def test_pod_that_waits_for_memory_starts_during_a_partition() -> None:
+    async with Cluster(clock="virtual") as cluster:
+        spec = {"nodeName": "esp32-node-02", "restartPolicy": "Never"}
+        await cluster.client.create(
+            PODS, "default", pod("first", spec=spec, annotations={"sim.kube32.io/run-seconds": "200"})
+        )
+        await cluster.client.create(
+            PODS, "default", pod("second", spec=spec, annotations={"sim.kube32.io/run-seconds": "1000"})
+        )
+        await cluster.advance(100)
+        assert (await cluster.client.get(PODS, "default", "second"))["status"]["phase"] == "Pending"
+        await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: "partitioned"}}})
+        await cluster.advance(200)
+        await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: None}}})
+        await cluster.advance(10)
+        (status,) = (await cluster.client.get(PODS, "default", "second"))["status"]["containerStatuses"]
+        assert parse_time(status["state"]["running"]["startedAt"]) <= EPOCH + 205
