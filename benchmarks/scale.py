@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import shlex
 import sys
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -59,9 +61,12 @@ class ScaleResult:
         )
 
 
-def build_deployment(name: str, replicas: int) -> dict[str, Any]:
+def build_deployment(name: str, replicas: int, command: Sequence[str] = ()) -> dict[str, Any]:
     """Build a Deployment whose pods have one container with small resource requests."""
-    container = {"name": "app", "image": "nginx:1.27", "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}}}
+    resources = {"requests": {"cpu": "10m", "memory": "16Mi"}}
+    container: dict[str, Any] = {"name": "app", "image": "nginx:1.27", "resources": resources}
+    if command:
+        container["command"] = list(command)
     template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": [container]}}
     spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": template}
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
@@ -80,11 +85,13 @@ async def _probe_latency(session: aiohttp.ClientSession, result: ScaleResult) ->
         await asyncio.sleep(PROBE_SECONDS)
 
 
-async def _start_pods(session: aiohttp.ClientSession, server: Process, result: ScaleResult) -> None:
+async def _start_pods(
+    session: aiohttp.ClientSession, server: Process, result: ScaleResult, command: Sequence[str]
+) -> None:
     """Create the Deployments, wait until all pods are ready, and record the resource usage in `result`."""
     started, cpu_before = time.perf_counter(), server.read_cpu_seconds()
     for number, first in enumerate(range(0, result.pods, REPLICAS)):
-        deployment = build_deployment(f"app-{number}", min(REPLICAS, result.pods - first))
+        deployment = build_deployment(f"app-{number}", min(REPLICAS, result.pods - first), command)
         async with session.post(APPS, json=deployment) as response:
             await response.read()
     ready, printed_at = 0, 0.0
@@ -98,7 +105,9 @@ async def _start_pods(session: aiohttp.ClientSession, server: Process, result: S
             print(f"{ready:,} pods ready, {result.cpu:.0f} s of CPU, {result.memory:,.0f} MB", file=sys.stderr)
 
 
-async def measure(name: str, root: Path, nodes: int, pods: int, *options: str) -> ScaleResult:
+async def measure(
+    name: str, root: Path, nodes: int, pods: int, *options: str, command: Sequence[str] = ()
+) -> ScaleResult:
     """Run `serve` from the checkout at `root` with the given options, and measure it while it starts the pods."""
     result, processes = ScaleResult(name, nodes, pods), ProcessManager(root)
     try:
@@ -106,7 +115,7 @@ async def measure(name: str, root: Path, nodes: int, pods: int, *options: str) -
         session = aiohttp.ClientSession(f"http://127.0.0.1:{server.port}", raise_for_status=True)
         async with session, asyncio.TaskGroup() as tasks:
             probe = tasks.create_task(_probe_latency(session, result))
-            await _start_pods(session, server, result)
+            await _start_pods(session, server, result, command)
             probe.cancel()
             result.events = 1 + (await _get(session, f"{EVENTS}?limit=1"))["metadata"].get("remainingItemCount", 0)
             result.not_ready = len((await _get(session, f"{EVENTS}?fieldSelector=reason=NodeNotReady"))["items"])
@@ -141,19 +150,21 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.scale", description=__doc__)
     parser.add_argument("--sizes", nargs="+", type=parse_size, metavar="NODES:PODS", help=f"default: {' '.join(SIZES)}")
     parser.add_argument("--profiles", nargs="*", choices=PROFILES, default=PROFILES, help="default: both")
-    parser.add_argument("--baseline", type=Path, metavar="DIR", help="also measure this checkout's default profile")
+    parser.add_argument("--command", type=shlex.split, default=(), help="the containers' command; default: none")
+    parser.add_argument("--baseline", type=Path, metavar="DIR", help="also measure this checkout")
     parser.add_argument("--chart", type=Path, metavar="FILE", help="write an SVG chart of the results")
     arguments = parser.parse_args()
     servers = [(profile, ROOT, ["--profile", profile]) for profile in arguments.profiles]
     if arguments.baseline:
         if not (arguments.baseline / "kube32_sim").is_dir():
             parser.error(f"--baseline: {arguments.baseline} is not a checkout of kube32-sim")
-        servers.append(("baseline", arguments.baseline.resolve(), []))
+        baseline = arguments.baseline.resolve()
+        servers += [(f"baseline {profile}", baseline, ["--profile", profile]) for profile in arguments.profiles]
     print(HEADER, flush=True)
     results = []
     for nodes, pods in arguments.sizes or map(parse_size, SIZES):
         for name, root, options in servers:
-            results.append(asyncio.run(measure(name, root, nodes, pods, *options)))
+            results.append(asyncio.run(measure(name, root, nodes, pods, *options, command=arguments.command)))
             print(results[-1].format_row(), flush=True)
             if arguments.chart:
                 draw_chart(arguments.chart, results)
