@@ -18,6 +18,7 @@ from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util import memoize
 from kube32_sim.kestrel.ranking import Ranking
 from kube32_sim.storage.objects import DecodeCache
@@ -90,6 +91,9 @@ def _clear_bounded_caches() -> None:
             while obj._entries:
                 obj._entries.popleft().decoded = None
             obj._bytes = 0
+        elif type(obj) is ResourceTable:
+            for cache in obj._caches:  # routes and write plans, at most one per served type and verb
+                cache.clear()
         elif type(obj) is Ranking:
             assert len(obj._heap) <= 2 * len(obj._results) + 64, "too many stale heap entries"
             obj._rebuild_heap()
