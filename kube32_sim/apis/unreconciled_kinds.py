@@ -14,6 +14,8 @@ WARNING_PREFIX = "kube32-sim stores "
 _NO_CONTROLLER_MSG = "runs no controller for them"
 _NO_BINDING_MSG = "does not bind them, so they stay Pending"
 _NOT_ENFORCED_MSG = "does not enforce them"
+_CLOUD_TAINT = "node.cloudprovider.kubernetes.io/uninitialized"
+_NO_CLOUD_WARNING = f"kube32-sim runs no cloud controller manager, so nothing removes the taint {_CLOUD_TAINT}"
 _NETWORK = "networking.k8s.io"
 
 UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
@@ -54,8 +56,11 @@ def get_creation_warnings(
     """Return a warning if a new object is of a kind in `UNRECONCILED_KINDS`.
 
     The result is empty if the kind's controller is among the running `controllers`, or if the object is a ReplicaSet
-    with a controller owner.
+    with a controller owner. A node that waits for a cloud provider also gets a warning.
     """
+    if group_resource == ("", "nodes"):
+        waits_for_cloud = any(taint.get("key") == _CLOUD_TAINT for taint in obj["spec"].get("taints") or ())
+        return (_NO_CLOUD_WARNING,) if waits_for_cloud else ()
     if group_resource not in UNRECONCILED_KINDS or _CONTROLLERS.get(group_resource, "") in controllers:
         return ()
     owners = obj["metadata"].get("ownerReferences") or ()

@@ -100,6 +100,14 @@ class ControllerDescriptor:
     enabled: Enabled | str = Enabled.BY_WILDCARD
 
 
+class UnsimulatedController(NamedTuple):
+    """A controller of kube-controller-manager that no profile has, and why, for the reference page."""
+
+    name: str
+    reason: str
+    aliases: tuple[str, ...] = ()
+
+
 class ControllerSelection(NamedTuple):
     """The result of `select_controllers`.
 
@@ -113,12 +121,12 @@ class ControllerSelection(NamedTuple):
 
 
 def select_controllers(
-    selection: str, profile: str, table: Sequence[ControllerDescriptor], unsimulated: Collection[str]
+    selection: str, profile: str, table: Sequence[ControllerDescriptor], unsimulated: Sequence[UnsimulatedController]
 ) -> ControllerSelection:
     """Return the controllers of a profile that a `--controllers` list enables.
 
     As in kube-controller-manager, `*` enables all, `a` enables one and `-a` disables one. `none` disables all.
-    `unsimulated` holds valid names that have no row in `table`.
+    `unsimulated` holds the controllers that have no row in `table`.
 
     Raises:
         OptionError: A name is unknown, or a controller is enabled without the one that does its work.
@@ -151,12 +159,14 @@ def select_controllers(
     return ControllerSelection(tuple(enabled.values()), unavailable)
 
 
-def _resolve_alias(word: str, table: Sequence[ControllerDescriptor], unsimulated: Collection[str]) -> str:
+def _resolve_alias(
+    word: str, table: Sequence[ControllerDescriptor], unsimulated: Sequence[UnsimulatedController]
+) -> str:
     name = word.removeprefix("-")
     for row in table:
         if name == row.name or name in row.aliases:
             return row.name
-    if name in unsimulated:
+    if any(name == other.name or name in other.aliases for other in unsimulated):
         return name
     names = sorted({row.name for row in table})
     message = f'invalid value "{word}" for --controllers: must be one of {", ".join(names)}'

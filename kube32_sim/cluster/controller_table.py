@@ -23,7 +23,12 @@ from kube32_sim.apis.csi import MIGRATED_SOURCES
 from kube32_sim.apis.kube32 import GROUP as KUBE32_GROUP
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.client.runtime.controller import Controller
-from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor, Enabled
+from kube32_sim.cluster.controller_descriptor import (
+    ControllerContext,
+    ControllerDescriptor,
+    Enabled,
+    UnsimulatedController,
+)
 from kube32_sim.kubelet.usage import is_reporting_usage, simulate_pod_usage
 
 KUBE32 = ("kube32",)
@@ -266,6 +271,24 @@ def _create_csr_cleaner(context: ControllerContext) -> Controller:
     return CleanerController()
 
 
+def _create_node_ttl(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.node_ttl import NodeTTLController
+
+    return NodeTTLController(lambda: context.store.count(("", "nodes")))
+
+
+def _create_service_cidr(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.service_cidr import ServiceCIDRController
+
+    return ServiceCIDRController()
+
+
+def _create_legacy_token_cleaner(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.legacy_token_cleaner import LegacyTokenCleaner
+
+    return LegacyTokenCleaner()
+
+
 CONTROLLERS = (
     ControllerDescriptor(
         name="event-ttl",
@@ -474,7 +497,23 @@ CONTROLLERS = (
         service_account="node-controller",
         enabled="node-lifecycle",
     ),
+    ControllerDescriptor(
+        name="ttl",
+        create=_create_node_ttl,
+        profiles=UPSTREAM,
+        aliases=("ttl-controller",),
+        service_account="ttl-controller",
+        triggers={("", "nodes"): ()},
+    ),
     # Upstream's Services
+    ControllerDescriptor(
+        name="service-cidr",
+        create=_create_service_cidr,
+        profiles=UPSTREAM,
+        aliases=("service-cidr-controller",),
+        service_account="service-cidrs-controller",
+        triggers={("networking.k8s.io", "servicecidrs"): ()},
+    ),
     ControllerDescriptor(
         name="endpoints",
         create=_create_endpoints,
@@ -651,6 +690,14 @@ CONTROLLERS = (
     ),
     # Cleanup
     ControllerDescriptor(
+        name="legacy-service-account-token-cleaner",
+        create=_create_legacy_token_cleaner,
+        profiles=UPSTREAM,
+        aliases=("legacy-serviceaccount-token-cleaner-controller",),
+        service_account="legacy-service-account-token-cleaner",
+        triggers={("", "serviceaccounts"): (b'"secrets":',)},
+    ),
+    ControllerDescriptor(
         name="pod-garbage-collector",
         create=lambda context: PodGarbageCollector(),
         aliases=("pod-garbage-collector-controller", "podgc"),
@@ -682,28 +729,24 @@ CONTROLLERS = (
 )
 """In start order."""
 
+_DISABLED = "Disabled by default"
+_GATED = "Behind a feature gate that is off by default"
+_CLOUD = "Needs a cloud provider; creating a node that waits for one returns a warning"
 UNSIMULATED_CONTROLLERS = (
-    "bootstrap-signer-controller",
-    "bootstrapsigner",
-    "cloud-node-lifecycle",
-    "cloud-node-lifecycle-controller",
-    "device-taint-eviction-controller",
-    "kube-apiserver-serving-clustertrustbundle-publisher-controller",
-    "legacy-service-account-token-cleaner",
-    "legacy-serviceaccount-token-cleaner-controller",
-    "node-ipam-controller",
-    "node-route-controller",
-    "nodeipam",
-    "podcertificaterequest-cleaner-controller",
-    "route",
-    "selinux-warning-controller",
-    "service-cidr-controller",
-    "storage-version-gc",
-    "storage-version-migrator-controller",
-    "storageversion-garbage-collector-controller",
-    "token-cleaner-controller",
-    "tokencleaner",
-    "ttl",
-    "ttl-controller",
+    UnsimulatedController("bootstrap-signer-controller", _DISABLED, aliases=("bootstrapsigner",)),
+    UnsimulatedController("cloud-node-lifecycle-controller", _CLOUD, aliases=("cloud-node-lifecycle",)),
+    UnsimulatedController("device-taint-eviction-controller", _GATED),
+    UnsimulatedController("kube-apiserver-serving-clustertrustbundle-publisher-controller", _GATED),
+    UnsimulatedController(
+        "node-ipam-controller",
+        "Needs `--allocate-node-cidrs`; simulated kubelets choose their own pod CIDRs",
+        aliases=("nodeipam",),
+    ),
+    UnsimulatedController("node-route-controller", _CLOUD, aliases=("route",)),
+    UnsimulatedController("podcertificaterequest-cleaner-controller", _GATED),
+    UnsimulatedController("selinux-warning-controller", _DISABLED),
+    UnsimulatedController("storage-version-migrator-controller", _GATED),
+    UnsimulatedController("storageversion-garbage-collector-controller", _GATED, aliases=("storage-version-gc",)),
+    UnsimulatedController("token-cleaner-controller", _DISABLED, aliases=("tokencleaner",)),
 )
-"""The names and aliases of kube-controller-manager's other controllers. Enabling one logs a warning."""
+"""kube-controller-manager's other controllers. Enabling one logs a warning."""

@@ -3,17 +3,24 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 
+from kube32_controllers.common.serviceaccount import SECRETS
+
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.remote_command import RemoteCommands
+from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
 from kube32_sim.apiserver.authentication.credentials import Credentials
+from kube32_sim.apiserver.bootstrap import API_SERVER_MANAGER
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, StoreCRDSource
 from kube32_sim.apiserver.filters.inflight import InflightLimiter
 from kube32_sim.apiserver.filters.origins import build_origin_filter
+from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.metrics.collector import MetricsCollector
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
@@ -78,7 +85,7 @@ def build_handlers(
     handler = ApiHandler(
         registry=registry,
         broadcaster=broadcaster,
-        authenticator=_build_authenticator(options, deps.credentials, registry),
+        authenticator=_build_authenticator(options, deps.credentials, registry, broadcaster),
         non_resource_handler=non_resource_handler,
         limits=options.limits,
         rejections=deps.rejections,
@@ -92,9 +99,26 @@ def build_handlers(
     return handler, non_resource_handler
 
 
-def _build_authenticator(options: ServeOptions, credentials: Credentials, registry: Registry) -> Authenticator:
+def _label_secret(client: LocalClient, clock: Clock, namespace: str, name: str, labels: Mapping[str, str]) -> None:
+    """Add labels to a Secret in the background, so that a failure cannot affect the request that used its token."""
+
+    async def patch() -> None:
+        with suppress(ApiError):
+            await client.patch(SECRETS, namespace, name, {"metadata": {"labels": dict(labels)}})
+
+    clock.spawn(patch(), "legacy token tracking")
+
+
+def _build_authenticator(
+    options: ServeOptions, credentials: Credentials, registry: Registry, broadcaster: WatchBroadcaster
+) -> Authenticator:
+    client = LocalClient(registry, broadcaster).with_identity(API_SERVER_MANAGER)
     tokens = BearerTokenAuthenticator(
-        static=credentials.users_by_token, now=registry.clock.now, cluster=registry.lookup, key=credentials.key
+        static=credentials.users_by_token,
+        now=registry.clock.now,
+        cluster=registry.lookup,
+        key=credentials.key,
+        label_secret=partial(_label_secret, client, registry.clock) if options.profile == "kubernetes" else None,
     )
     requests_certificates = credentials.context is not None and credentials.context.verify_mode != ssl.CERT_NONE
     return Authenticator(

@@ -50,7 +50,10 @@ RECONCILED: Mapping[Key, str] = {
     ("storage.k8s.io", "volumeattachments"): _CSI,
     ("networking.k8s.io", "ingressclasses"): "The default class is applied at admission",
     ("networking.k8s.io", "ipaddresses"): "Record and reserve cluster IPs",
-    ("networking.k8s.io", "servicecidrs"): "Provide ranges for cluster IPs",
+    (
+        "networking.k8s.io",
+        "servicecidrs",
+    ): "Provide ranges for cluster IPs; kept while in use under `--profile kubernetes`",
     ("resource.k8s.io", "deviceclasses"): _DEVICES,
     ("resource.k8s.io", "resourceclaimtemplates"): _DEVICES,
     ("resource.k8s.io", "resourceslices"): _DEVICES,

@@ -8,12 +8,15 @@ import secrets
 from collections.abc import Callable, Mapping, Sequence
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core import service_account_tokens
 from kube32_sim.apis.core.service_account_tokens import (
+    INVALID_SINCE_LABEL,
+    LAST_USED_LABEL,
     LEGACY_ISSUER,
     SigningKey,
     build_user_from_claims,
@@ -36,6 +39,7 @@ class BearerTokenAuthenticator:
         static: Users by token from the token file, or None if there is no such file.
         now: Returns seconds since the Unix epoch, for checking expiry.
         key: The key that signs ServiceAccount tokens.
+        label_secret: Starts adding labels to the Secret with a namespace and name, to record a legacy token's use.
     """
 
     def __init__(
@@ -44,6 +48,7 @@ class BearerTokenAuthenticator:
         now: Callable[[], float],
         cluster: ObjectReader,
         key: SigningKey,
+        label_secret: Callable[[str, str, Mapping[str, str]], None] | None = None,
     ) -> None:
         self.static = static
         self._secret = secrets.token_bytes(32)
@@ -51,6 +56,7 @@ class BearerTokenAuthenticator:
         self._now = now
         self._cluster = cluster
         self._key = key
+        self._label_secret = label_secret
 
     def authenticate_token(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
         """Authenticate a token, or return None if it is neither a static token nor from a known issuer."""
@@ -65,7 +71,24 @@ class BearerTokenAuthenticator:
             return AuthenticationResult(None)
         result = _check_audiences(build_user_from_claims(claims), claims.get("aud") or self._key.audiences, targets)
         failure = result.failure or self._check_expiry(claims) or self._check_revoked(claims, token)
+        if not failure and claims["iss"] == LEGACY_ISSUER:
+            failure = self._track_legacy_token(service_account_tokens.get_private_claims(claims))
         return AuthenticationResult(None, failure=failure) if failure else result
+
+    def _track_legacy_token(self, details: JsonObject) -> str:
+        """Record today as the last use of a Secret's token. Return an error if the token cleaner has invalidated it."""
+        namespace = details["namespace"]
+        name = details["secret"]["name"]
+        labels = get_labels(self._cluster.get(("", "secrets"), namespace, name) or {"metadata": {}})
+        today = format_rfc3339(self._now()).partition("T")[0]
+        if self._label_secret is not None and labels.get(LAST_USED_LABEL) != today:
+            self._label_secret(namespace, name, {LAST_USED_LABEL: today})
+        if not labels.get(INVALID_SINCE_LABEL):
+            return ""
+        return (
+            f"the token in secret {namespace}/{name} has been marked invalid; use the TokenRequest API, or remove the "
+            f"label {INVALID_SINCE_LABEL} from the secret to allow this token again"
+        )
 
     def _find_static_user(self, token: str) -> User | None:
         """Return the user of a static token, or None if the token is unknown.

@@ -9,10 +9,11 @@ import pytest
 
 from kube32_sim.apis.sim.annotations import FAULT_KINDS, KNOWN_ANNOTATIONS
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from kube32_sim.cluster.controller_table import CONTROLLERS
+from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
 from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import KIB, SD, load_board_types, load_machine_types
 from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSIMULATED_PLUGINS
+from kube32_sim.scheduler.kubernetes.profiles import PLUGINS
 from tests.conformance.compatibility import render_compatibility
 from tests.e2e.docs.generators import render_api_types, render_commands
 from tests.e2e.docs.python_api import render_python_api
@@ -97,6 +98,23 @@ def test_controller_table_is_up_to_date() -> None:
         enabled = f"with `{row.enabled}`" if isinstance(row.enabled, str) else row.enabled.value
         rows.append([f"`{name}`", ", ".join(profiles), aliases, enabled])
     Page("docs/reference/profiles.md").check_table(["Controller", "Profiles", "Aliases", "Enabled"], rows)
+
+
+def test_controller_inventory_is_up_to_date() -> None:
+    simulated = [
+        [f"`{alias}`", f"`{row.name}`"]
+        for row in CONTROLLERS
+        for alias in row.aliases[:1]
+        if "kubernetes" in row.profiles and alias.endswith("-controller")
+    ]
+    CONTROL_PLANE_PAGE.check_table(["Controller", "Simulated as"], sorted(simulated))
+    unsimulated = [[f"`{row.name}`", row.reason] for row in UNSIMULATED_CONTROLLERS]
+    CONTROL_PLANE_PAGE.check_table(["Controller", "Why it is not simulated"], unsimulated)
+
+
+def test_scheduler_plugin_table_is_up_to_date() -> None:
+    rows = [[f"`{name}`", ", ".join(plugin.points)] for name, plugin in PLUGINS.items()]
+    CONTROL_PLANE_PAGE.check_table(["Scheduler plugin", "Extension points"], rows)
 
 
 def test_admission_plugin_table_is_up_to_date() -> None:

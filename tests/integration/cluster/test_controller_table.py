@@ -34,7 +34,8 @@ def test_every_controller_can_be_disabled_by_its_name_and_aliases(profile: str) 
 
 
 def test_simulated_controllers_are_not_listed_as_unsimulated() -> None:
-    assert not {name for row in CONTROLLERS for name in (row.name, *row.aliases)} & set(UNSIMULATED_CONTROLLERS)
+    unsimulated = {name for row in UNSIMULATED_CONTROLLERS for name in (row.name, *row.aliases)}
+    assert not {name for row in CONTROLLERS for name in (row.name, *row.aliases)} & unsimulated
 
 
 @pytest.mark.parametrize("controllers", ["none", "", "-job"])

@@ -91,3 +91,9 @@ def test_replica_set_with_controller_owner_causes_no_warning() -> None:
 def test_kinds_cause_no_warning_if_their_controller_runs(plural: str, group: str) -> None:
     assert warnings_for(plural, group, build_admission_config(ServeOptions()))
     assert not warnings_for(plural, group, build_admission_config(ServeOptions(profile="kubernetes")))
+
+
+def test_node_that_waits_for_a_cloud_provider_gets_a_warning() -> None:
+    taint = {"key": "node.cloudprovider.kubernetes.io/uninitialized", "effect": "NoSchedule"}
+    (text,) = unreconciled_kinds.get_creation_warnings(("", "nodes"), {"spec": {"taints": [taint]}}, ())
+    assert "no cloud controller manager" in text
