@@ -41,6 +41,7 @@ from kube32_sim.client.runtime.controller import (
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key, get_scheduled_condition, needs_scheduling
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
+_EVENT_ACTIONS = {"Scheduled": "Binding", "Preempted": "Preempting"}
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
 FAST_RETRIES = 30
 MAX_BACKOFF = 10.0
@@ -329,13 +330,15 @@ class Scheduler(SweepingController):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         result = self._reconcile_pod(key, lister, now)
-        if self.cache.model.scheduler_names == SCHEDULER_NAMES or not result.actions:
+        if not self.algorithm.event_driven or not result.actions:
             return result
-        # Each profile of a scheduler configuration records Events under its own name.
-        namespace, _, name = key.partition("/")
-        pod = lister.get(PODS, namespace, name)
-        component = (pod and pod["spec"].get("schedulerName")) or COMPONENT
-        return replace(result, actions=tuple(_with_event_source(action, component) for action in result.actions))
+        component = COMPONENT
+        if self.cache.model.scheduler_names != SCHEDULER_NAMES:
+            # Each profile of a scheduler configuration records Events under its own name.
+            namespace, _, name = key.partition("/")
+            pod = lister.get(PODS, namespace, name)
+            component = (pod and pod["spec"].get("schedulerName")) or COMPONENT
+        return replace(result, actions=tuple(_with_upstream_events(action, component) for action in result.actions))
 
     def _reconcile_pod(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         record = self.cache.waiting.get(key)
@@ -415,11 +418,12 @@ class Scheduler(SweepingController):
         return tuple(actions)
 
 
-def _with_event_source(action: Action, component: str) -> Action:
+def _with_upstream_events(action: Action, component: str) -> Action:
+    """Give an action's Event the source and the `action` field with which kube-scheduler records it."""
     if isinstance(action, Emit):
-        return replace(action, component=component)
+        return replace(action, component=component, action=_EVENT_ACTIONS.get(action.reason, "Scheduling"))
     if isinstance(action, Create) and action.success_event is not None:
-        return replace(action, success_event=replace(action.success_event, component=component))
+        return replace(action, success_event=replace(action.success_event, component=component, action="Binding"))
     return action
 
 

@@ -115,6 +115,7 @@ class Emit:
         involved_object: The ObjectReference of the involved object.
         type: Normal or Warning.
         component: The event's source, such as `deployment-controller`.
+        action: Set for a component that uses events.k8s.io upstream. The event then has that API's fields too.
     """
 
     involved_object: JsonObject
@@ -122,6 +123,7 @@ class Emit:
     reason: str
     message: str
     component: str
+    action: str = field(default="", compare=False)
 
 
 Action = Create | Delete | Update | Patch | Emit

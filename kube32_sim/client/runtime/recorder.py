@@ -15,7 +15,7 @@ from types import MappingProxyType
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, yield_to_loop
+from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, yield_to_loop
 from kube32_sim.client import EVENTS, Client, UnreachableError
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -28,6 +28,7 @@ MAX_CACHED_EVENTS = 20_000  # events remembered for deduplication
 MAX_QUEUED_EVENTS = 20_000  # further events are dropped
 YIELD_EVERY = 16  # events written between yields to the event loop
 MAX_NAME_LENGTH = 253
+MAX_NOTE_BYTES = 1024  # limit on the message of an event that has an eventTime
 
 EventKey = tuple[str, ...]
 
@@ -59,7 +60,7 @@ def _get_event_namespace(emit: Emit) -> str:
 def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, count: int, host: str = "") -> JsonObject:
     """Build a core/v1 Event. `host` is the node name if a kubelet reports the event."""
     source = {"component": emit.component, "host": host} if host else {"component": emit.component}
-    return {
+    event = {
         "apiVersion": "v1",
         "kind": "Event",
         "metadata": {"name": name, "namespace": _get_event_namespace(emit)},
@@ -74,6 +75,27 @@ def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, coun
         "reportingComponent": emit.component,
         "reportingInstance": host,
     }
+    if emit.action:
+        event["action"] = emit.action
+        event["eventTime"] = format_rfc3339_micro(first_seen)
+        event["reportingInstance"] = f"{emit.component}-kube32-sim"
+        event["message"] = _truncate_note(emit.message)
+    return event | _build_series(emit, count, last_seen)
+
+
+def _truncate_note(message: str) -> str:
+    encoded = message.encode()
+    if len(encoded) <= MAX_NOTE_BYTES:
+        return message
+    suffix = " ..."
+    return encoded[: MAX_NOTE_BYTES - len(suffix)].decode(errors="ignore") + suffix
+
+
+def _build_series(emit: Emit, count: int, last_seen: float) -> JsonObject:
+    """Return the field with which events.k8s.io counts repetitions, or nothing if the event does not need it."""
+    if not emit.action or count == 1:
+        return {}
+    return {"series": {"count": count, "lastObservedTime": format_rfc3339_micro(last_seen)}}
 
 
 class EventRecorder:
@@ -218,6 +240,7 @@ class EventRecorder:
         If the Event was deleted, the entry is reset to a single occurrence.
         """
         patch = {"count": entry.count, "lastTimestamp": format_rfc3339(entry.last_seen)}
+        patch |= _build_series(emit, entry.count, entry.last_seen)
         try:
             await self._select_client(emit).patch(EVENTS, _get_event_namespace(emit), entry.name, patch)
         except ApiError as error:
