@@ -45,7 +45,7 @@ def get_common_name(request: CertificateSigningRequest) -> str:
 
 def _list_alt_name_types(request: CertificateSigningRequest) -> set[str]:
     """Return the types of a request's subject alternative names, as upstream's messages spell them."""
-    labels = {
+    labels: dict[type, str] = {
         x509.DNSName: "DNS",
         x509.RFC822Name: "email",
         x509.IPAddress: "IP",
