@@ -83,6 +83,33 @@ async def job_backoff_per_index(both: Lockstep) -> None:
         await both.run_pods()
 
 
+async def fail_until_backing_off(both: Lockstep, pattern: str = "*") -> None:
+    """Fail four pods, two of them with an ignored code. All count, so the last has 39s of its 80s backoff left."""
+    for code in (2, 1, 2):
+        await both.exit_pod(code, pattern)
+        await both.run_pods()
+    await both.exit_pod(1, pattern, ago=41)
+
+
+@scenario
+async def job_backoff_counts_ignored_failures(both: Lockstep) -> None:
+    await start_job(both, podFailurePolicy={"rules": [on_exit_code(2, "Ignore")]})
+    await fail_until_backing_off(both)
+
+
+@scenario
+async def job_backoff_is_per_index(both: Lockstep) -> None:
+    policy = {"rules": [on_exit_code(2, "Ignore")]}
+    await start_job(
+        both, completionMode="Indexed", completions=2, parallelism=2, backoffLimitPerIndex=3, podFailurePolicy=policy
+    )
+    await both.exit_pod(1, "work-1-*", ago=10)
+    await both.run_pods()
+    # While one index backs off and another is ready, Kubernetes 1.34 does not update the Job's status.
+    await both.exit_pod(0, "work-1-*")
+    await fail_until_backing_off(both, "work-0-*")
+
+
 @scenario
 async def job_ignores_disruption(both: Lockstep) -> None:
     policy = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}

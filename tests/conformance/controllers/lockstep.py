@@ -41,6 +41,8 @@ _KINDS = {
     ("apps", "v1"): "ControllerRevision DaemonSet Deployment ReplicaSet StatefulSet",
     ("autoscaling", "v2"): "HorizontalPodAutoscaler",
     ("batch", "v1"): "CronJob Job",
+    ("certificates.k8s.io", "v1"): "CertificateSigningRequest",
+    ("networking.k8s.io", "v1"): "ServiceCIDR",
     ("discovery.k8s.io", "v1"): "EndpointSlice",
     ("policy", "v1"): "PodDisruptionBudget",
     ("rbac.authorization.k8s.io", "v1"): "ClusterRole",
@@ -170,6 +172,14 @@ class Lockstep:
             await side.client.delete(*self._locate(kind), self._find_name(side, kind, pattern), options=options)
         await self.compare(wait)
 
+    async def approve(self, name: str, decision: str = "Approved") -> None:
+        """Approve or deny a CertificateSigningRequest."""
+        patch = {"status": {"conditions": [{"type": decision, "status": "True"}]}}
+        for side in (self.simulated, self.real):
+            found = self._find_name(side, "CertificateSigningRequest", name)
+            await side.client.patch(*self._locate("CertificateSigningRequest"), found, patch, subresource="approval")
+        await self.compare()
+
     async def evict(self, pattern: str) -> None:
         """Evict the first pod that matches the pattern."""
         for side in (self.simulated, self.real):
@@ -195,11 +205,11 @@ class Lockstep:
         self._started_pods += 1
         return await self._on_first_pod(lambda pod: pod["status"]["phase"] == "Pending", self._start, wait)
 
-    async def exit_pod(self, code: int, pattern: str = "*", wait: float = 0) -> None:
-        """Report that a running pod exited an hour ago, so that a Job's backoff has already expired."""
+    async def exit_pod(self, code: int, pattern: str = "*", wait: float = 0, ago: float = 3600) -> None:
+        """Report that a running pod exited `ago` seconds ago. By default, a Job's backoff has already expired."""
 
         async def report(side: Side, pod: JsonObject) -> None:
-            state = {"terminated": {"exitCode": code, "finishedAt": format_rfc3339(side.now() - 3600)}}
+            state = {"terminated": {"exitCode": code, "finishedAt": format_rfc3339(side.now() - ago)}}
             await self._report(side, pod, "Failed" if code else "Succeeded", state)
 
         def is_running(pod: JsonObject) -> bool:

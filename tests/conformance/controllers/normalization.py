@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import base64
 import re
 from collections.abc import Iterable
 from itertools import filterfalse
 
 import orjson
+from cryptography import x509
 
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
@@ -83,6 +85,9 @@ class Normalizer:
         if kind == "Deployment":  # The order of the conditions depends on timing.
             conditions = {item["type"]: item for item in obj["status"].get("conditions", ())}
             obj = {**obj, "status": {**obj["status"], "conditions": conditions}}
+        if kind == "CertificateSigningRequest" and "certificate" in obj["status"]:
+            certificate = _describe_certificate(obj["status"]["certificate"])
+            obj = {**obj, "status": {**obj["status"], "certificate": certificate}}
         return self._mask("\n".join(filterfalse(_IGNORED.search, _flatten(obj, f"{kind}/{get_name(obj)} "))))
 
     def _record_hash(self, obj: JsonObject) -> None:
@@ -100,6 +105,17 @@ class Normalizer:
 def _describe_event(event: JsonObject) -> str:
     about, source = event["involvedObject"], event["source"].get("component")
     return f"Event {about['kind']}/{about['name']} {source} {event['type']} {event['reason']}: {event['message']}"
+
+
+def _describe_certificate(encoded: str) -> JsonObject:
+    """Return the parts of a certificate that do not depend on the CA's key or on the time."""
+    certificate = x509.load_pem_x509_certificate(base64.b64decode(encoded))
+    extensions = [item for item in certificate.extensions if not isinstance(item.value, x509.AuthorityKeyIdentifier)]
+    return {
+        "subject": certificate.subject.rfc4514_string(),
+        "lifetime": str(certificate.not_valid_after_utc - certificate.not_valid_before_utc),
+        "extensions": sorted(map(repr, extensions)),
+    }
 
 
 def _flatten(value: object, path: str) -> Iterable[str]:

@@ -75,3 +75,13 @@ async def topology_aware_hints(both: Lockstep) -> None:
         await both.create("Pod", pod(f"p{number}", labels=WEB, spec={"nodeName": f"$NS-{zone}"}))
         await both.run_pods()
     await both.patch("Service", "web", metadata={"annotations": None})
+
+
+@scenario
+async def service_cidr_protection(both: Lockstep) -> None:
+    subnet = f"10.5.{int(both.namespace[-3:]) % 256}"  # A repeated attempt must not overlap an earlier one.
+    await both.create("ServiceCIDR", {"metadata": {"name": "$NS-extra"}, "spec": {"cidrs": [f"{subnet}.0/24"]}})
+    spec = {"clusterIP": f"{subnet}.9", "ports": [{"port": 80}]}
+    await both.create("Service", {"metadata": {"name": "web"}, "spec": spec})
+    await both.delete("ServiceCIDR", "$NS-extra")
+    await both.delete("Service", "web", wait=10)

@@ -15,10 +15,12 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.apiserver.server.certificate_authority import generate_ca
 from kube32_sim.client import read_access
 from kube32_sim.client.http import HttpClient
 from tests.conformance.controllers import (  # noqa: F401
     batch_scenarios,
+    certificate_scenarios,
     cluster_scenarios,
     device_scenarios,
     service_scenarios,
@@ -26,6 +28,7 @@ from tests.conformance.controllers import (  # noqa: F401
     workload_scenarios,
 )
 from tests.conformance.controllers.lockstep import SCENARIOS, STABLE_SECONDS, WatchCache, lockstep
+from tests.support.certificates import NOW
 from tests.support.crds import ANY_OBJECT_SCHEMA, CRDS, definition, version
 from tests.support.objects import deployment, pod_template, replica_set, workload
 from tests.support.real_control_plane import NEED_CONTROLLERS, running_control_plane
@@ -35,7 +38,6 @@ pytestmark = pytest.mark.slow
 
 SELECTED = [name for name in SCENARIOS if re.search(os.environ.get("KUBE32_SIM_CONTROLLER_SCENARIOS", ""), name)]
 FLAGS = (
-    "--controllers=*,-ttl",
     f"--node-monitor-grace-period={NEVER}s",
     "--node-startup-grace-period=1s",
     "--node-monitor-period=200ms",
@@ -54,7 +56,14 @@ async def real_cluster(directory: Path) -> AsyncIterator[WatchCache]:
     with running_control_plane(directory, enabled_admission=NEED_CONTROLLERS) as plane:
         async with HttpClient(read_access([plane.kubeconfig])) as client, asyncio.TaskGroup() as tasks:
             await client.create(CRDS, "", metrics)
-            with plane.running_controller_manager(*FLAGS):
+            authority = generate_ca(NOW.timestamp())
+            (directory / "signer.crt").write_bytes(authority.certificate)
+            (directory / "signer.key").write_bytes(authority.key)
+            signing_flags = (
+                f"--cluster-signing-cert-file={directory / 'signer.crt'}",
+                f"--cluster-signing-key-file={directory / 'signer.key'}",
+            )
+            with plane.running_controller_manager(*FLAGS, *signing_flags):
                 cache = WatchCache(client)
                 watching = tasks.create_task(cache.run())
                 yield cache
