@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections import Counter
 from pathlib import Path
 
 from kube32_sim.apimachinery.util.hosts import (
@@ -13,7 +14,7 @@ from kube32_sim.apimachinery.util.hosts import (
     parse_address,
 )
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import DEFAULT_PROFILE, LINUX, ServeOptions
 
 MAX_ADDRESSES = 3
 
@@ -31,10 +32,25 @@ def format_banner(options: ServeOptions, url: str, port: int, kubeconfig: Path) 
     ]
     if is_wildcard_address(options.host):
         lines.append(_format_remote_access_hint(options, scheme, port))
+    lines.append(_format_profile(options))
     if options.clock != "real":
         program = os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim"
         lines.append(f"The clock is {options.clock}. To advance it, run:  {program} clock advance 10s")
     return lines
+
+
+def _format_profile(options: ServeOptions) -> str:
+    """Name the profile and count the simulated nodes by type."""
+    profile = options.profile or DEFAULT_PROFILE
+    if options.strict:
+        profile += " (strict)"
+    counts = Counter(node_type for _, node_type in options.boards)
+    if not counts:
+        return f"Profile: {profile}, with no simulated nodes"
+    nodes = ", ".join(f"{count} {node_type}" for node_type, count in counts.items())
+    if LINUX in counts:
+        return f"Profile: {profile}, with nodes: {nodes}"
+    return f"Profile: {profile}, with ESP32 microcontroller boards as nodes: {nodes}"
 
 
 def _format_remote_access_hint(options: ServeOptions, scheme: str, port: int) -> str:

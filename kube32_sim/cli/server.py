@@ -30,5 +30,5 @@ async def serve(options: ServeOptions) -> None:
             _tune_gc()
         if path is not None:
             # Print all lines in one write, so that closing the pipe after the first line cannot stop the server.
-            print("\n".join(format_banner(options, cluster.url, cluster.port, path)), flush=True)
+            print("\n".join(format_banner(cluster.options, cluster.url, cluster.port, path)), flush=True)
         await asyncio.get_running_loop().create_future()

@@ -30,6 +30,7 @@ from kube32_sim.apiserver.server.handler import ApiHandler, Middleware, RequestF
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import RecordingSink, wrap_with_faults
+from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.strict.warnings import wrap_with_warnings
@@ -79,7 +80,7 @@ def build_handlers(
         liveness_error=lambda: deps.store.connection_error,
         has_crashed=lambda: deps.clock.crashes.has_crashed,
     )
-    middleware: list[Middleware] = [partial(wrap_with_faults, faults)]
+    middleware: list[Middleware] = [partial(wrap_with_faults, faults), partial(wrap_with_node_faults, deps.store)]
     if profile.api.warn_about_boards:
         middleware.append(partial(wrap_with_warnings, registry.blobs))
     handler = ApiHandler(

@@ -156,7 +156,7 @@ def resolve_profile(options: ServeOptions) -> Profile:
     if options.strict:
         plugins -= {"ServiceAccount"}
         api = replace(profile.api, strict=True)
-        profile = replace(profile, api=api, kubelet=KubeletRules(wasm_only=True))
+        profile = replace(profile, api=api, kubelet=KubeletRules(loads_modules=True))
     if base is KUBERNETES and not profile.has_controllers:
         # A standalone kube-apiserver, as in envtest: nothing creates ServiceAccounts, and no add-on needs the CA.
         plugins -= {"ServiceAccount"}

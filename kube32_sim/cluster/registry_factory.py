@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from functools import partial
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.util.clock import Clock
@@ -11,6 +12,7 @@ from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
+from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
 from kube32_sim.apiserver.registry.policies import POLICIES, StorePolicyDispatcher, create_status_updater
@@ -18,9 +20,13 @@ from kube32_sim.apiserver.registry.reader import StoreObjectReader
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
+from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
+from kube32_sim.features.boards.external_faults import UnsupportedFaultHook
+from kube32_sim.features.boards.overcommit import NODES, OvercommitDetector
+from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
 from kube32_sim.kubelet.usage import simulate_usage
@@ -62,6 +68,10 @@ def build_registry(
     )
     policies = StorePolicyDispatcher(store, table, authorizer)
     is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards)
+    hooks = _build_board_hooks(profile, deps, has_scheduler=has_scheduler)
+    overcommit = OvercommitDetector(store) if api.warn_about_boards and has_scheduler else None
+    if overcommit is not None:
+        hooks.append(overcommit)
     registry = Registry(
         table=table,
         store=store,
@@ -75,7 +85,7 @@ def build_registry(
         pod_binding=pod_binding,
         computed=ComputedEndpoints(store, broadcasters, clock, ids) if api.computed_endpoints else None,
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
-        extra_hooks=[FlashUsage(store)] if api.strict else [],
+        extra_hooks=hooks,
         observers=[deps.journal],
         metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate_usage),
         cascade_by_default=api.cascade_by_default,
@@ -83,6 +93,8 @@ def build_registry(
         moves_evicted_pods=api.kube32_group and has_scheduler,
         without_finalizers=surface.SERVED_RESOURCES if api.strict else (),
     )
+    if overcommit is not None:
+        registry.add_post_write_hook(NODES, partial(overcommit.record_findings, registry))
     if registry.metrics is not None:
         register_metrics_api(registry, registry.metrics, uploads=api.lenient)
     if api.strict:
@@ -90,6 +102,19 @@ def build_registry(
     if "validatingadmissionpolicy-status" in profile.controllers:
         registry.add_post_write_hook(POLICIES, create_status_updater(registry))
     return registry
+
+
+def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:
+    hooks: list[KindHook] = []
+    is_fork = deps.fork_quota is not None
+    if not is_fork:  # A fork simulates the kubelets of all nodes.
+        hooks.append(UnsupportedFaultHook())
+    if profile.api.warn_about_boards and profile.has_controllers:
+        blobs = BlobStore(deps.store, deps.clock, deps.ids)
+        hooks.append(PodWarningHook(deps.store, blobs, has_scheduler=has_scheduler))
+    if profile.api.strict:
+        hooks.append(FlashUsage(deps.store))
+    return hooks
 
 
 def _build_service_allocation(

@@ -102,6 +102,8 @@ def get_placement_options(options: ServeOptions) -> dict[str, str]:
     # Record the effective values, so that a replay does not depend on this version's defaults.
     values["not_ready_timeout"], values["eviction_timeout"] = options.node_timeouts
     values["lease_interval"] = options.heartbeat.renew_interval  # Always set: only old recordings lack this key.
+    if options.not_ready_timeout is not None:  # The Lease duration may have been derived from it.
+        values["node_lease_duration_seconds"] = options.heartbeat.lease_seconds
     values["storage_provisioners"] = " ".join(options.storage_provisioners) or None
     return {name: str(value) for name, value in values.items() if value not in (None, "") and value is not False}
 
@@ -278,7 +280,14 @@ class _LazyExplanationResource:
         from kube32_sim.features.why.resource import ExplanationResource
 
         deps = self._dependencies
-        return ExplanationResource(deps.registry, deps.journal, deps.scheduler, deps.runtime).explain(request, obj)
+        explanations = ExplanationResource(
+            registry=deps.registry,
+            journal=deps.journal,
+            scheduler=deps.scheduler,
+            runtime=deps.runtime,
+            profile=deps.options.profile,
+        )
+        return explanations.explain(request, obj)
 
 
 class _LazyPreviewResource:

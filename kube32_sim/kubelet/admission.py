@@ -20,6 +20,12 @@ if TYPE_CHECKING:
 
 IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")  # checked only by `PredicateLedger`
 WASM_PAGE = 64 * KIB  # linear memory of a pod that declares none
+RUNTIME_OVERHEAD = 20 * KIB
+"""Memory that a pod takes beyond its linear memory: compiled code, the value stack and the interpreter's structures.
+
+kube32's `docs/benchmarks.md` measures 20,072, 23,536 and 25,400 bytes for three 3 KiB pods on a cardputer. That is a
+mean overhead of 19.5 KiB. A 24 KiB pod takes 42,976 bytes.
+"""
 
 CAPABILITY_FAILURE = "CapabilityAdmissionFailed"
 _FIREWALL_PREFIX = "Capability Admission Rejected: "
@@ -114,8 +120,13 @@ class ResourceLedger:
 class BoardLedger(ResourceLedger):
     """The memory, pins and buses that running pods hold on a board.
 
-    If the board type is unknown, pins and buses are only counted instead of being tracked individually.
+    If the board type is unknown, pins and buses are only counted instead of being tracked individually. `overhead`
+    is the number of bytes that each pod takes in addition to its linear memory.
     """
+
+    def __init__(self, node_type: NodeType, overhead: int = 0) -> None:
+        super().__init__(node_type)
+        self._overhead = overhead
 
     def restore(self, pod: JsonObject) -> ResourceGrant:
         return self._allocate(pod, self._compute_memory_usage(pod["spec"]), read_claims(pod["spec"]), running=True)
@@ -159,10 +170,10 @@ class BoardLedger(ResourceLedger):
         """Return the bytes that a pod takes from memory and from PSRAM."""
         memory, psram = _get_memory_requests(spec)
         if PSRAM not in self._total:
-            return {"memory": max(memory, psram)}
+            return {"memory": max(memory, psram) + self._overhead}
         if self._node_type.chip is not None and self._node_type.chip.shared_pool:
-            return dict.fromkeys(("memory", PSRAM), max(memory, psram))
-        return {"memory": memory, PSRAM: psram}
+            return dict.fromkeys(("memory", PSRAM), max(memory, psram) + self._overhead)
+        return {"memory": memory + self._overhead, PSRAM: psram}
 
     def _allocate(self, pod: JsonObject, memory: Amounts, claims: HardwareClaims, *, running: bool) -> ResourceGrant:
         if not claims.named and not claims.counts:
@@ -182,8 +193,8 @@ class BoardLedger(ResourceLedger):
         return ResourceGrant({**memory, **counts}, tuple(allocator.units), owner)
 
 
-def create_ledger(node_type: NodeType) -> ResourceLedger:
-    return BoardLedger(node_type) if node_type.reports_free_resources else ResourceLedger(node_type)
+def create_ledger(node_type: NodeType, board_overhead: int = 0) -> ResourceLedger:
+    return BoardLedger(node_type, board_overhead) if node_type.reports_free_resources else ResourceLedger(node_type)
 
 
 def get_grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
@@ -218,16 +229,6 @@ def is_wasm_container(pod: JsonObject, container: JsonObject) -> bool:
     """Return whether a container has a `wasm://` image, or its pod's annotations supply a module."""
     has_module = not get_annotations(pod).keys().isdisjoint(("kube32.io/wasm-sha256", "kube32.io/wasm-base64"))
     return has_module or str(container.get("image", "")).startswith("wasm://")
-
-
-def check_image(pod: JsonObject) -> Rejection | None:
-    """Return a rejection unless the pod's first container has a `wasm://` image or an annotation supplies a module."""
-    container = pod["spec"]["containers"][0]
-    if is_wasm_container(pod, container):
-        return None
-    image = container.get("image", "")
-    remedy = "use a wasm:// image or the annotation kube32.io/wasm-base64"
-    return Rejection(IMAGE_ERROR, f"image {image}: not found, because boards cannot pull from a registry; {remedy}")
 
 
 def _get_memory_requests(spec: JsonObject) -> tuple[int, int]:

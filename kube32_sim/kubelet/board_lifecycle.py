@@ -25,7 +25,8 @@ from kube32_sim.kubelet.pod_state import (
 from kube32_sim.kubelet.restarts import INITIAL_BACKOFF, build_backoff_event, compute_next_backoff, should_restart
 from kube32_sim.kubelet.runtime.interface import Attempt, RuntimeView
 
-_EXIT_REASONS = {128: "StartError", EXIT_SIGKILL: OOM_KILLED}
+EXIT_START_ERROR = 128
+_EXIT_REASONS = {EXIT_START_ERROR: "StartError", EXIT_SIGKILL: OOM_KILLED}
 _CONTAINER_FIELDS = ("name", "image", "env", "envFrom")
 
 
@@ -67,6 +68,28 @@ def start_on_board(pod: JsonObject, state: PodState, runtime: RuntimeView, now: 
     )
     started = state.started if is_restart else now
     return AdvanceResult(PodState(started, now, (), (container,), on_board=True), events, starts=(attempt,))
+
+
+def fail_to_start(pod: JsonObject, state: PodState, runtime: RuntimeView, message: str, now: float) -> AdvanceResult:
+    """End the attempt of an admitted pod whose module does not load. Its restart policy decides what follows."""
+    started = start_on_board(pod, state, runtime, now).state
+    (container,) = started.containers
+    terminated = TerminatedState(
+        code=EXIT_START_ERROR,
+        started=now,
+        finished=now,
+        message=message,
+        reason=_EXIT_REASONS[EXIT_START_ERROR],
+        container_id=runtime.derive_container_id(container.name, container.restarts),
+    )
+    events = [PodLifecycleEvent("Warning", "Failed", f"Error: {message}")]
+    container = _exit(pod, container, terminated, events)
+    failed = started._replace(
+        containers=(container,),
+        admit_at=container.waiting.until if container.waiting is not None else None,
+        is_terminal=container.terminated is not None,
+    )
+    return AdvanceResult(failed, tuple(events))
 
 
 def advance_on_board(pod: JsonObject, state: PodState, runtime: RuntimeView, now: float) -> AdvanceResult:

@@ -15,16 +15,17 @@ from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import addresses, board_lifecycle, pod_lifecycle, resize
 from kube32_sim.kubelet.admission import (
     FAILED_SANDBOX,
+    RUNTIME_OVERHEAD,
     Rejection,
     ResourceGrant,
     ResourceLedger,
-    check_image,
     create_ledger,
     get_grant_restore_sort_key,
 )
 from kube32_sim.kubelet.admission_retry import AdmissionRetries
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.environment import check_environment, check_volumes
+from kube32_sim.kubelet.modules import LOADED, LoadResult, load_module
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_entry import PodEntry
 from kube32_sim.kubelet.pod_reporter import PodReporter
@@ -60,6 +61,8 @@ class PodManager:
         self._reporter = PodReporter(client, recorder)
         self._ledger = _create_ledger(node_type, rules)
         self._on_board = node_type.reports_free_resources
+        self._name = name
+        self._chip = node_type.chip
         self._rules = rules
         self._wake = wake
         self._retries = AdmissionRetries(runtime, wake)
@@ -292,10 +295,13 @@ class PodManager:
         admit_at = 0.0 if entry.state is None else entry.state.admit_at
         if admit_at is not None and admit_at <= self._clock.now() and not is_terminating(entry.pod):
             mount_error, config_errors = await self._check_references(entry, node)
+            module = LOADED
+            if self._rules.loads_modules and self._chip is not None:
+                module = await load_module(self._client, entry.pod, self._name, self._chip)
             if not self._is_tracked(entry) or is_finished(entry.pod):
                 return  # The pod changed during the requests.
             now = self._clock.now()
-            self._apply(entry, self._admit(entry, node, mount_error, config_errors, now))
+            self._apply(entry, self._admit(entry, node, mount_error, config_errors, module, now))
             if not defer_writes:  # Otherwise, another pod can free its resources without a write.
                 self._retries.pause_if_futile(entry, now)
         else:
@@ -367,6 +373,7 @@ class PodManager:
         node: JsonObject | None,
         mount_error: Rejection | None,
         config_errors: tuple[Rejection, ...],
+        module: LoadResult,
         now: float,
     ) -> AdvanceResult:
         """Admit or reject a pod. Resources are checked first, then its volumes and environment, then the image."""
@@ -378,7 +385,7 @@ class PodManager:
         if entry.grant is None:
             self._set_grant(entry, grant)
         if self._on_board:
-            return self._admit_on_board(entry, state, next(iter(config_errors), None), now)
+            return self._admit_on_board(entry, state, next(iter(config_errors), None), module, now)
         if mount_error is not None:
             return pod_lifecycle.reject_pod(state, mount_error, now)
         if not self._allocate_ip(entry):
@@ -387,16 +394,18 @@ class PodManager:
         return AdvanceResult(pod_lifecycle.admit_pod(state, config_errors, now))
 
     def _admit_on_board(
-        self, entry: PodEntry, state: PodState, config_error: Rejection | None, now: float
+        self, entry: PodEntry, state: PodState, config_error: Rejection | None, module: LoadResult, now: float
     ) -> AdvanceResult:
         pod = self._get_effective_pod(entry)
-        rejection = config_error or (check_image(pod) if self._rules.wasm_only else None)
+        rejection = config_error or module.pull_error
         pull = entry.runtime.get_image_pull(state.containers[0].name)
         if rejection is None and (waiting := board_lifecycle.wait_for_image(state, pull, now)) is not None:
             return AdvanceResult(waiting)
         if rejection := rejection or board_lifecycle.check_image_pull(pod, pull):
             return pod_lifecycle.reject_pod(state, rejection, now)
         self._allocate_ip(entry)
+        if module.start_error:
+            return board_lifecycle.fail_to_start(pod, state, entry.runtime, module.start_error, now)
         return board_lifecycle.start_on_board(pod, state, entry.runtime, now)
 
     def _resize(self, entry: PodEntry, state: PodState, node: JsonObject, now: float) -> AdvanceResult:
@@ -438,7 +447,7 @@ class PodManager:
 
 def _create_ledger(node_type: NodeType, rules: KubeletRules) -> ResourceLedger:
     if node_type.reports_free_resources or not rules.checks_placement:
-        return create_ledger(node_type)
+        return create_ledger(node_type, RUNTIME_OVERHEAD if rules.loads_modules else 0)
     from kube32_sim.kubelet.predicates import PredicateLedger  # Only the `kubernetes` profile needs it.
 
     return PredicateLedger(node_type)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.node_state import get_simulated_node_type
-from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, RUNS_AS, is_non_negative_quantity
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, is_non_negative_quantity
 from kube32_sim.storage.interface import Store
 
 _NODES = ("", "nodes")
@@ -35,7 +35,7 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
 def is_reporting_usage(node: JsonObject) -> bool:
     """Return whether a node is simulated and Ready."""
     ready = any(item["type"] == "Ready" and item["status"] == "True" for item in get_conditions(node))
-    return ready and bool(get_simulated_node_type(node) or RUNS_AS in get_annotations(node))
+    return ready and has_simulated_kubelet(node)
 
 
 def simulate_pod_usage(pod: JsonObject) -> dict[str, dict[str, int]]:

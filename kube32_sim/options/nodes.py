@@ -101,13 +101,13 @@ class KubeletRules(NamedTuple):
     """Kubelet behavior that differs between profiles.
 
     Attributes:
-        wasm_only: A board fails pods whose image is neither `wasm://` nor inline.
+        loads_modules: A board fails pods whose Wasm module is missing or invalid, and counts the runtime's memory.
         waits_for_volumes: Pods on Linux nodes wait for the sources of their volumes.
         survives_power_loss: A Linux node restarts its containers after a power loss, instead of deleting its pods.
         checks_placement: A Linux node also checks CPU, ephemeral storage, the pod limit, node affinity and host ports.
     """
 
-    wasm_only: bool = False
+    loads_modules: bool = False
     waits_for_volumes: bool = False
     survives_power_loss: bool = False
     checks_placement: bool = False

@@ -281,8 +281,8 @@ class ServeOptions(OptionSet):
     ).field()
     not_ready_timeout: float | None = Option(
         Kube32Duration(),
-        help="Time without a heartbeat before a node is marked Unknown. With --profile kube32, the node's Lease "
-        "duration takes precedence.",
+        help="Time without a heartbeat before a node is marked Unknown. With --profile kube32, a node's Lease "
+        "duration takes precedence, and this is the Lease duration of simulated nodes unless a Lease option is set.",
         default_text="15s, or 50s with --profile kubernetes",
         section=Section.NODE_FAILURE,
         recorded=True,
@@ -439,7 +439,11 @@ class ServeOptions(OptionSet):
         lease = self.node_lease_duration_seconds
         renew = self.lease_interval
         is_upstream = self.profile == "kubernetes"
-        if lease is None:
+        if lease is None and renew is None and not is_upstream and self.not_ready_timeout is not None:
+            # kube32 times a node by its Lease, so the flag would otherwise have no effect on simulated nodes.
+            lease = min(max(1, math.ceil(self.not_ready_timeout)), 2**31 - 1)
+            renew = min(lease, 15) / RENEWALS_PER_LEASE
+        elif lease is None:
             shortest = 40 if is_upstream else 15
             lease = max(shortest, math.ceil(RENEWALS_PER_LEASE * (renew or 0)))
         if renew is None and is_upstream:

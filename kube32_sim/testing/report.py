@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import EVENTS, PODS
 from kube32_sim.cluster.sync.wait import RunningCluster, format_event, format_pod, format_section, get_event_time
+from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.replay.request_log import ClientRequest
 
 MIN_POLLS = 3  # identical reads that show that a client is waiting for a change
@@ -35,6 +36,7 @@ async def describe_cluster(cluster: RunningCluster, first_request: int) -> list[
     lines = []
     if activity := _find_wait_on_frozen_clock(cluster, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
+    lines += [f"  hint: {hint}" for hint in collect_hints(cluster.registry.store, unready, cluster.options.profile)]
     lines += format_section(
         "pods that are not ready", [f"{pod['metadata']['namespace']}/{format_pod(pod)}" for pod in unready]
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.version import PROVIDER
 
 BOARD_LABEL = "kube32.io/board"
@@ -19,6 +20,11 @@ def get_simulated_node_type(node: JsonObject) -> str:
     """Return the node type from a simulated node's `providerID`, or "" if the node is not simulated."""
     provider = str((node.get("spec") or {}).get("providerID") or "")
     return provider.removeprefix(PROVIDER).partition("/")[0] if provider.startswith(PROVIDER) else ""
+
+
+def has_simulated_kubelet(node: JsonObject) -> bool:
+    """Return whether a simulated kubelet registered a node, or runs it after an import."""
+    return bool(get_simulated_node_type(node)) or RUNS_AS in (node["metadata"].get("annotations") or {})
 
 
 def get_node_type_name(node: JsonObject) -> str:

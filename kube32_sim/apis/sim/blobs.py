@@ -16,21 +16,22 @@ from kube32_sim.apis.sim.schema_helpers import (
 def build_definitions() -> dict[str, JsonObject]:
     status = {
         "phase": describe_string("Phase of the firmware upload: Receiving, Staged or Failed."),
-        "sha256": describe_string("The expected SHA-256 digest of the firmware image."),
-        "size": describe_integer("The expected size of the firmware image, in bytes."),
+        "sha256": describe_string("The SHA-256 digest of the file, or the expected one of the firmware image."),
+        "size": describe_integer("The size of the file, or the expected size of the firmware image, in bytes."),
+        "path": describe_string("The path of the file in a board's storage."),
         "received": describe_integer("Number of bytes uploaded."),
         "version": describe_string("The firmware version read from the image."),
         "message": describe_string("Why the upload failed, if the phase is Failed."),
     }
     blob = build_kind_schema(
         "Blob",
-        "A read-only object that holds an inline Wasm module or a part of the uploaded firmware image. "
-        "Only the Blob named `firmware` has a status.",
+        "A read-only object that holds an inline Wasm module, or a part of the firmware image or of a board's file. "
+        "Only the Blobs named `firmware` and `file-*` have a status.",
         data={**describe_string("The base64-encoded contents of the blob."), "format": "byte"},
-        status=describe_sim_ref("BlobStatus", "Set only on the Blob named firmware."),
+        status=describe_sim_ref("BlobStatus", "Set only on the Blobs named firmware and file-*."),
     )
     return {
         "Blob": blob,
         "BlobList": build_list_schema("Blob"),
-        "BlobStatus": describe_object("A firmware upload.", status),
+        "BlobStatus": describe_object("A firmware upload, or a file in a board's storage.", status),
     }

@@ -63,12 +63,17 @@ def _build_container_schema() -> JsonObject:
 
 def _build_status_schema() -> JsonObject:
     return describe_object(
-        "Why the pod is on its node, is pending, or was deleted.",
+        "Why the object is in its current state.",
         {
             "now": describe_ref(_TIME, "Time at which the explanation was generated."),
             "recordedSince": describe_ref(_TIME, "Time at which this server started recording causes."),
             "pod": describe_sim_ref("ExplainedState", "Current state of the pod."),
-            "summary": describe_string("One-sentence summary of the pod's current state."),
+            "object": describe_sim_ref("ExplainedObject", "The workload or node that is explained."),
+            "summary": describe_string("One-sentence summary of the current state."),
+            "problems": describe_string_array(
+                "For a workload or node: its unhealthy conditions, unready pods by reason, and warning Events."
+            ),
+            "hints": describe_string_array("Remedies, such as for a pod that is larger than any board."),
             "causes": describe_sim_ref_array("ExplainedCause", "The chain of causes, in chronological order."),
             "nodes": describe_sim_ref_array(
                 "ExplainedNode", "For a pending pod, the reason why it does not fit on each node."
@@ -85,6 +90,9 @@ def build_definitions() -> dict[str, JsonObject]:
         "ExplainedPod",
         'The pod to explain. The namespace defaults to "default". Without a uid, the latest pod of that name is used.',
     )
+    other = describe_sim_ref(
+        "ExplainedObject", "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job or Node to explain."
+    )
     state = {
         **_IDENTITY,
         "phase": describe_string("The pod's status.phase. Empty if the pod was deleted."),
@@ -99,11 +107,13 @@ def build_definitions() -> dict[str, JsonObject]:
     return {
         "Explanation": build_kind_schema(
             "Explanation",
-            "Explains why a pod is on its node, is pending, or was deleted.",
-            spec=describe_sim_ref("ExplanationSpec", "The pod to explain."),
+            "Explains why a pod is on its node, is pending, or was deleted, or the state of a workload or node.",
+            spec=describe_sim_ref("ExplanationSpec", "The object to explain."),
             status=describe_sim_ref("ExplanationStatus", "The explanation."),
         ),
-        "ExplanationSpec": describe_object("The pod to explain, which may have been deleted.", {"pod": pod}),
+        "ExplanationSpec": describe_object(
+            "The object to explain, which may have been deleted. Set one field.", {"pod": pod, "object": other}
+        ),
         "ExplanationStatus": _build_status_schema(),
         "ExplainedPod": describe_object("A reference to a pod.", _IDENTITY),
         "ExplainedState": describe_object("The state of a pod.", state),

@@ -78,7 +78,7 @@ class RemoteCommandHandler:
         connections.check_node_assigned(self._registry, pod)
         run = logs.get_current_run(pod, container)
         if run is not None:
-            connections.check_node_reachable(self._registry, pod)
+            connections.check_node_reachable(self._registry, pod["spec"]["nodeName"])
             self._commands.check_supported(pod, container, action)
         if hdrs.UPGRADE not in context.request.headers:
             raise errors.bad_request("Upgrade request required")

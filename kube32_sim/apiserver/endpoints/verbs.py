@@ -35,6 +35,7 @@ from kube32_sim.apiserver.endpoints.formats import (
 )
 from kube32_sim.apiserver.endpoints.list_stream import send_list
 from kube32_sim.apiserver.endpoints.log_stream import serve_log
+from kube32_sim.apiserver.endpoints.node_storage import NodeStorageHandler
 from kube32_sim.apiserver.endpoints.patch import Patcher, select_patch_type
 from kube32_sim.apiserver.endpoints.remote_command import RemoteCommandHandler
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
@@ -77,6 +78,7 @@ class ResourceHandler:
         self._json = JsonFormat(self._codec)
         self.streams = streams
         self._remote_command_handler = RemoteCommandHandler(registry, broadcaster, streams, commands)
+        self._node_storage_handler = NodeStorageHandler(registry)
         self._verbs: dict[str, Callable[[RequestContext], Awaitable[web.StreamResponse]]] = {
             "get": self._get,
             "list": self._list,
@@ -434,6 +436,8 @@ class ResourceHandler:
             await connections.admit(self._registry, context.to_write_request(), context.query)
             if name in ("exec", "attach"):
                 return await self._remote_command_handler(context)
+            if self._node_storage_handler.serves(context):
+                return await self._node_storage_handler(context)
             raise await connections.build_connect_error(self._registry, context.to_write_request())
         context.accepted = negotiation.negotiate(accept, context.resource_type, table=name in ("status", "scale"))
         if name == "scale":

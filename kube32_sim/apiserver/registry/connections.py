@@ -86,9 +86,8 @@ def check_node_assigned(registry: Registry, pod: JsonObject) -> None:
     check_node_exists(registry, pod)
 
 
-def check_node_reachable(registry: Registry, pod: JsonObject) -> None:
-    """Raise a 503 ApiError if an injected fault has cut off the pod's node."""
-    name = pod["spec"]["nodeName"]
+def check_node_reachable(registry: Registry, name: str) -> None:
+    """Raise a 503 ApiError if an injected fault has cut off a node."""
     node = registry.store.get(("", "nodes"), name)
     fault = None if node is None else parse_fault(get_annotations(node.get_object()).get(FAULT, ""))
     if fault is not None and fault.silences_node:

@@ -15,24 +15,30 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(
         commands,
         "why",
-        "Explain why a pod is on its node, is pending, or was deleted",
-        usage="pod/NAME [OPTION]...",
+        "Explain the state of a pod, workload or node",
+        usage="[KIND/]NAME [OPTION]...",
         details=[SERVER_LOOKUP_HELP],
         examples={
             "Explain the pod blinky": "pod/blinky",
             "Explain a pod in the namespace lab, as YAML": "blinky-5ffcfbb848-cv6x9 -n lab -o yaml",
+            "Explain why a Deployment is not ready": "deployment/blinky",
+            "Explain what happened to a node": "node/esp32-node-02",
         },
     )
-    parser.add_argument("pod", metavar="pod/NAME", help="Name of the pod. The pod/ prefix is optional.")
+    parser.add_argument(
+        "target",
+        metavar="[KIND/]NAME",
+        help="The object. KIND is pod (the default), deployment, replicaset, statefulset, daemonset, job or node.",
+    )
     parser.add_argument(
         "-n",
         "--namespace",
         default="",
         metavar="NAME",
-        help="Namespace of the pod. (default: from the kubeconfig, or default)",
+        help="Namespace of the object. (default: from the kubeconfig, or default)",
     )
     parser.add_argument(
-        "--uid", default="", metavar="UID", help="UID of the pod, if several pods have had the same name."
+        "--uid", default="", metavar="UID", help="UID of the object, if several have had the same name."
     )
     add_output_option(parser)
     add_server_options(parser)

@@ -1,4 +1,4 @@
-"""Implement `kube32-sim why`, which prints the causes of a pod's state, oldest first."""
+"""Implement `kube32-sim why`, which prints the causes of an object's state, oldest first."""
 
 from __future__ import annotations
 
@@ -17,17 +17,26 @@ from kube32_sim.client import EXPLANATIONS
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.options import OptionError
 
-POD_ALIASES = ("pod", "pods", "po")
+SHORT_NAMES = {
+    "Pod": "po",
+    "Deployment": "deploy",
+    "ReplicaSet": "rs",
+    "StatefulSet": "sts",
+    "DaemonSet": "ds",
+    "Job": "job",
+    "Node": "no",
+}
 MAX_NODES = 10  # above this, nodes are counted by reason instead of listed
 
 
 def run(parsed: argparse.Namespace) -> int:
-    """Print the explanation for a pod and return the exit code."""
-    name = _parse_pod_name(parsed.pod)
+    """Print the explanation for an object and return the exit code."""
+    kind, name = _parse_target(parsed.target)
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     namespace = parsed.namespace or access.namespace or "default"
-    pod = {"namespace": namespace, "name": name} | ({"uid": parsed.uid} if parsed.uid else {})
-    body = {"apiVersion": API_VERSION, "kind": "Explanation", "spec": {"pod": pod}}
+    target = {"namespace": namespace, "name": name} | ({"uid": parsed.uid} if parsed.uid else {})
+    spec = {"pod": target} if kind == "Pod" else {"object": {"kind": kind, **target}}
+    body = {"apiVersion": API_VERSION, "kind": "Explanation", "spec": spec}
     explanation = call_server(
         access, lambda client: client.create(EXPLANATIONS, "", body), lambda error: _explain_error(access.server, error)
     )
@@ -35,17 +44,20 @@ def run(parsed: argparse.Namespace) -> int:
     return 0
 
 
-def _parse_pod_name(argument: str) -> str:
-    kind, slash, name = argument.rpartition("/")
-    if slash and kind.lower() not in POD_ALIASES:
-        raise OptionError(f"{argument}: only pods are supported; use pod/NAME")
+def _parse_target(argument: str) -> tuple[str, str]:
+    """Return the kind and name in an argument such as `deploy/web`, `deployment.apps/web` or `web`."""
+    prefix, slash, name = argument.rpartition("/")
+    alias = prefix.lower().removesuffix(".apps").removesuffix(".batch") if slash else "pod"
+    kinds = [kind for kind, short in SHORT_NAMES.items() if alias in (short, kind.lower(), f"{kind.lower()}s")]
+    if not kinds:
+        raise OptionError(f"{argument}: the kind must be one of {', '.join(SHORT_NAMES).lower()}")
     if not name:
-        raise OptionError(f"{argument!r} is missing a pod name; use pod/NAME")
-    return name
+        raise OptionError(f"{argument!r} is missing a {kinds[0].lower()} name; use {kinds[0].lower()}/NAME")
+    return kinds[0], name
 
 
 def _explain_error(server: str, error: ApiError) -> str:
-    if error.code == 404 and not error.message.startswith("pods "):
+    if error.code == 404 and "recorded history" not in error.message:
         return f"{server} cannot explain pods: it is not kube32-sim, or its version is too old"
     return error.message if error.code == 404 else ""
 
@@ -54,13 +66,18 @@ def _render(explanation: JsonObject, output: str) -> str:
     if output:
         return format_document(explanation, output)
     status = explanation["status"]
-    pod, causes = status["pod"], status.get("causes", [])
-    lines = [f"pod/{pod['name']} in {pod['namespace']}: {status.get('summary', '')}", ""]
+    target = status.get("object") or status["pod"]
+    causes = status.get("causes", [])
+    location = f" in {target['namespace']}" if target.get("namespace") else ""
+    lines = [f"{target.get('kind', 'Pod').lower()}/{target['name']}{location}: {status.get('summary', '')}", ""]
     now = parse_time(status["now"])
-    lines += [line for number, cause in enumerate(causes) for line in _format_cause(number, cause, pod["uid"], now)]
+    lines += [line for number, cause in enumerate(causes) for line in _format_cause(number, cause, target["uid"], now)]
     lines += _format_node_reasons(status)
     if containers := status.get("containers"):
         lines += ["", *(f"Container {container['name']}: {container['message']}." for container in containers)]
+    if problems := status.get("problems"):
+        lines += ["", "Problems:", *(f"     {problem}" for problem in problems)]
+    lines += [f"Hint: {hint}." for hint in status.get("hints", [])]
     lines += [f"Note: {note}." for note in status.get("notes", [])]
     return "\n".join(map(escape_unprintable, lines)) + "\n"
 
@@ -69,8 +86,9 @@ def _format_cause(number: int, cause: JsonObject, uid: str, now: float) -> list[
     """Format a cause as two lines: its time, reason and subject, followed by its message."""
     timestamp, subject = parse_time(cause["time"]), cause.get("about", {})
     age = format_duration(max(0.0, round(now - timestamp, 1)))
-    reference = f"{subject.get('kind', '').lower()}/{subject.get('name', '')}"
-    facts = [reference if subject.get("uid") != uid else "this pod", f"by {cause['actor']}"]
+    kind = subject.get("kind", "").lower()
+    reference = f"{kind}/{subject.get('name', '')}"
+    facts = [reference if subject.get("uid") != uid else f"this {kind}", f"by {cause['actor']}"]
     if cause.get("revision"):
         facts.append(f"revision {cause['revision']}")
     because = [str(index + 1) for index in cause.get("because", [])]

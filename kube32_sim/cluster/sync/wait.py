@@ -20,6 +20,7 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
+from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.replay.request_log import RequestLog
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.options import ServeOptions
@@ -404,6 +405,9 @@ class ConditionWaiter:
         lines += format_section("conditions", [format_condition(condition) for condition in get_conditions(obj)])
         pods = await self._list_owned_pods(obj)
         lines += format_section("pods", [format_pod(pod) for pod in pods])
+        subjects = [obj] if self._target.resource == PODS else pods
+        hints = collect_hints(self._cluster.registry.store, subjects, self._cluster.options.profile)
+        lines += [f"  hint: {hint}" for hint in hints]
         uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in pods)}
         events = await self._client.list(EVENTS, obj["metadata"].get("namespace", ""))
         related = [

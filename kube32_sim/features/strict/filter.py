@@ -29,7 +29,7 @@ class StrictFilter:
     def check(self, request: web.BaseRequest, info: RequestInfo, user: User) -> None:
         if surface.is_exempt(request, info):
             return
-        if error := surface.check_size_and_framing(request, info):
+        if error := surface.check_request_size(request, info):
             raise error
         if user.is_anonymous and info.kind not in ("health", "version"):
             raise errors.unauthorized()
@@ -54,7 +54,10 @@ class StrictFilter:
         ):
             return await self._streams.run(handler, context, accept)
         if surface.has_object_body(context):
-            body = surface.parse_body(context, await read_body(context.request))
-            if error := surface.check_body(info, body):
+            data = await read_body(context.request)
+            # The size of a chunked body is known only now.
+            if error := surface.check_body_size(len(data)) or surface.check_body(
+                info, surface.parse_body(context, data)
+            ):
                 raise error
         return await handler(context, accept)

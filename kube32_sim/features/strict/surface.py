@@ -96,19 +96,20 @@ def _is_file_upload(info: RequestInfo) -> bool:
     return info.plural == "firmware" or info.subresource in ("data", "proxy")
 
 
-def check_size_and_framing(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
-    """Return kube32's error for a request's size or framing, if any."""
+def check_request_size(request: web.BaseRequest, info: RequestInfo) -> ApiError | None:
+    """Return kube32's error for the size of a request's head or its declared body, if any."""
     size = len(request.method) + len(request.raw_path) + len("  HTTP/1.1\r\n\r\n")
     size += len(b"".join(chain(*request.raw_headers))) + len(request.raw_headers) * len(": \r\n")
     if size > MAX_HEAD_BYTES:
         return ApiError(
             431, "RequestHeaderFieldsTooLarge", f"kube32 limits the request line and headers to {MAX_HEAD_BYTES} bytes"
         )
-    if _is_file_upload(info):
-        return None
-    if hdrs.TRANSFER_ENCODING in request.headers:
-        return ApiError(411, "LengthRequired", "kube32 requires Content-Length instead of a chunked body")
-    if (request.content_length or 0) > MAX_BODY_BYTES:
+    return None if _is_file_upload(info) else check_body_size(request.content_length or 0)
+
+
+def check_body_size(size: int) -> ApiError | None:
+    """Return kube32's error for a request body of `size` bytes, if any."""
+    if size > MAX_BODY_BYTES:
         return errors.request_entity_too_large(f"kube32 limits a request body to {MAX_BODY_BYTES} bytes")
     return None
 

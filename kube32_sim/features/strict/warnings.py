@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 import orjson
@@ -18,6 +19,8 @@ from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, describe_ignored_fields
+
+_HARDWARE_RESOURCE = re.compile(rb'"(?:requests|limits)":\{[^{}]*"(?:esp32\.io|esp\.io|hardware\.kube32\.io)/')
 
 
 def wrap_with_warnings(
@@ -38,7 +41,7 @@ def wrap_with_warnings(
             if data and has_pod_spec and b"wasm" in response.body:
                 messages += _find_wasm_config_errors(blobs, response.body, "dryRun" in context.query)
             if messages:
-                _add_warning(response, messages)
+                _add_warning(response, messages, uses_hardware=_HARDWARE_RESOURCE.search(response.body) is not None)
         return response
 
     return handle_write
@@ -46,7 +49,7 @@ def wrap_with_warnings(
 
 def _find_differences(context: RequestContext, data: bytes, result: bytes) -> list[str]:
     request, info, group_resource = context.request, context.info, context.resource_type.group_resource
-    error = surface.check_route(request, info) or surface.check_size_and_framing(request, info)
+    error = surface.check_route(request, info) or surface.check_request_size(request, info)
     messages = []
     if data.startswith(b"k8s\0"):  # Decoding protobuf again is expensive.
         needs_body = error is None and (group_resource in IGNORED_FIELDS or b'"generateName"' in result)
@@ -90,12 +93,13 @@ def _find_wasm_config_errors(blobs: BlobStore, result: bytes, dry_run: bool) -> 
             yield f"{WASM_SIZE} should be {size}, the size of the stored module"
 
 
-def _add_warning(response: web.Response, messages: list[str]) -> None:
-    """Add one Warning header that joins `messages` and suggests the kubernetes profile.
+def _add_warning(response: web.Response, messages: list[str], *, uses_hardware: bool) -> None:
+    """Add one Warning header that joins `messages` and, unless the object uses pins, suggests another profile.
 
     If the response already warns that no controller reconciles the kind, that warning is merged into the new header.
     """
-    messages.append("use --profile kubernetes to simulate Kubernetes")
+    if not uses_hardware:
+        messages.append("use --profile kubernetes to simulate Kubernetes")
     for header in response.headers.popall("Warning", ()):
         text = header.partition('"')[2][:-1]
         if text.startswith(WARNING_PREFIX):

@@ -69,9 +69,9 @@ class JournalIndex:
     def list_by_uid(self, uid: str) -> Sequence[IndexedEntry]:
         return self._by_uid.get(uid, ())
 
-    def list_by_pod_name(self, namespace: str, name: str) -> Sequence[IndexedEntry]:
-        """Return the entries of all pods that have had this name."""
-        return self._by_name.get((PODS, namespace, name), ())
+    def list_by_name(self, resource: GroupResource, namespace: str, name: str) -> Sequence[IndexedEntry]:
+        """Return the entries of all objects of a resource that have had this name."""
+        return self._by_name.get((resource, namespace, name), ())
 
     def collect_pod_names(self, namespace: str) -> set[str]:
         """Return the names of all recorded pods in a namespace."""

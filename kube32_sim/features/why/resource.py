@@ -10,21 +10,22 @@ from typing import Any, Protocol
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
-from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_optional_time
-from kube32_sim.apis.core.node_state import get_simulated_node_type
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.apis.sim import API_VERSION, GROUP
-from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
+from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.why import objects
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain
 from kube32_sim.features.why.journal import CREATED, PODS, Journal
-from kube32_sim.features.why.journal_index import JournalIndex
+from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.storage.objects import StoredObject
@@ -126,8 +127,14 @@ class ExplanationResource:
     """Handler of the `explanations` resource. `scheduler` is None if scheduling is disabled."""
 
     def __init__(
-        self, registry: Registry, journal: Journal, scheduler: SchedulingExplainer | None, runtime: ContainerRuntime
+        self,
+        registry: Registry,
+        journal: Journal,
+        scheduler: SchedulingExplainer | None,
+        runtime: ContainerRuntime,
+        profile: str | None = None,
     ) -> None:
+        self._profile = profile
         self._runtime = runtime
         self._registry = registry
         self._journal = journal
@@ -136,22 +143,93 @@ class ExplanationResource:
     def explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Return the Explanation with its status filled in.
 
-        Raises ApiError 422 if the pod name is missing, 403 if the user may not get the pod, and 404 if the pod is not
-        found in the store, the journal or any Event.
+        Raises ApiError 422 if the spec is invalid, 403 if the user may not get the object, and 404 if the object is not
+        found in the store, the journal or, for a pod, any Event.
         """
-        target = self._parse_pod_ref(obj)
+        spec = obj.get("spec") or {}
+        field = "object" if spec.get("object") else "pod"
+        target = _parse_target(spec, field)
+        explain = self._explain_pod if target.kind == "Pod" else self._explain_object
+        now = self._registry.clock.now()
+        status = {
+            "now": format_rfc3339_micro(now),
+            "recordedSince": format_rfc3339_micro(self._journal.complete_since),
+            **explain(request, target),
+        }
+        return {
+            "kind": KIND,
+            "apiVersion": API_VERSION,
+            "metadata": {"creationTimestamp": format_rfc3339(now)},
+            "spec": {field: _serialize_ref(target, with_kind=field == "object")},
+            "status": status,
+        }
+
+    def _explain_object(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
+        """Return the status fields for a workload or node."""
+        store = self._registry.store
+        resource = RESOURCE_BY_KIND[target.kind]
+        group, plural = resource
+        read = AuthorizationAttributes("get", group, "v1", plural, "", target.namespace, target.name)
+        authorize_read(self._registry.authorizer, request, read, "an explanation")
+        index = JournalIndex(self._journal)
+        stored = store.get(resource, f"{target.namespace}/{target.name}" if target.namespace else target.name)
+        if stored is not None and target.uid not in ("", stored.uid):
+            stored = None
+        uids = [item.entry.uid for item in index.list_by_name(resource, target.namespace, target.name)]
+        if stored is not None:
+            uids.append(stored.uid)
+        uid = next((uid for uid in reversed(uids) if target.uid in ("", uid)), "")
+        if not uid:
+            error = errors.not_found(group, plural, target.name)
+            error.message += f" in namespace {target.namespace}" if target.namespace else " in the cluster"
+            error.message += " or in the recorded history"
+            raise error
+
+        status: JsonObject = {
+            "object": _serialize_ref(target._replace(uid=uid), with_kind=True),
+            "summary": "deleted" if stored is None else objects.summarize(target.kind, stored.get_object()),
+            "causes": [_serialize_link(link) for link in build_causal_chain(index, uid)],
+            "notes": self._build_notices(None),
+        }
+        if not any(item.entry.action == CREATED for item in index.list_by_uid(uid)):
+            status["notes"].append(f"recorded history starts at {format_rfc3339(self._journal.complete_since)}")
+        if stored is not None:
+            self._add_problems(status, request.user, target, stored)
+        return {name: value for name, value in status.items() if value}
+
+    def _add_problems(self, status: JsonObject, user: User, target: ObjectRef, stored: StoredObject) -> None:
+        """Add what is wrong with an object, using only the pods, Events and nodes that the user may list."""
+        store = self._registry.store
+        status["problems"] = list(objects.describe_conditions(target.kind, stored.get_object()))
+        if self._may_list(user, "pods", target.namespace):
+            pods = objects.list_pods(store, target.kind, stored)
+            status["problems"] += objects.describe_pods(pods)
+            if self._may_list(user, "nodes"):
+                status["hints"] = collect_hints(store, pods, self._profile)
+        else:
+            status["notes"].append("the state of the pods requires permission to list pods")
+        namespace = target.namespace or "default"
+        if self._may_list(user, "events", namespace):
+            # A ReplicaSet records why it cannot create a Deployment's pods. Node Events may lack the node's UID.
+            uids = {item.uid for item in objects.list_dependents(store, stored) if item.group_resource != PODS}
+            events = [
+                event.get_object()
+                for event in store.list(EVENTS, namespace)
+                if event.get_field_value("involvedObject.uid") in uids or _is_event_about(event, target.kind, stored)
+            ]
+            status["problems"] += objects.describe_events(events)
+
+    def _explain_pod(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
+        """Return the status fields for a pod."""
         pod_read = AuthorizationAttributes("get", "", "v1", "pods", "", target.namespace, target.name)
         authorize_read(self._registry.authorizer, request, pod_read, "an explanation")
         index = JournalIndex(self._journal)
         pod_ref, stored = self._find_pod(request.user, target, index)
         pod = stored.get_object() if stored is not None else None
         links, notices = self._build_links(pod_ref, pod, index)
-        now = self._registry.clock.now()
         may_list = self._may_list(request.user, "nodes")
         nodes, omitted = self._evaluate_nodes(pod) if pod is not None and may_list else ([], 0)
         status: JsonObject = {
-            "now": format_rfc3339_micro(now),
-            "recordedSince": format_rfc3339_micro(self._journal.complete_since),
             "pod": _build_pod_state(pod_ref, pod),
             "summary": _summarize(pod, links),
             "causes": [_serialize_link(link) for link in links],
@@ -162,6 +240,8 @@ class ExplanationResource:
             status["nodesLeftOut"] = omitted
         if pod is not None and (containers := self._explain_containers(pod)):
             status["containers"] = containers
+        if pod is not None and may_list and (hints := collect_hints(self._registry.store, [pod], self._profile)):
+            status["hints"] = hints
         notices += self._build_notices(pod)
         if pod is not None and pod["spec"].get("nodeName") and get_nested(pod, "status.phase") == "Pending":
             notices += self._describe_volume_failure(pod_ref, pod)
@@ -169,9 +249,7 @@ class ExplanationResource:
             notices.append("per-node results require permission to list nodes")
         if notices:
             status["notes"] = notices
-        metadata = {"creationTimestamp": format_rfc3339(now)}
-        spec = {"pod": {key: value for key, value in target._asdict().items() if value and key in _IDENTITY_FIELDS}}
-        return {"kind": KIND, "apiVersion": API_VERSION, "metadata": metadata, "spec": spec, "status": status}
+        return status
 
     def _explain_containers(self, pod: JsonObject) -> list[JsonObject]:
         """Explain a pod's containers, unless something other than a simulated kubelet reports on them."""
@@ -179,17 +257,9 @@ class ExplanationResource:
         if stored is None:
             return []
         node = stored.get_object()
-        if not get_simulated_node_type(node) and RUNS_AS not in get_annotations(node):
+        if not has_simulated_kubelet(node):
             return []
         return [explanation._asdict() for explanation in explain_containers(pod, self._runtime)]
-
-    def _parse_pod_ref(self, obj: JsonObject) -> ObjectRef:
-        pod = (obj.get("spec") or {}).get("pod") or {}
-        name, uid = pod.get("name") or "", pod.get("uid") or ""
-        if not name:
-            error = errors.required("spec.pod.name", "must specify the pod to explain")
-            raise errors.invalid(GROUP, KIND, "", [error])
-        return ObjectRef("Pod", pod.get("namespace") or "default", name, uid)
 
     def _find_pod(self, user: User, target: ObjectRef, index: JournalIndex) -> tuple[ObjectRef, StoredObject | None]:
         """Return a pod's reference with its UID filled in, and the stored pod or None if it was deleted.
@@ -199,7 +269,7 @@ class ExplanationResource:
         stored = self._registry.store.get(PODS, f"{target.namespace}/{target.name}")
         if stored is not None and target.uid in ("", stored.uid):
             return target._replace(uid=stored.uid), stored
-        journal_uids = [item.entry.uid for item in index.list_by_pod_name(target.namespace, target.name)]
+        journal_uids = [item.entry.uid for item in index.list_by_name(PODS, target.namespace, target.name)]
         event_uids = [item.get_field_value("involvedObject.uid") for item in self._list_events(target)]
         for uid in reversed([*event_uids, *journal_uids]):
             if uid and target.uid in ("", uid):
@@ -306,7 +376,36 @@ class ExplanationResource:
         return [{"name": name, "reason": reason or fits} for name, reason in listed], len(results) - len(listed)
 
 
-_IDENTITY_FIELDS = ("namespace", "name", "uid")
+def _parse_target(spec: JsonObject, field: str) -> ObjectRef:
+    """Return the object that `spec.pod` or `spec.object` names. Raise a 422 ApiError if it is invalid."""
+    reference = spec.get(field) or {}
+    kind = reference.get("kind", "") if field == "object" else "Pod"
+    causes = []
+    if field == "object" and spec.get("pod"):
+        causes.append(errors.forbidden_field("spec.pod", "may not be set together with spec.object"))
+    if kind != "Pod" and kind not in objects.KINDS:
+        causes.append(errors.not_supported("spec.object.kind", kind, ("Pod", *objects.KINDS)))
+    if not reference.get("name"):
+        causes.append(errors.required(f"spec.{field}.name", f"must specify the {field} to explain"))
+    if causes:
+        raise errors.invalid(GROUP, KIND, "", causes)
+    namespace = "" if kind == "Node" else reference.get("namespace") or "default"
+    return ObjectRef(kind, namespace, reference["name"], reference.get("uid") or "")
+
+
+def _serialize_ref(reference: ObjectRef, *, with_kind: bool) -> JsonObject:
+    fields = {"namespace": reference.namespace, "name": reference.name, "uid": reference.uid}
+    if with_kind:
+        fields = {"kind": reference.kind, **fields}
+    return {name: value for name, value in fields.items() if value}
+
+
+def _is_event_about(event: StoredObject, kind: str, stored: StoredObject) -> bool:
+    return (
+        event.get_field_value("involvedObject.kind") == kind
+        and event.get_field_value("involvedObject.name") == stored.name
+        and event.get_field_value("involvedObject.uid") in ("", stored.name, stored.uid)
+    )
 
 
 def _build_pod_state(pod_ref: ObjectRef, pod: JsonObject | None) -> JsonObject:

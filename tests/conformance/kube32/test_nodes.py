@@ -149,7 +149,9 @@ def test_strict_mode_rejects_container_images_and_stateful_sets() -> None:
 def test_example_manifests_run_on_the_default_boards(strict: bool) -> None:
     with Cluster(clock="virtual", strict=strict) as cluster:
         for path in sorted((CLONE / "manifests").glob("*.yaml")):
-            assert set(create_over_http(cluster, path)) == {(201, "")}, path.name
+            ((code, warning),) = set(create_over_http(cluster, path))
+            assert code == 201, path.name
+            assert "more than any board has" in warning if path.name == "oversized-pod.yaml" else not warning, path.name
         cluster.advance("1m")
         phases = [(item["spec"]["containers"][0]["name"], item["status"]["phase"]) for item in cluster.list("pods")]
     assert phases == [

@@ -82,7 +82,7 @@ def test_unknown_pod_gets_suggestion(server: Server, why: Callable[..., CommandR
 @pytest.mark.parametrize(
     ("reference", "message"),
     [
-        ("deployment/web", "deployment/web: only pods are supported; use pod/NAME"),
+        ("svc/web", "svc/web: the kind must be one of pod, deployment, replicaset, statefulset, daemonset, job, node"),
         ("pod/", "'pod/' is missing a pod name; use pod/NAME"),
     ],
 )

@@ -45,9 +45,11 @@ def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     first = "kube32-sim is serving on http://127.0.0.1:1"
     kubectl_line = "kubectl: export KUBECONFIG=/k && kubectl get nodes"
     ui_line = "Web UI:  http://127.0.0.1:1/ui/  in a browser"
-    assert banner_lines() == [first, kubectl_line, ui_line]
+    profile_line = "Profile: kube32, with ESP32 microcontroller boards as nodes: 1 generic, 1 cardputer"
+    assert banner_lines() == [first, kubectl_line, ui_line, profile_line]
     clock_line = "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s"
-    assert banner_lines(clock="virtual") == [first, kubectl_line, ui_line, clock_line]
+    assert banner_lines(clock="virtual") == [first, kubectl_line, ui_line, profile_line, clock_line]
+    assert banner_lines(profile="kubernetes", nodes=3)[3] == "Profile: kubernetes, with nodes: 3 linux"
 
 
 @pytest.mark.parametrize(
@@ -67,7 +69,7 @@ def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     ],
 )
 def test_banner_for_wildcard_host_shows_remote_urls(options: dict[str, Any], expected: str) -> None:
-    first, _, _, line = banner_lines(**{"host": "0.0.0.0", **options})
+    first, _, _, line, _ = banner_lines(**{"host": "0.0.0.0", **options})
     assert first.startswith("kube32-sim is serving on http")
     assert line == f"Remote:  {expected}"
 

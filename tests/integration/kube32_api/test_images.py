@@ -218,12 +218,6 @@ async def test_discovery_and_openapi_list_kube32_kinds(api):
     assert f"{GROUP}/firmwarerollouts/{{name}}" in (await api("GET", f"/openapi/v3{GROUP}")).json()["paths"]
 
 
-@also_strict
-async def test_node_storage_upload_is_not_supported(api):
-    status = (await api("PUT", "/api/v1/nodes/esp32-node-01/proxy/storage/a.wasm", MODULE)).json()
-    assert (status["code"], "not supported" in status["message"]) == (501, True)
-
-
 async def test_wrong_digest_or_size_is_accepted_with_a_warning(api):
     for path in (f"{POD_PATH}?dryRun=All", POD_PATH):
         assert not (await api("POST", path, wasm_pod("p", annotations=inline(MODULE)))).header("warning")

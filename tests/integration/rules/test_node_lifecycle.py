@@ -140,7 +140,8 @@ async def test_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) -> 
     ("options", "unknown", "no_execute"),
     [
         ({"eviction_timeout": 30}, 15, 30),
-        ({"not_ready_timeout": 4}, 15, 41),
+        ({"not_ready_timeout": 4}, 4, 30),
+        ({"not_ready_timeout": 4, "node_lease_duration_seconds": 15}, 15, 41),
         ({"eviction_timeout": 18}, 15, 18),
         ({"lease_interval": 10}, 30, 45),
         ({"lease_interval": 1}, 15, 30),

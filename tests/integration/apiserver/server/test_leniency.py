@@ -15,7 +15,7 @@ DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 MODULE = {"kube32.io/wasm-base64": "AGFzbQEAAAAA" + "A" * 300_000}
 BURSTABLE = {"requests": {"esp32.io/psram": "1Mi"}, "limits": {"esp32.io/psram": "2Mi"}}
-PROBED = container(image="wasm://probed", livenessProbe={"periodSeconds": 2})
+PROBED = container(image="wasm://embedded/echo", livenessProbe={"periodSeconds": 2})
 CARD = {"name": "card", "kube32.io/sd": {"claim": "diary"}}
 
 

@@ -57,10 +57,16 @@ async def serving(**options: Any) -> AsyncIterator[tuple[Cluster, RawConnection]
 
 
 async def send_rejected_writes(wire: RawConnection) -> list[RawResponse]:
-    await wire.send_request("POST", MAPS, Transfer_Encoding="chunked", Content_Type="application/json")
-    await wire.send(b'19\r\n{"metadata":{"name":"c"}}\r\n0\r\n\r\n')
-    responses = [await wire.read_response()]
-    return responses + [await wire(method, path, body, **headers) for _, method, path, body, headers in REJECTED_WRITES]
+    return [await wire(method, path, body, **headers) for _, method, path, body, headers in REJECTED_WRITES]
+
+
+@pytest.mark.parametrize(("padding", "expected"), [(0, 201), (2 << 20, 413)])
+async def test_chunked_body_is_accepted_up_to_the_size_limit(padding: int, expected: int) -> None:
+    body = b'{"metadata":{"name":"c"}}' + b" " * padding
+    async with serving() as (_, wire):
+        await wire.send_request("POST", MAPS, Transfer_Encoding="chunked", Content_Type="application/json")
+        await wire.send(b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body))
+        assert (await wire.read_response()).status == expected
 
 
 async def test_strict_mode_rejects_writes_and_stores_nothing() -> None:
@@ -70,7 +76,7 @@ async def test_strict_mode_rejects_writes_and_stores_nothing() -> None:
         assert (await wire("POST", f"{CORE}/pods", {"metadata": {"name": "p"}})).status == 400
         assert (await wire("POST", f"{MAPS}?fieldValidation=Strict", config_map("a") | {"typo": 1})).status == 400
         codes = [response.json()["code"] for response in await send_rejected_writes(wire)]
-        assert codes == [411, *(row[0] for row in REJECTED_WRITES)]
+        assert codes == [row[0] for row in REJECTED_WRITES]
         assert cluster.store.revision == revision
 
 

@@ -1,0 +1,104 @@
+"""Find the Wasm module of a pod as kube32's kubelet does, and check whether a board could load it.
+
+The facts are from kube32's `images/` directory, `docs/architecture/wasm-runtime.md` and `python/src/kube32/wasm.py`.
+"""
+
+from __future__ import annotations
+
+import re
+from difflib import get_close_matches
+from typing import Literal, NamedTuple
+
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, is_sha256
+from kube32_sim.apis.kube32.wasm import WasmError, read_interface
+
+_EMBEDDED_MODULES = """
+    driver-bme688 driver-button driver-chip-temp driver-miniscale driver-mosaico-camera driver-mosaico-interact
+    driver-rfid driver-switch echo i2cscan irremote mosaico-verify rfid room-monitor tessera-api tessera-core
+    tessera-db tessera-hud tessera-web webhook
+"""
+_HOST_FUNCTIONS = """
+    esp32_adc_read esp32_chip_temp_read esp32_delay_ms esp32_get_time_us esp32_gpio_read esp32_gpio_set_mode
+    esp32_gpio_write esp32_i2c_read esp32_i2c_write esp32_rmt_receive esp32_rmt_send esp32_uart_read
+    esp32_uart_write k32_add_f32 k32_add_f32_i8 k32_argmax_f32 k32_attention_f32_i8 k32_attention_full_f32_i8
+    k32_audio_play k32_blob_close k32_blob_mapped k32_blob_open k32_blob_read k32_blob_size k32_camera_capture_jpeg
+    k32_camera_info k32_camera_preview k32_conv3x3_i8 k32_display_bar k32_display_blit k32_display_blit_pal
+    k32_display_info k32_display_rect k32_display_text k32_env_get k32_event_emit k32_fft_q15 k32_fs_close
+    k32_fs_list k32_fs_open k32_fs_read k32_fs_remove k32_fs_size k32_fs_write k32_http_call k32_http_status
+    k32_interact_ir_send_nec k32_interact_led_set k32_interact_read k32_key_read k32_led_set k32_log k32_matmul_i4
+    k32_matmul_i8 k32_matvec_f32_i8 k32_matvec_i4 k32_matvec_i8 k32_mem_stats k32_mic_read k32_need k32_publish
+    k32_quantize_i8 k32_quantize_i8_static k32_random k32_raster_columns k32_raster_spans k32_resp_asset
+    k32_resp_begin k32_resp_end k32_resp_header k32_resp_write k32_rmsnorm_f32 k32_rope_f32 k32_softmax_f32
+    k32_swiglu_f32 k32_time_ms k32_tone k32_touch_read k32_unix_time_ms k32_vecmat_f32_i8 kube32_channel_close
+    kube32_channel_open kube32_channel_recv kube32_channel_send
+"""
+EMBEDDED_MODULES = tuple(_EMBEDDED_MODULES.split())
+HOST_FUNCTIONS = frozenset(f"env.{name}" for name in _HOST_FUNCTIONS.split())
+ENTRY_POINTS = ("_start", "app_main", "main")
+CALLBACKS = ("k32_handle", "k32_init", "k32_tick", "k32_event")
+MAX_CARD_IMAGE_BYTES = 256 << 10
+MAX_CARD_IMAGE_BYTES_WITH_PSRAM = 2 << 20
+
+_CARD_REFERENCE = re.compile(r"(?:wasm://)?sd/([\w-][\w.-]{0,47})(?::([\w-][\w.-]{0,23}))?", re.ASCII)
+
+
+class ModuleSource(NamedTuple):
+    """Where a board looks for a module. `name` is a path on the card, a digest, or an embedded module's name."""
+
+    kind: Literal["card", "embedded", "inline", "missing"]
+    name: str
+
+
+def find_module_source(pod: JsonObject) -> ModuleSource:
+    """Return the source of the first container's module. `pod` can also be a pod template."""
+    image = get_image(pod)
+    if match := _CARD_REFERENCE.fullmatch(image):
+        stem = "-".join(filter(None, match.groups()))
+        return ModuleSource("card", f"images/{stem}.wasm")
+    # Whatever its scheme and registry, a reference matches an embedded module by its last path component.
+    name = re.split("[:@]", image.rpartition("/")[2], maxsplit=1)[0]
+    if name in EMBEDDED_MODULES:
+        return ModuleSource("embedded", name)
+    digest = get_annotations(pod).get(WASM_SHA256, "")
+    return ModuleSource("inline", digest) if is_sha256(digest) else ModuleSource("missing", name)
+
+
+def get_image(pod: JsonObject) -> str:
+    """Return the image of the only container that a board runs."""
+    return str(pod["spec"]["containers"][0].get("image", ""))
+
+
+def explain_missing_module(image: str, source: ModuleSource) -> str:
+    """Return the message for an image whose source has no module."""
+    if source.kind == "card":
+        reason = f"{source.name} is not on the node's card; upload it with `kube32 push FILE --node NODE`"
+    elif source.kind == "inline":
+        reason = f"{WASM_SHA256} names no stored module; set {WASM_BASE64}"
+    elif not image.startswith("wasm://"):
+        reason = f"boards cannot pull from a registry; use a wasm:// image or the annotation {WASM_BASE64}"
+    elif similar := get_close_matches(source.name[:80], EMBEDDED_MODULES, n=1):
+        reason = f"the firmware has no module of that name; did you mean wasm://embedded/{similar[0]}?"
+    else:
+        reason = f"the firmware has no module of that name; use wasm://embedded/echo or the annotation {WASM_BASE64}"
+    return f"image {image}: not found, because {reason}"
+
+
+def find_load_error(module: bytes, *, has_psram: bool) -> str:
+    """Return why a board cannot start a module, or "" if its header, imports and exports are acceptable."""
+    try:
+        interface = read_interface(module)
+    except WasmError as error:
+        return str(error)
+    for name in interface.imports:
+        if name not in HOST_FUNCTIONS:
+            return f"the module imports {name!r}, which boards do not provide"
+    exports = set(interface.exports)
+    if exports.isdisjoint(ENTRY_POINTS + CALLBACKS):
+        return f"the module exports none of {', '.join(ENTRY_POINTS + CALLBACKS)}"
+    if "k32_alloc" not in exports and not exports.isdisjoint(("k32_handle", "k32_event")):
+        return "the module must export k32_alloc to receive requests or events"
+    if not has_psram and not exports.isdisjoint(ENTRY_POINTS):
+        return "the module has an entry point, which runs only on a board with PSRAM"
+    return ""

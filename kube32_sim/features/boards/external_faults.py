@@ -1,0 +1,131 @@
+"""Apply node faults to kubelets that the simulator does not run, by failing their requests."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+import orjson
+from aiohttp import web
+
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.sim.annotations import FAULT, parse_fault
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
+from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
+from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.kubelet.node_object import LEASE_NAMESPACE
+from kube32_sim.kubelet.node_status import get_node_fault
+from kube32_sim.storage.interface import Store
+
+NODES = ("", "nodes")
+PODS = ("", "pods")
+_FAULT_KEY = FAULT.encode()
+
+SenderFinder = Callable[[Store, RequestContext], Awaitable[str]]
+"""Returns the node whose kubelet sent a request, or "" if another client may have sent it."""
+
+
+class UnsupportedFaultHook(KindHook):
+    """Hook that rejects the faults that only a simulated kubelet can carry out."""
+
+    def applies_to(self, resource_type: ResourceType) -> bool:
+        return resource_type.group_resource == NODES
+
+    async def commit(self, write: Write) -> None:
+        text = get_annotations(write.obj).get(FAULT)
+        if not text or write.old is None or text == get_annotations(write.old).get(FAULT):
+            return
+        fault = parse_fault(text)
+        if fault is not None and not fault.silences_node and not has_simulated_kubelet(write.obj):
+            reason = "the simulator does not run this node's kubelet, so only stopped and partitioned are supported"
+            cause = errors.invalid_value(f"metadata.annotations[{FAULT}]", text, reason)
+            raise errors.invalid("", "Node", write.request.name, [cause])
+
+
+def wrap_with_node_faults(store: Store, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
+    """Wrap a request handler so that it returns 503 to the external kubelet of a stopped or partitioned node."""
+    find_sender = _SENDER_FINDERS.get(target.resource_type.group_resource)
+    if find_sender is None:
+        return handler
+
+    async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
+        name = await find_sender(store, context)
+        stored = store.get(NODES, name) if name else None
+        if stored is not None and _FAULT_KEY in stored.raw:  # The test spares healthy nodes from being decoded.
+            node = stored.get_object()
+            fault = get_node_fault(node)
+            if fault.silences_node and not has_simulated_kubelet(node):
+                raise errors.service_unavailable(
+                    f"node {name} is {fault.kind} by an injected fault; to heal it, remove the annotation {FAULT}"
+                )
+        return await handler(context, accept)
+
+    return handle
+
+
+def _is_from_kubelet(context: RequestContext) -> bool:
+    user_agent = context.request.headers.get("User-Agent", "")
+    return user_agent.startswith("kubelet/") or context.user.name.startswith("system:node:")
+
+
+async def _read_field(context: RequestContext, path: str) -> object:
+    """Return a field of a JSON request body, or None."""
+    try:
+        return get_nested(orjson.loads(await read_body(context.request)), path)
+    except orjson.JSONDecodeError:
+        return None
+
+
+async def _get_object_name(context: RequestContext) -> str:
+    if context.info.name or context.info.verb != "create":
+        return context.info.name
+    return str(await _read_field(context, "metadata.name") or "")
+
+
+async def _find_lease_sender(store: Store, context: RequestContext) -> str:
+    is_renewal = context.info.namespace == LEASE_NAMESPACE and context.info.verb in ("create", "update", "patch")
+    return await _get_object_name(context) if is_renewal else ""
+
+
+async def _find_node_sender(store: Store, context: RequestContext) -> str:
+    info = context.info
+    if _is_from_kubelet(context):
+        return await _get_object_name(context)
+    if info.subresource == "status":
+        return "" if info.verb in READ_VERBS else info.name
+    is_heartbeat = info.verb == "patch" and not info.subresource and await _read_field(context, "status")
+    return info.name if is_heartbeat else ""
+
+
+async def _find_pod_sender(store: Store, context: RequestContext) -> str:
+    info = context.info
+    is_report = info.subresource in ("status", "log") and info.verb not in READ_VERBS
+    if not (is_report or _is_from_kubelet(context) or "inlineImages" in context.query):
+        return ""
+    if info.name:
+        pod = store.get(PODS, f"{info.namespace}/{info.name}")
+        return "" if pod is None else pod.get_field_value("spec.nodeName")
+    terms = context.query.get("fieldSelector", ("",))[0].split(",")
+    return next((term.rpartition("=")[2] for term in terms if term.startswith("spec.nodeName=")), "")
+
+
+async def _find_event_sender(store: Store, context: RequestContext) -> str:
+    if context.info.verb != "create" or not _is_from_kubelet(context):
+        return ""
+    return str(await _read_field(context, "source.host") or "")
+
+
+async def _find_metrics_sender(store: Store, context: RequestContext) -> str:
+    return "" if context.info.verb in READ_VERBS else context.info.name
+
+
+_SENDER_FINDERS: dict[tuple[str, str], SenderFinder] = {
+    NODES: _find_node_sender,
+    PODS: _find_pod_sender,
+    ("", "events"): _find_event_sender,
+    ("coordination.k8s.io", "leases"): _find_lease_sender,
+    ("metrics.k8s.io", "nodes"): _find_metrics_sender,
+}

@@ -1,0 +1,87 @@
+"""Explain that a pod is too large for a cluster of microcontrollers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
+from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.kubelet.node_types import KIB, PSRAM, detect_node_type
+from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, parse_amount, read_node
+from kube32_sim.storage.interface import Store
+
+NODES = ("", "nodes")
+HARDWARE_PREFIXES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
+
+
+def explain_oversized_pod(store: Store, spec: JsonObject, profile: str | None) -> str:
+    """Return a hint if a pod needs more of a resource than any board has when it is empty, and otherwise "".
+
+    There is no hint unless the cluster has nodes and all of them are boards. `profile` is the cluster's profile.
+    """
+    requests = index_amounts_by_name(compute_pod_request(spec).amounts)
+    # The scheduler ignores a limit next to a request, but the board then allocates the whole limit.
+    limit = sum(parse_amount(resources.get("memory", 0)) for resources in _list_resources(spec, "limits"))
+    needed = requests | {"memory": max(requests["memory"], limit)}
+    largest = {name: 0 for name, amount in needed.items() if amount > 0}
+    nodes = store.list_unordered(NODES)
+    if not nodes:
+        return ""
+    for stored in nodes:
+        amounts = stored.summarize(_read_empty_board)
+        if amounts is None:
+            return ""
+        largest = {name: max(most, amounts[name]) for name, most in largest.items() if amounts[name] < needed[name]}
+        if not largest:  # Most pods fit on the first node.
+            return ""
+
+    name, most = next(iter(largest.items()))
+    field = "request" if requests[name] > most else "limit"
+    amount = requests[name] if field == "request" else limit
+    remedy = "use --profile kubernetes for Linux nodes"
+    if profile == "kubernetes" or _uses_hardware(spec):
+        remedy = "ask for less, or add a larger board with --nodes or --board-file"
+    return (
+        f"the nodes are ESP32 microcontrollers, and the {name} {field} of {_format_amount(name, amount)} "
+        f"is more than any board has (largest: {_format_amount(name, most)}); {remedy}"
+    )
+
+
+def collect_hints(store: Store, pods: Iterable[JsonObject], profile: str | None) -> list[str]:
+    """Return the distinct hints of `explain_oversized_pod` for those pods that are neither ready nor complete."""
+    stuck = (pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded")
+    # Replicas have equal resources, and each hint costs a pass over the nodes.
+    specs = {
+        repr([container.get("resources") for container in pod["spec"]["containers"]]): pod["spec"] for pod in stuck
+    }
+    hints = (explain_oversized_pod(store, spec, profile) for spec in specs.values())
+    return list(dict.fromkeys(filter(None, hints)))
+
+
+def _read_empty_board(node: JsonObject) -> dict[str, int] | None:
+    """Return the resources that a board offers when it has no pods, or None if the node is not a board."""
+    if not reports_free_resources(node):
+        return None
+    amounts = index_amounts_by_name(read_node(node).capacity)
+    node_type = detect_node_type(node) if get_simulated_node_type(node) else None
+    if node_type is None:
+        return amounts
+    allocatable = node_type.compute_allocatable()
+    return {name: allocatable.get(name, amount) for name, amount in amounts.items()}
+
+
+def _list_resources(spec: JsonObject, field: str) -> list[JsonObject]:
+    return [(container.get("resources") or {}).get(field) or {} for container in spec.get("containers") or ()]
+
+
+def _uses_hardware(spec: JsonObject) -> bool:
+    declared = _list_resources(spec, "requests") + _list_resources(spec, "limits")
+    return any(name.startswith(HARDWARE_PREFIXES) for resources in declared for name in resources)
+
+
+def _format_amount(name: str, amount: int) -> str:
+    if name in ("memory", PSRAM) and amount % KIB == 0:
+        return quantity.canonicalize(f"{amount // KIB}Ki")
+    return str(amount)

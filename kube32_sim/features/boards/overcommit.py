@@ -1,0 +1,115 @@
+"""Warn when an external board does not subtract its running pods from `status.allocatable`.
+
+kube32's scheduler treats a board's allocatable memory as free, so a constant value lets it bind pods without limit.
+"""
+
+from __future__ import annotations
+
+import logging
+from contextlib import suppress
+from dataclasses import dataclass
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
+from kube32_sim.apiserver.endpoints import board_requests
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, parse_amount
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
+
+log = logging.getLogger(__name__)
+
+NODES = ("", "nodes")
+PODS = ("", "pods")
+REASON = "ConstantAllocatable"
+
+
+@dataclass(slots=True)
+class _Report:
+    """The allocatable memory that a board reports, and what its pods requested when it first reported that value."""
+
+    uid: str
+    allocatable: int
+    requested: int
+    is_recorded: bool = False
+
+
+class OvercommitDetector(KindHook):
+    """Hook that adds a warning to the status reports of a board whose pods grow while its allocatable stays equal."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._reports: dict[str, _Report] = {}
+        self._unrecorded: list[tuple[JsonObject, str]] = []
+
+    def applies_to(self, resource_type: ResourceType) -> bool:
+        return resource_type.group_resource == NODES
+
+    async def commit(self, write: Write) -> None:
+        node = write.obj
+        request = write.request
+        is_report = write.old is None or request.subresource == "status" or request.with_status
+        if not is_report or request.dry_run or has_simulated_kubelet(node) or not reports_free_resources(node):
+            return
+        name = node["metadata"]["name"]
+        uid = node["metadata"].get("uid", "")
+        memory = get_nested(node, "status.allocatable.memory") or get_nested(node, "status.capacity.memory")
+        allocatable = parse_amount(memory)
+        requested = self._sum_running_requests(name)
+        report = self._reports.get(name)
+        if report is None or report.uid != uid or report.allocatable != allocatable:
+            self._reports[name] = _Report(uid, allocatable, requested)
+        elif allocatable and requested > report.requested and self._is_from_kubelet(write):
+            message = (
+                f"node {name} still reports {memory} of allocatable memory, although its running pods now request "
+                f"{requested // 1024}Ki, so the scheduler can overcommit it; a board must report what is currently free"
+            )
+            write.warnings.append(message)
+            if not report.is_recorded:
+                report.is_recorded = True
+                self._unrecorded.append(({"kind": "Node", "name": name, "uid": uid}, message))
+
+    @staticmethod
+    def _is_from_kubelet(write: Write) -> bool:
+        """Return False for the node controller, which marks a silent board Unknown without changing its resources."""
+        conditions = write.obj["status"].get("conditions") or ()
+        return not any(condition.get("status") == "Unknown" for condition in conditions)
+
+    def _sum_running_requests(self, node: str) -> int:
+        return sum(
+            pod.summarize(_get_running_request) for pod in self._store.list_by_field(PODS, "spec.nodeName", node)
+        )
+
+    async def record_findings(self, registry: Registry, written: StoredObject) -> None:
+        """Log each new finding and record it as an Event, because scripts ignore Warning headers."""
+        while self._unrecorded:
+            node_reference, message = self._unrecorded.pop()
+            await _record(registry, node_reference, message)
+
+
+def _get_running_request(pod: JsonObject) -> int:
+    if get_nested(pod, "status.phase") != "Running":
+        return 0
+    return index_amounts_by_name(compute_pod_request(pod["spec"]).amounts)["memory"]
+
+
+async def _record(registry: Registry, node_reference: JsonObject, message: str) -> None:
+    log.warning("%s", message)
+    event = {
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"namespace": "default"},
+        "involvedObject": node_reference,
+        "type": "Warning",
+        "reason": REASON,
+        "message": message,
+        "source": {"component": "kube32-sim"},
+    }
+    request = WriteRequest(registry.table.get_by_group_resource(("", "events")), "default")
+    with suppress(ApiError):  # The heartbeat itself has succeeded.
+        await board_requests.create(registry, request, event)

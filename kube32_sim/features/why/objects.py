@@ -1,0 +1,132 @@
+"""Describe the current state of a workload or node, and what is wrong with it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
+from kube32_sim.apis.core.node_state import get_node_type_name
+from kube32_sim.apis.core.pod.state import is_finished, is_ready
+from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.features.why.journal import PODS
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
+
+KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Node")
+MAX_PROBLEMS = 10  # of each sort
+_HEALTHY_WHEN_TRUE = ("Ready", "Available", "Progressing")
+_HEALTHY_WHEN_FALSE = ("Failed", "FailureTarget", "ReplicaFailure", "Suspended", "NetworkUnavailable")
+
+
+def list_pods(store: Store, kind: str, stored: StoredObject) -> list[JsonObject]:
+    """Return the pods on a node, or those that a workload owns directly or through ReplicaSets."""
+    if kind == "Node":
+        return [pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", stored.name)]
+    return [item.get_object() for item in list_dependents(store, stored) if item.group_resource == PODS]
+
+
+def list_dependents(store: Store, stored: StoredObject) -> list[StoredObject]:
+    """Return the objects that an object owns, and the objects that they own. All are in the object's namespace."""
+    children = store.list_by_owner(stored.uid)
+    grandchildren = [item for child in children for item in store.list_by_owner(child.uid)]
+    return [item for item in (*children, *grandchildren) if item.namespace == stored.namespace]
+
+
+def summarize(kind: str, obj: JsonObject) -> str:
+    """Describe a workload's progress or a node's state in one line."""
+    spec = obj.get("spec") or {}
+    status = obj.get("status") or {}
+    conditions = {condition.get("type"): condition.get("status") for condition in get_conditions(obj)}
+    if kind == "Node":
+        parts = ["Ready" if conditions.get("Ready") == "True" else "NotReady"]
+        if spec.get("unschedulable"):
+            parts.append("cordoned")
+        if fault := get_annotations(obj).get(FAULT):
+            parts.append(f"injected fault {fault}")
+        if node_type := get_node_type_name(obj):
+            parts.append(f"type {node_type}")
+    elif kind == "Job":
+        ended = [name for name in ("Complete", "Failed", "Suspended") if conditions.get(name) == "True"]
+        parts = [
+            ended[0] if ended else "not finished",
+            f"{status.get('succeeded', 0)} of {pluralize(spec.get('completions', 1), 'completion')}",
+            f"{status.get('active', 0)} active",
+            f"{status.get('failed', 0)} failed",
+        ]
+    elif kind == "DaemonSet":
+        parts = [f"{status.get('numberReady', 0)} of {pluralize(status.get('desiredNumberScheduled', 0), 'pod')} ready"]
+    else:
+        parts = [f"{status.get('readyReplicas', 0)} of {pluralize(spec.get('replicas', 1), 'replica')} ready"]
+        if kind != "ReplicaSet":
+            parts.append(f"{status.get('updatedReplicas', 0)} up to date")
+        if spec.get("paused"):
+            parts.append("spec.paused is set")
+    if "deletionTimestamp" in obj["metadata"]:
+        parts.append("being deleted")
+    return ", ".join(parts)
+
+
+def describe_conditions(kind: str, obj: JsonObject) -> Iterator[str]:
+    """Yield a line for each unhealthy condition, and for each taint of a node."""
+    for condition in get_conditions(obj):
+        name = condition.get("type", "")
+        is_true = condition.get("status") == "True"
+        is_alarm = name in _HEALTHY_WHEN_FALSE or name.endswith("Pressure")
+        if (is_true and is_alarm) or (not is_true and name in _HEALTHY_WHEN_TRUE):
+            yield _join(f"{name} is {condition.get('status')}", condition.get("reason"), condition.get("message"))
+    if kind == "Node":
+        for taint in (obj.get("spec") or {}).get("taints") or ():
+            yield f"tainted {taint.get('key')}:{taint.get('effect')}"
+
+
+def describe_pods(pods: Iterable[JsonObject]) -> list[str]:
+    """Return a line for each reason why pods are not ready, with the most common reason first."""
+    names_by_reason: dict[str, list[str]] = {}
+    for pod in pods:
+        if not is_ready(pod) and pod["status"].get("phase") != "Succeeded":
+            names_by_reason.setdefault(_describe_unready_pod(pod), []).append(get_name(pod))
+    groups = sorted(names_by_reason.items(), key=lambda group: -len(group[1]))
+    lines = [f"{format_noun_and_names('pod', names)}: {reason}" for reason, names in groups[:MAX_PROBLEMS]]
+    if omitted := sum(len(names) for _, names in groups[MAX_PROBLEMS:]):
+        lines.append(f"{pluralize(omitted, 'more pod')} not ready for other reasons")
+    return lines
+
+
+def describe_events(events: Sequence[JsonObject]) -> list[str]:
+    """Return a line for each of the latest warning Events."""
+    warnings = [event for event in events if event.get("type") == "Warning"]
+    warnings.sort(key=lambda event: event.get("lastTimestamp") or event["metadata"].get("creationTimestamp") or "")
+    lines = (_join(f"Event {event.get('reason', '')}", event.get("message")) for event in warnings)
+    return list(dict.fromkeys(lines))[-MAX_PROBLEMS:]
+
+
+def _describe_unready_pod(pod: JsonObject) -> str:
+    status = pod["status"]
+    phase = status.get("phase", "Pending")
+    if "deletionTimestamp" in pod["metadata"] and not is_finished(pod):
+        return "being deleted"
+    if status.get("reason"):
+        return _join(phase, status["reason"], status.get("message"))
+    for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+        state = container.get("state") or {}
+        subject = f"container {container.get('name')}"
+        if waiting := state.get("waiting"):
+            last = (container.get("lastState") or {}).get("terminated")
+            detail = f"last {_describe_exit(last)}" if last else waiting.get("message")
+            return _join(phase, f"{subject} is waiting", waiting.get("reason"), detail)
+        if (state.get("terminated") or {}).get("exitCode"):
+            return _join(phase, f"{subject} {_describe_exit(state['terminated'])}")
+    for condition in get_conditions(pod):
+        if condition.get("status") != "True" and condition.get("message"):
+            return _join(phase, condition["message"])
+    return f"{phase}, not ready"
+
+
+def _describe_exit(terminated: JsonObject) -> str:
+    return _join(f"exited with code {terminated.get('exitCode')}", terminated.get("reason"), terminated.get("message"))
+
+
+def _join(*parts: str | None) -> str:
+    return ": ".join(filter(None, parts))

@@ -1,0 +1,134 @@
+"""Module checks, node storage and the runtime's memory."""
+
+from base64 import b64encode
+from collections import Counter
+
+import pytest
+
+from kube32_sim.apis.kube32.modules import find_load_error
+from kube32_sim.apiserver.endpoints import node_storage
+from kube32_sim.client import BLOBS, PODS
+from tests.integration.kube32_api.helpers import CONTROL_PLANE, WORKER, also_strict, set_fault, wasm_pod
+
+POD_PATH = "/api/v1/namespaces/default/pods"
+STORAGE = f"/api/v1/nodes/{WORKER}/proxy/storage"
+HEADER = b"\0asm\1\0\0\0"
+strict = pytest.mark.parametrize("cluster", [True], indirect=True)
+
+
+def build_module(imports=(), exports=("k32_alloc", "k32_handle")):
+    def sized(data):
+        return bytes([len(data)]) + data
+
+    def section(number, entries):
+        return bytes([number]) + sized(bytes([len(entries)]) + b"".join(entries))
+
+    imported = [b"".join(sized(part.encode()) for part in name.split(".")) + b"\0\0" for name in imports]
+    return HEADER + section(2, imported) + section(7, [sized(name.encode()) + b"\0\0" for name in exports])
+
+
+def image_pod(image, name="p", module=b"", **spec):
+    annotations = {"kube32.io/wasm-base64": b64encode(module).decode()} if module else {}
+    return wasm_pod(name, container={"image": image}, spec={"nodeName": WORKER, **spec}, annotations=annotations)
+
+
+async def run_pod(cluster, api, pod):
+    response = await api("POST", POD_PATH, pod)
+    assert response.status == 201, response
+    await cluster.advance(1)
+    return response.header("Warning"), (await cluster.client.get(PODS, "default", pod["metadata"]["name"]))["status"]
+
+
+@pytest.mark.parametrize(
+    ("module", "expected"),
+    [
+        (b"this is not wasm", "not a WebAssembly module"),
+        (build_module()[:-1], "truncated"),
+        (HEADER + b"\0\1\0" * 3000, "more than 2000 sections"),
+        (HEADER + b"\2\5\xff\xff\xff\xff\x0f", "more than 2000 imports"),
+        (build_module(["wasi_snapshot_preview1.fd_write"]), "wasi_snapshot_preview1.fd_write"),
+        (build_module(["env.k32_lgo"]), "env.k32_lgo"),
+        (build_module(exports=["run"]), "exports none of"),
+        (build_module(exports=["k32_handle"]), "k32_alloc"),
+        (build_module(exports=["_start"]), "PSRAM"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_invalid_module_is_explained(module, expected):
+    assert expected in find_load_error(module, has_psram=False)
+
+
+def test_valid_modules_load():
+    assert not find_load_error(build_module(["env.k32_log"]), has_psram=False)
+    assert not find_load_error(build_module(exports=["_start"]), has_psram=True)
+
+
+@also_strict
+@pytest.mark.parametrize(
+    ("image", "remedy"), [("wasm://embedded/ecoh", "wasm://embedded/echo?"), ("wasm://sd/app", "kube32 push")]
+)
+async def test_missing_module_warns_and_fails_only_in_strict_mode(cluster, api, image, remedy):
+    warning, status = await run_pod(cluster, api, image_pod(image))
+    assert remedy in warning
+    expected = ("Failed", "ErrImagePull") if cluster.options.strict else ("Running", None)
+    assert (status["phase"], status.get("reason")) == expected
+
+
+@strict
+async def test_invalid_module_is_a_start_error_that_follows_the_restart_policy(cluster, api):
+    warning, status = await run_pod(cluster, api, image_pod("wasm://inline/a", module=b"no", restartPolicy="Never"))
+    terminated = status["containerStatuses"][0]["state"]["terminated"]
+    assert "StartError" in warning
+    assert (status["phase"], terminated["reason"], terminated["exitCode"]) == ("Failed", "StartError", 128)
+
+    await run_pod(cluster, api, image_pod("wasm://inline/a", "again", module=b"no"))
+    await cluster.advance(35)
+    (container,) = (await cluster.client.get(PODS, "default", "again"))["status"]["containerStatuses"]
+    assert (container["state"]["waiting"]["reason"], container["restartCount"]) == ("CrashLoopBackOff", 2)
+
+
+@also_strict
+async def test_pushed_module_runs_only_on_the_node_that_has_it(cluster, api):
+    module = build_module()
+    await api.send_request("PUT", f"{STORAGE}/images/app-v2.wasm", Transfer_Encoding="chunked")
+    await api.send(b"%x\r\n%s\r\n0\r\n\r\n" % (len(module), module))
+    pushed = await api.read_response()
+    assert (pushed.status, pushed.json()["bytes"]) == (201, len(module))
+    warning, status = await run_pod(cluster, api, image_pod("wasm://sd/app:v2"))
+    assert (warning, status["phase"]) == ("", "Running")
+    warning, _ = await run_pod(cluster, api, image_pod("wasm://sd/app:v2", "other", nodeName=CONTROL_PLANE))
+    assert "ErrImagePull" in warning
+
+
+async def test_files_can_be_replaced_listed_and_deleted(cluster, api):
+    data = bytes(range(256)) * 300
+    assert (await api("PUT", f"{STORAGE}/a/b", b"old")).status == 201
+    assert (await api("PUT", f"{STORAGE}/a/b", data)).status == 200
+    assert (await api("GET", f"{STORAGE}/a/b")).body == data
+    assert (await api("GET", f"{STORAGE}/")).json()["entries"] == [{"name": "a", "dir": True}]
+    assert (await api("GET", f"{STORAGE}/a")).json()["entries"] == [{"name": "b", "size": len(data)}]
+    for method, path in (("PUT", "a"), ("PUT", "a/b/c"), ("DELETE", "a")):
+        assert (await api(method, f"{STORAGE}/{path}", b"x")).status == 409
+    assert (await api("DELETE", f"{STORAGE}/a/b")).status == 200
+    assert (await api("GET", f"{STORAGE}/a/b")).status == 404
+    assert not (await cluster.client.list(BLOBS)).items
+
+
+async def test_storage_rejects_bad_paths_full_disks_and_stopped_nodes(cluster, api, monkeypatch):
+    for path in ("../../etc/passwd", "a/%2e%2e/b", "a%00b", "a" * 97):
+        assert (await api("PUT", f"{STORAGE}/{path}", b"x")).status == 400, path
+    assert (await api("PUT", "/api/v1/nodes/ghost/proxy/storage/a", b"x")).status == 404
+    monkeypatch.setattr(node_storage, "MAX_TOTAL_BYTES", 4)
+    assert (await api("PUT", f"{STORAGE}/a", b"12345")).status == 507
+    await set_fault(cluster, WORKER, "stopped")
+    assert (await api("PUT", f"{STORAGE}/a", b"x")).status == 503
+
+
+@also_strict
+async def test_runtime_overhead_counts_only_in_strict_mode(cluster):
+    for index in range(6):
+        pod = wasm_pod(f"p{index}", requests={"memory": "3Ki"}, spec={"nodeName": WORKER})
+        await cluster.client.create(PODS, "default", pod)
+    await cluster.advance(1)
+    phases = Counter(pod["status"]["phase"] for pod in (await cluster.client.list(PODS)).items)
+    assert phases == ({"Running": 4, "Pending": 2} if cluster.options.strict else {"Running": 6})
