@@ -1,4 +1,19 @@
 """Fixtures for the tests of the board features."""
 
-from tests.integration.kube32_api.conftest import api as api
-from tests.integration.kube32_api.conftest import cluster as cluster
+import pytest
+
+from kube32_sim import Cluster
+from tests.support.wire import connected
+
+
+@pytest.fixture
+async def cluster(request):
+    """The two reference boards on a virtual clock. An indirect parameter sets `strict`."""
+    async with Cluster(clock="virtual", strict=getattr(request, "param", False)) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+async def api(cluster):
+    async with connected(cluster.port) as connection:
+        yield connection
