@@ -7,8 +7,8 @@ encoded row with placeholders for ages. The columns of each kind are defined in 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
-from functools import cache
+from dataclasses import dataclass, field, replace
+from functools import cache, lru_cache
 from typing import Any, Literal
 
 import orjson
@@ -66,6 +66,13 @@ class Columns:
         keys = ("name", "type", "format", "description", "priority")
         columns = [{key: getattr(definition, key) for key in keys} for definition in self.definitions]
         object.__setattr__(self, "encoded", orjson.dumps(columns))
+
+
+@lru_cache(maxsize=64)
+def to_upper_case(columns: Columns) -> Columns:
+    """Return the same columns with their names in upper case."""
+    definitions = tuple(replace(definition, name=definition.name.upper()) for definition in columns.definitions)
+    return Columns(definitions, columns.cells, columns.conditions)
 
 
 def format_human_duration(seconds: float) -> str:

@@ -24,6 +24,7 @@ from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
+from kube32_sim.features.boards.deployment_counts import DeploymentCountHook
 from kube32_sim.features.boards.external_faults import UnsupportedFaultHook
 from kube32_sim.features.boards.overcommit import NODES, OvercommitDetector
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
@@ -112,6 +113,8 @@ def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_sched
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
         hooks.append(PodWarningHook(deps.store, blobs, has_scheduler=has_scheduler))
+    if profile.api.lenient and "deployment" in profile.controllers:
+        hooks.append(DeploymentCountHook())
     if profile.api.strict:
         hooks.append(FlashUsage(deps.store))
     return hooks

@@ -143,14 +143,15 @@ def _calculate_status(deployment: JsonObject, active: Sequence[JsonObject], upda
         counts = f"{updated} of {desired} pods updated, {ready} available"
         message = f'Deployment "{name}" is progressing: {counts}'
         progressing = build_condition("Progressing", "True", "PodsUpdating", message)
-    status = drop_zero_counts(
-        observedGeneration=deployment["metadata"].get("generation", 0),
-        replicas=len(active),
-        updatedReplicas=updated,
-        readyReplicas=ready,
-        availableReplicas=ready,
-        unavailableReplicas=max(0, desired - ready),
-    )
+    # Unlike Kubernetes, kube32 writes zero counts, except for unavailableReplicas.
+    status = {
+        "observedGeneration": deployment["metadata"].get("generation", 0),
+        "replicas": len(active),
+        "updatedReplicas": updated,
+        "readyReplicas": ready,
+        "availableReplicas": ready,
+        **drop_zero_counts(unavailableReplicas=max(0, desired - ready)),
+    }
     return status | {"conditions": [available, progressing]}
 
 

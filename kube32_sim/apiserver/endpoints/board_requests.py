@@ -68,8 +68,13 @@ async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
     """Update an object, applying kube32's special cases for Leases and Nodes.
 
     A node Lease without a renewTime gets the current time. A Node update also writes the status if it has conditions,
-    capacity or allocatable and the user may update `nodes/status`.
+    capacity or allocatable and the user may update `nodes/status`. A status update needs no metadata.
     """
+    if request.subresource == "status" and not obj.get("metadata"):
+        # The stored metadata is used because a status update would otherwise remove the labels and annotations.
+        stored = registry.get(request).copy()
+        del stored["metadata"]["resourceVersion"]
+        obj = stored | {"status": obj.get("status", {})}
     if is_board_lease(request):
         _default_renew_time(registry, obj)
         result = await registry.update(request, obj)

@@ -185,13 +185,25 @@ class MetadataFormat:
 
 
 class TableFormat:
-    """Response format for the Tables that kubectl prints. `include` selects what each row embeds."""
+    """Response format for the Tables that kubectl prints. `include` selects what each row embeds.
+
+    With `upper_case`, the column names are in upper case, as kube32 sends them.
+    """
 
     first_event_differs = True
     items_key = "rows"
 
-    def __init__(self, codec: VersioningCodec, clock: Clock, include: tables.IncludePolicy, version: str) -> None:
-        self.key = ("table", include, version)
+    def __init__(
+        self,
+        codec: VersioningCodec,
+        clock: Clock,
+        include: tables.IncludePolicy,
+        version: str,
+        *,
+        upper_case: bool = False,
+    ) -> None:
+        self.key = ("table", include, version, upper_case)
+        self._upper_case = upper_case
         self._codec = codec
         self._clock = clock
         self._include = include
@@ -200,7 +212,7 @@ class TableFormat:
     def _get_columns(self, resource_type: ResourceType) -> tables.Columns:
         if resource_type.columns is None:
             raise ValueError(f"no table columns are defined for {resource_type.plural}")
-        return resource_type.columns
+        return tables.to_upper_case(resource_type.columns) if self._upper_case else resource_type.columns
 
     def _get_row_template(self, resource_type: ResourceType, stored: StoredObject) -> tables.RowTemplate:
         """Return an object's table row template, computing it from the storage version if it is not cached."""

@@ -161,7 +161,7 @@ class ResourceHandler:
             return self._json
         if accepted.form == "table":
             include = parse_include_policy((context.query.get("includeObject") or ("",))[0])
-            return TableFormat(self._codec, self._registry.clock, include, accepted.version)
+            return TableFormat(self._codec, self._registry.clock, include, accepted.version, upper_case=context.strict)
         negotiation.check_transform(accepted, context.resource_type, is_list=is_list)
         return MetadataFormat(accepted.version)
 

@@ -6,6 +6,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors, options
 from kube32_sim.apimachinery.paths import RequestInfo
+from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
@@ -35,6 +36,8 @@ class StrictFilter:
             raise errors.unauthorized()
         if info.kind in ("index", "other"):
             raise errors.path_not_found()
+        if info.kind == "discovery" and request.method not in ("GET", "HEAD"):
+            raise errors.method_not_allowed()
         if info.kind == "resource" and (error := surface.check_route(request, info)):
             raise error
 
@@ -49,6 +52,8 @@ class StrictFilter:
         if surface.is_exempt(context.request, info):
             return await handler(context, accept)
         context.strict = True
+        if not info.subresource:
+            accept = _replace_unknown_accept(accept)
         if info.verb == "watch" or (
             info.subresource == "log" and options.parse_log_options(context.query, info.name).follow
         ):
@@ -61,3 +66,12 @@ class StrictFilter:
             ):
                 raise error
         return await handler(context, accept)
+
+
+def _replace_unknown_accept(accept: str) -> str:
+    """Return an Accept header that can be served. kube32 never returns 406, and sends a Table if one is mentioned."""
+    try:
+        negotiation.negotiate(accept)
+    except errors.ApiError:
+        return "application/json;as=Table;v=v1;g=meta.k8s.io" if "as=Table" in accept else "application/json"
+    return accept
