@@ -19,6 +19,8 @@ from kube32_sim.kubelet.runtime.shell.commands import PROGRAM_DIRECTORIES
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
 _SERVICES = Resource("", "v1", "services")
+_SERVICE_ACCOUNTS = Resource("", "v1", "serviceaccounts")
+_TOKEN_RENEWAL_FRACTION = 0.8  # of a token's lifetime, as in the upstream kubelet
 
 DataResource = Literal["configmaps", "secrets"]
 
@@ -71,6 +73,36 @@ class PodData:
     def __init__(self, owner: PodHandle, client: Client) -> None:
         self._owner = owner
         self._client = client
+        self._tokens: dict[tuple[str, int], tuple[str, float]] = {}  # each with the time of its renewal
+
+    async def read_token(self, source: JsonObject) -> str | None:
+        """Return the pod's token for a `serviceAccountToken` projection, or None if none can be issued."""
+        audience = source.get("audience") or ""
+        seconds = source.get("expirationSeconds") or 3600
+        now = self._owner.clock.now()
+        token, renew_at = self._tokens.get((audience, seconds), ("", now))
+        if now < renew_at:
+            return token
+        pod = self._owner.pod
+        metadata = pod["metadata"]
+        spec = {
+            "audiences": [audience] if audience else [],
+            "expirationSeconds": seconds,
+            "boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": metadata["name"], "uid": metadata["uid"]},
+        }
+        try:
+            response = await self._client.create(
+                _SERVICE_ACCOUNTS,
+                metadata["namespace"],
+                {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec},
+                subresource="token",
+                name=pod["spec"].get("serviceAccountName") or "default",
+            )
+        except ApiError:
+            return None
+        token = response["status"]["token"]
+        self._tokens[audience, seconds] = (token, now + _TOKEN_RENEWAL_FRACTION * seconds)
+        return token
 
     async def read_keys(self, resource: DataResource, name: str) -> dict[str, bytes] | None:
         """Return the decoded entries of a ConfigMap or Secret, or None if it cannot be read."""

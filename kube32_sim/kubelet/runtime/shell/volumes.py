@@ -127,8 +127,11 @@ class PodVolumes:
                 value = await self._data.read_downward_value(item)
                 _add_file(root, item["path"], value.encode(errors="replace"), item.get("mode", default_mode))
             return
+        if (projection := source.get("serviceAccountToken")) and (token := await self._data.read_token(projection)):
+            _add_file(root, projection["path"], token.encode(), default_mode)
+            return
         reference = source.get("configMap") or source.get("secret")
-        if reference is None:  # a token, trust bundle or certificate
+        if reference is None:  # a trust bundle, a certificate, or a token that cannot be issued
             root.complete = False
             return
         resource: DataResource = "configmaps" if source.get("configMap") else "secrets"
