@@ -28,9 +28,9 @@ MAX_WORDS = 1000
 _EVAL = re.compile(r"\beval\b")
 _QUOTED = re.compile(r"""'[^'\n]{0,2000}'|"[^"\n]{0,2000}\"""")
 _COMMENT = re.compile(r"^[ \t]*#.*", re.MULTILINE)
-_HOST_STATE = re.compile(
-    r"(?:\$\{?|\(\( ?)(SECONDS|SRANDOM|EPOCHSECONDS|EPOCHREALTIME)\b|(%\([^)]{0,50}\)T)|(?:^|[;&\n] {0,50})(time) "
-)
+_TRAILING_COMMENT = re.compile(r"[ \t]#.*")
+_HOST_STATE = re.compile(r"(?:\$\{?|\(\( ?)(SECONDS|SRANDOM|EPOCHSECONDS|EPOCHREALTIME)\b|(%\([^)]{0,50}\)T)")
+_TIMED_COMMAND = re.compile(r"(?:^|[;&\n] {0,50})(time) ")
 _ENDLESS_DEVICE = re.compile(r"/dev/(?:zero|u?random)")
 _LARGE_HEAD = re.compile(r"\bhead -c ?(?:\d{7}|\d{4}[kK]|\d{1,6}[MG])")
 # Programs that run their arguments as a command.
@@ -46,6 +46,8 @@ _MISREAD_OPTIONS = {
 _WAITS = re.compile(r"\bsleep\b|\btail\b[^\n;|]{0,100} -\w{0,5}[fF]\b")
 # Waiting for a background `sleep` at once is the same as sleeping in the foreground.
 _AWAITED_SLEEP = re.compile(r"\b(?:sleep|tail) [^\n;&|]{1,100}&\s{0,100}(?:\w{1,50}=\$!;?\s{0,100})?wait\b")
+_AWAITED_JOB = re.compile(r"&\s{0,100}(?:\w{1,50}=\$!;?\s{0,100})?wait\b")
+_OPEN_ENDED = re.compile(r"\b(?:while|until|tail|inf|infinity|trap)\b|\(\( ?;")
 _BACKGROUND = re.compile(r"(?<![&<>|])&(?![&>])")
 # bashkit passes on the output of a redirected or piped compound command only when that command ends.
 _DELAYED_OUTPUT = re.compile(
@@ -133,14 +135,17 @@ class ScriptChecker:
                 return describe_unknown_program(name)
         if self._unsupported:
             return f"the sandbox does not support {self._unsupported[0]}"
-        if match := _HOST_STATE.search(text):
+        code = "\n".join(_TRAILING_COMMENT.sub("", _QUOTED.sub("_", _COMMENT.sub("", part))) for part in self._scripts)
+        if match := _HOST_STATE.search(text) or _TIMED_COMMAND.search(code):
             return f"the sandbox cannot make `{match[match.lastindex or 0]}` reproducible"
         if _ENDLESS_DEVICE.search(text) and (_LARGE_HEAD.search(text) or not re.search(r"\b(?:head|dd)\b", text)):
             return "the sandbox's devices hold only 1 MiB"
-        code = _QUOTED.sub("_", text)
-        first_wait = _WAITS.search(code)
-        if has_waits(text) and _BACKGROUND.search(_AWAITED_SLEEP.sub("", code)):
+        # In a script that ends by itself, late output is a smaller error than the default exit code.
+        open_ended = _OPEN_ENDED.search(code) is not None
+        awaited = _AWAITED_SLEEP if open_ended else _AWAITED_JOB
+        if has_waits(text) and _BACKGROUND.search(awaited.sub("", code)):
             return "the sandbox cannot run background jobs concurrently"
+        first_wait = _WAITS.search(code) if open_ended else None
         if first_wait and (_DELAYED_OUTPUT.search(code, first_wait.start()) or re.search(r"\bexec +[1&]?>", code)):
             return "the sandbox cannot redirect the output of a loop or group while it sleeps"
         return ""
@@ -194,6 +199,7 @@ class ScriptChecker:
             self._defines_hidden_functions = True
         elif get_program_name(name) not in PROGRAMS and name not in SHELL_BUILTINS:
             directories = [""] if "/" in name else self._context.variables["PATH"].split(":")
+            self._files.executed_names.add(posixpath.basename(name))
             found = any(self._collect_file(posixpath.join(directory, name)) for directory in directories)
             self.may_recurse |= not found and name not in self._functions
             # A relative path depends on the directory that the script has changed to.

@@ -63,6 +63,10 @@ class Abandoned(NamedTuple):
     reason: str
     endless: bool = False
 
+    @property
+    def exceeded_limit(self) -> bool:
+        return "limit" in self.reason
+
 
 Output = list[tuple[Stream, bytearray]]
 Outcome = Exited | Abandoned

@@ -26,6 +26,7 @@ from kube32_sim.storage.logs import Stream
 
 BLOCKING_SECONDS = 0.05  # real time for which the event loop waits for a script before it serves others
 POLL_SECONDS = 0.005
+RUNAWAY_PAUSE_SECONDS = 0.05  # real time for which no script starts a step after one has exceeded a limit
 MAX_CPU_SECONDS = 2.0  # between two waits
 MAX_CPU_SHARE = 0.01  # of the cluster's time, in addition to `MAX_CPU_SECONDS`
 MAX_SLOW_SCRIPTS = 1  # that can run while others take turns
@@ -77,6 +78,10 @@ class ShellHost:
             await yield_to_loop()
         self._loop_has_run = False
         asyncio.get_running_loop().call_soon(self._note_loop_has_run)
+
+    @property
+    def has_waiting_scripts(self) -> bool:
+        return len(self._queue) > 1
 
     def _note_loop_has_run(self) -> None:
         self._loop_has_run = True
@@ -164,6 +169,7 @@ class Process:
             # The replicas of a runaway script must not each block the event loop.
             suspect = hash(tuple(execution.command)) in host.runaway_commands
             if execution.wait_for_request(POLL_SECONDS if suspect else BLOCKING_SECONDS):
+                await self._pause_after_runaway()
                 return execution.request
             # Each further thread that competes for the GIL would slow down the event loop.
             if host.slow_scripts < MAX_SLOW_SCRIPTS:
@@ -171,11 +177,20 @@ class Process:
             host.slow_scripts += 1
             try:
                 with self._clock.track_external_wait():
-                    return await self._wait_for_slow_step()
+                    request = await self._wait_for_slow_step()
             finally:
                 host.slow_scripts -= 1
+            await self._pause_after_runaway()
+            return request
         finally:
             host.end_turn(turn)
+
+    async def _pause_after_runaway(self) -> None:
+        """Let requests finish. One takes many iterations of the event loop, and a script could block each of them."""
+        outcome = self.execution.outcome
+        if isinstance(outcome, Abandoned) and outcome.exceeded_limit and self._host.has_waiting_scripts:
+            with self._clock.track_external_wait():
+                await RealClock().sleep(RUNAWAY_PAUSE_SECONDS)
 
     async def _wait_for_slow_step(self) -> Request:
         execution = self.execution

@@ -28,6 +28,7 @@ _DEVICE_DIRECTORIES = ("/proc/1", "/proc/1/fd")
 _DEVICE_BYTES = 1 << 20  # a device cannot be read in parts, so it has a fixed size
 _KERNEL_PATH = re.compile(r"/(?:dev|proc|sys)/")
 _INTERPRETER = re.compile(rb"#![ \t]*(?:\S*/env[ \t]+(?:-\S+[ \t]+)*)?(\S+)")
+_INTERPRETER_OPTIONS = re.compile(rb"#![ \t]*(?:\S*/env[ \t]+-S[ \t]+)?\S*sh[ \t]+(-[eufx]+(?:o \w+)?)[ \t]*\n")
 # Executing a file that starts like this calls one of bashkit's own utilities instead of our replacement.
 _BYPASS = re.compile(rb"#!/bin/sh\n# bashkit builtin|#![^\n]{0,200}(awk|busybox)")
 
@@ -37,6 +38,9 @@ class ScriptFiles:
 
     bashkit also looks a path up before it creates it. A failed lookup therefore counts only if the path still does not
     exist when the script next prints, waits or exits.
+
+    Attributes:
+        executed_names: The base names of the files that the script runs as programs.
     """
 
     def __init__(self, execution: Execution) -> None:
@@ -47,6 +51,7 @@ class ScriptFiles:
         self._fresh_volumes: set[str] = set()
         self._random: random.Random | None = None
         self.staged_input = b""
+        self.executed_names: set[str] = set()
 
     @property
     def random(self) -> random.Random:
@@ -107,6 +112,9 @@ class ScriptFiles:
             raise create_error(errno.EISDIR if node.kind == "directory" else errno.ELOOP, path)
         if node.mode & 0o111:
             self._check_interpreter(path, node)
+            # bashkit ignores the options in `#!/bin/sh -e`, so the script would continue after a failure.
+            if posixpath.basename(path) in self.executed_names and (match := _INTERPRETER_OPTIONS.match(node.data)):
+                return match[0] + b"set " + match[1] + b"; " + bytes(node.data[match.end() :])
         return bytes(node.data)
 
     def list(self, path: str) -> dict[str, Node]:

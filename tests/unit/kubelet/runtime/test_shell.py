@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import EPOCH, yield_to_loop
+from kube32_sim.apimachinery.util.clock import EPOCH, RealClock, yield_to_loop
 from kube32_sim.kubelet.runtime.container import ScriptExit
 from kube32_sim.kubelet.runtime.shell import files, process
 from kube32_sim.kubelet.runtime.shell.sandbox import UnknownProgramError
@@ -33,6 +33,7 @@ async def pod() -> AsyncIterator[FakePod]:
     scripts = {
         "run.sh": '#!/bin/bash\nset -e\necho "$0 $1"\nsleep 2\nexit 4\n',
         "wait.sh": "#!/bin/sh\nsleep 60\nuntil pg_isready; do sleep 1; done\n",
+        "strict.sh": "#!/bin/sh -eu\nfalse\necho continued\n",
         "tool.py": "#!/usr/bin/env python\nexit(1)\n",
     }
     pod.objects["configmaps", "app"] = {"data": {"mode": "fast\n", **scripts}}
@@ -60,6 +61,13 @@ def count_shells() -> int:
         ("sleep 1; echo done > /tmp/state; echo 'a & b'", 0, 1, "a & b\n"),
         ("for i in 1 2; do echo $i; done > /tmp/f; sleep 1; cat /tmp/f", 0, 1, "1\n2\n"),
         ("/etc/app/run.sh x; sleep 5", 0, 7, "/etc/app/run.sh x\n"),
+        ("sleep 1; exit 1 # wait & fail", 1, 1, ""),
+        ("echo 'late; time is up'; exit 1", 1, 0, "late; time is up\n"),
+        ("(sleep 2; exit 3) & wait $!", 3, 2, ""),
+        ("for i in 1 2; do echo $i; sleep 1; done 2>&1; exit 1", 1, 2, "1\n2\n"),
+        ("{ echo a; sleep 1; } | tee /tmp/log; exit 1", 1, 1, "a\n"),
+        ("/etc/app/strict.sh", 1, 0, ""),
+        ("sh /etc/app/strict.sh", 0, 0, "continued\n"),
         ("trap 'echo bye' EXIT; exit 5", 5, 0, "bye\n"),
         ("trap 'echo stop; exit 7' TERM; kill 1; echo no", 7, 0, "stop\n"),
         ("/etc/app/run.sh x", 4, 2, "/etc/app/run.sh x\n"),
@@ -394,3 +402,19 @@ async def test_scripts_cannot_reach_the_network(pod: FakePod) -> None:
             assert (await pod.exec("sh", "-c", f"{program} http://127.0.0.1:{port}")).exit_code
         assert (await pod.exec("bash", "-c", f"echo > /dev/tcp/127.0.0.1/{port}")).exit_code
     assert not connections
+
+
+async def test_event_loop_gets_real_time_between_two_runaway_scripts(
+    pod: FakePod, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pauses = []
+
+    async def record_pause(_clock: RealClock, seconds: float) -> None:
+        pauses.append(seconds)
+        await yield_to_loop()
+
+    monkeypatch.setattr(RealClock, "sleep", record_pause)
+    await asyncio.gather(*(pod.start("exit 1", f"ordinary-{index}") for index in range(3)))
+    assert process.RUNAWAY_PAUSE_SECONDS not in pauses
+    await asyncio.gather(*(pod.start("f() { f; }; f", f"runaway-{index}") for index in range(3)))
+    assert process.RUNAWAY_PAUSE_SECONDS in pauses
