@@ -467,6 +467,7 @@ class Cluster:
         if self._request_log is None:
             self._request_log = RequestLog(self.registry.table, self.clock)
             self._handler.observer = self._request_log
+            self.runtime.on_warning = self._request_log.add_warning
         return self._request_log
 
     async def settle(

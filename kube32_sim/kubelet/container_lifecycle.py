@@ -20,7 +20,7 @@ from kube32_sim.kubelet.pod_state import (
     Waiting,
 )
 from kube32_sim.kubelet.restarts import build_backoff_event, compute_next_backoff, should_restart
-from kube32_sim.kubelet.runtime.interface import Attempt, ContainerKind, ProbeRequest, RunPlan, RuntimeView
+from kube32_sim.kubelet.runtime.interface import Attempt, ContainerKind, ProbeRequest, RunPlan, RuntimeView, get_hook
 
 DEFAULT_GRACE_SECONDS = 30
 MIN_GRACE_SECONDS = 2.0  # time from SIGTERM to SIGKILL if nothing is left of the grace period
@@ -113,21 +113,27 @@ class ContainerLifecycle:
         self.effects.starts.append(attempt)
         self.record("Normal", "Created", "Container created")
         self.record("Normal", "Started", "Container started")
-        states = probes.create_probe_states(self.spec)
-        # The startup probe holds back the others.
-        first_kinds = ("startup",) if self.spec.get("startupProbe") else ("readiness", "liveness")
-        return ContainerState(
+        hook = get_hook(self.spec, "postStart")
+        started = ContainerState(
             container.name,
             running=attempt,
             last_terminated=container.last_terminated,
             restarts=restarts,
             backoff=container.backoff,
             image=self.spec.get("image", ""),
-            probes=tuple(
-                self._schedule_first_probe(probe, attempt, now) if probe.kind in first_kinds else probe
-                for probe in states
-            ),
+            probes=probes.create_probe_states(self.spec),
+            in_post_start="exec" in hook or "sleep" in hook,
         )
+        return started if started.in_post_start else self._begin_probing(started, attempt, now)
+
+    def _begin_probing(self, container: ContainerState, attempt: Attempt, now: float) -> ContainerState:
+        # The startup probe holds back the others.
+        first_kinds = ("startup",) if self.spec.get("startupProbe") else ("readiness", "liveness")
+        scheduled = (
+            self._schedule_first_probe(probe, attempt, now) if probe.kind in first_kinds else probe
+            for probe in container.probes
+        )
+        return container._replace(probes=tuple(scheduled))
 
     def _step_running(
         self, container: ContainerState, attempt: Attempt, now: float, *, may_restart: bool
@@ -140,6 +146,12 @@ class ContainerLifecycle:
             return self._exit(container, terminated) if may_restart else container.end_attempt(terminated)
         if container.stop is None and self.kind != "init" and container.image != self.spec.get("image", ""):
             return self.restart(container, now, f"Container {container.name} definition changed")
+        if container.stop is not None and container.stop.in_pre_stop:
+            hooked = self._step_pre_stop(container, container.stop, attempt, now)
+            if hooked is not container:
+                return hooked
+        if container.in_post_start:
+            return self._step_post_start(container, attempt, now)
         for index in range(len(container.probes)):
             probed = self._step_probe(container, attempt, index, now)
             if probed is not container:
@@ -150,6 +162,24 @@ class ContainerLifecycle:
             and all(probe.passing for probe in container.probes if probe.kind != "liveness")
         )
         return container if ready == container.ready else container._replace(ready=ready)
+
+    def _step_post_start(self, container: ContainerState, attempt: Attempt, now: float) -> ContainerState:
+        result = self.runtime.get_hook_result(attempt, "postStart")
+        if result is None or result.time > now or container.stop is not None:
+            return container
+        if result.success:
+            return self._begin_probing(container._replace(in_post_start=False), attempt, now)
+        self.record("Warning", "FailedPostStartHook", "PostStartHook failed")
+        self.record("Normal", "Killing", "FailedPostStartHook")
+        return container._replace(stop=self._build_stop(now, get_grace_period(self.pod)))
+
+    def _step_pre_stop(self, container: ContainerState, stop: Stop, attempt: Attempt, now: float) -> ContainerState:
+        result = self.runtime.get_hook_result(attempt, "preStop")
+        if result is None or result.time > now:
+            return container
+        if not result.success:
+            self.record("Warning", "FailedPreStopHook", "PreStopHook failed")
+        return container._replace(stop=stop._replace(in_pre_stop=False, signal_at=min(stop.signal_at, now)))
 
     def _exit(self, container: ContainerState, terminated: TerminatedState) -> ContainerState:
         if container.stop is not None and container.stop.restart:
@@ -185,7 +215,9 @@ class ContainerLifecycle:
         return container._replace(stop=stop._replace(signal_at=min(stop.signal_at, deadline), deadline=deadline))
 
     def _build_stop(self, since: float, grace: float) -> Stop:
-        pre_stop = (self.spec.get("lifecycle") or {}).get("preStop") or {}
+        pre_stop = get_hook(self.spec, "preStop")
+        if "exec" in pre_stop and grace > 0:
+            return Stop(signal_at=since + grace, deadline=since + grace, in_pre_stop=True)
         sleep = float((pre_stop.get("sleep") or {}).get("seconds") or 0)
         return Stop(signal_at=since + min(sleep, grace), deadline=since + grace)
 

@@ -246,6 +246,7 @@ class PodManager:
 
     def _apply(self, entry: PodEntry, result: AdvanceResult) -> bool:
         """Adopt a pod's new state and carry out its effects. Return whether a script ended as soon as it started."""
+        was_running = entry.state is not None and not entry.state.is_terminal
         entry.state = result.state
         entry.pending_events.extend(result.events)
         if not _holds_resources(result.state):
@@ -254,11 +255,17 @@ class PodManager:
         entry.runtime.stop_all_except(running)
         script_ended = bool(result.starts) and entry.runtime.start(result.starts, running)
         for container in result.state.all_containers:
+            if container.in_post_start:
+                entry.runtime.run_hook(container.name, "postStart")
+            if container.stop is not None and container.stop.in_pre_stop:
+                entry.runtime.run_hook(container.name, "preStop")
             if container.stop is not None and not container.stop.held:
                 entry.runtime.send_sigterm(container.name, container.stop.signal_at)
         for request in result.probe_requests:
             entry.runtime.run_probe(request)
         if result.state.is_terminal:
+            if was_running and all(container.succeeded for container in result.state.containers):
+                entry.runtime.warn_about_default_success()
             entry.runtime.release()
         return script_ended
 

@@ -49,16 +49,18 @@ class Stop(NamedTuple):
     """A request to stop a running container.
 
     Attributes:
-        signal_at: When the container gets SIGTERM, after any preStop sleep.
+        signal_at: When the container gets SIGTERM, after any preStop hook.
         deadline: The end of the grace period.
         held: The container is a sidecar that gets no signal until the containers that started after it have exited.
         restart: Start the container again regardless of its restart policy, because its definition has changed.
+        in_pre_stop: The container's preStop command is running. `signal_at` is the deadline until it has ended.
     """
 
     signal_at: float
     deadline: float
     held: bool = False
     restart: bool = False
+    in_pre_stop: bool = False
 
 
 class ProbeState(NamedTuple):
@@ -88,6 +90,7 @@ class ContainerState(NamedTuple):
         last_terminated: The attempt before the latest or pending restart.
         backoff: Delay of the latest restart in seconds, or None before the first.
         image: The image with which the container last started, even if the spec has changed since.
+        in_post_start: The container's postStart hook is running, or has failed.
     """
 
     name: str
@@ -101,11 +104,14 @@ class ContainerState(NamedTuple):
     ready: bool = False
     probes: tuple[ProbeState, ...] = ()
     stop: Stop | None = None
+    in_post_start: bool = False
 
     @property
     def started(self) -> bool:
-        """Whether the container is running and has passed its startup probe, if it has one."""
-        return self.running is not None and all(probe.passing for probe in self.probes if probe.kind == "startup")
+        """Whether the container is running and has passed its postStart hook and startup probe, if it has them."""
+        if self.running is None or self.in_post_start:
+            return False
+        return all(probe.passing for probe in self.probes if probe.kind == "startup")
 
     @property
     def succeeded(self) -> bool:

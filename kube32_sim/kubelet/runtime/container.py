@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol
 
 from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.types import JsonObject
@@ -14,6 +14,18 @@ from kube32_sim.storage.logs import Stream
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.shell.files import ContainerFiles
+
+HookKind = Literal["postStart", "preStop"]
+
+
+class HookResult(NamedTuple):
+    """Whether a lifecycle hook has succeeded, and the Unix time at which it ended."""
+
+    success: bool
+    time: float
+
+
+_NO_HOOKS: Mapping[HookKind, HookResult | None] = {}  # shared, because most containers have none
 
 
 class ProbeResult(NamedTuple):
@@ -78,6 +90,7 @@ class Container:
         logged_until: The log already has the output up to this Unix time, so a resumed script must not repeat it.
         runs_script: No other source keeps the command from running, and the sandbox has not fallen back.
         fallback_reason: Why the command is not run, as a clause such as "the sandbox has no program named curl".
+        hooks: The lifecycle hooks that have started, each with its result once it has ended.
         script_exit: Set once the script has exited. A `ContainerBehavior` can keep the container running after that.
         termination_message: The contents of the container's `terminationMessagePath`.
     """
@@ -88,6 +101,7 @@ class Container:
         "container_id",
         "fallback_reason",
         "fell_back_at",
+        "hooks",
         "logged_until",
         "name",
         "owner",
@@ -112,6 +126,7 @@ class Container:
         self.runs_script = False
         self.container_id = ""
         self.behavior: ContainerBehavior | None = None
+        self.hooks = _NO_HOOKS
         self.logged_until = -inf
         self.fallback_reason = ""
         self.fell_back_at: float | None = None
@@ -181,6 +196,9 @@ class Sandbox(Protocol):
 
     async def run_probe(self, container: Container, command: Sequence[str], timeout: float) -> ProbeResult:
         """Run an exec probe for at most `timeout` seconds. A probe that cannot be run succeeds."""
+
+    async def run_hook(self, container: Container, command: Sequence[str]) -> bool:
+        """Run a lifecycle hook's command, and return whether it succeeded. One that cannot be run succeeds."""
 
     async def exec(self, container: Container, command: Sequence[str], streams: ProcessStreams) -> int:
         """Run a command in a running container and return its exit code."""

@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ImagePull
-from kube32_sim.kubelet.runtime.container import ProbeResult
+from kube32_sim.kubelet.runtime.container import HookKind, HookResult, ProbeResult
 
 ProbeKind = Literal["startup", "readiness", "liveness"]
 ContainerKind = Literal["container", "init", "sidecar", "ephemeral"]
@@ -72,10 +72,18 @@ class RuntimeView(Protocol):
         If `due` is None, return only an answer that would also hold for later probes.
         """
 
+    def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
+        """Return the result of an attempt's lifecycle hook, or None until the hook has ended."""
+
 
 def is_sidecar(container: JsonObject) -> bool:
     """Return whether an init container is a sidecar."""
     return container.get("restartPolicy") == "Always"
+
+
+def get_hook(container: JsonObject, kind: HookKind) -> JsonObject:
+    """Return a container's lifecycle hook, or {} if it has none."""
+    return (container.get("lifecycle") or {}).get(kind) or {}
 
 
 def find_container(pod: JsonObject, name: str) -> tuple[JsonObject, ContainerKind]:

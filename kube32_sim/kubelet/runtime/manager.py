@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
@@ -19,6 +21,10 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.shell.process import ShellHost
     from kube32_sim.kubelet.runtime.shell.sandbox import PodSandbox
 
+log = logging.getLogger(__name__)
+
+MAX_LOGGED_WARNINGS = 100
+
 
 class ContainerRuntime:
     """The ContainerBehaviors, the logs and the pods of the local kubelets.
@@ -26,6 +32,7 @@ class ContainerRuntime:
     Attributes:
         strict: No shell is available, as on real boards.
         pods: The pods that the kubelets track, by UID.
+        on_warning: Also receives the subject and text of each warning.
     """
 
     def __init__(self, clock: Clock, logs: LogStore, *, strict: bool = False) -> None:
@@ -34,6 +41,8 @@ class ContainerRuntime:
         self.strict = strict
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
         self.pods: dict[str, PodRuntime] = {}
+        self.on_warning: Callable[[str, str], None] | None = None
+        self._logged_warnings: set[str] = set()
         self._shell_host: ShellHost | None = None
         self._store: Store | None = None
         self._write_callbacks: list[Callback] = []
@@ -74,6 +83,14 @@ class ContainerRuntime:
         """Return the latest attempt of a container, or None if no local kubelet has started or resumed it."""
         pod = self.pods.get(pod_uid)
         return None if pod is None else pod.containers.get(name)
+
+    def warn(self, subject: str, text: str) -> None:
+        """Tell the user about a limit of the simulation. The log gets each text only once."""
+        if text not in self._logged_warnings and len(self._logged_warnings) < MAX_LOGGED_WARNINGS:
+            self._logged_warnings.add(text)
+            log.warning("%s: %s", subject, text)
+        if self.on_warning is not None:
+            self.on_warning(subject, text)
 
     def create_sandbox(self, pod: PodRuntime) -> PodSandbox:
         # Importing the shell takes several milliseconds, and many clusters never run a command.

@@ -15,7 +15,7 @@ from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.cached_pod import CachedPod
 from kube32_sim.kubelet.runtime import sources
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
-from kube32_sim.kubelet.runtime.container import Container, ProbeResult, Sandbox
+from kube32_sim.kubelet.runtime.container import Container, HookKind, HookResult, ProbeResult, Sandbox
 from kube32_sim.kubelet.runtime.container_ids import format_container_id, is_imported
 from kube32_sim.kubelet.runtime.interface import (
     Attempt,
@@ -24,6 +24,7 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeRequest,
     RunPlan,
     find_container,
+    get_hook,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures
 from kube32_sim.storage.logs import LogStore, Stream
@@ -45,6 +46,8 @@ class SharedRuntime(Protocol):
     pods: dict[str, PodRuntime]
 
     def create_sandbox(self, pod: PodRuntime) -> Sandbox: ...
+
+    def warn(self, subject: str, text: str) -> None: ...
 
 
 class NodeHandle(NamedTuple):
@@ -183,6 +186,9 @@ class PodRuntime:
             return None
         return probe.result if probe.due == due or (probe.result.stable and not probe.outdated) else None
 
+    def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
+        return self._get_container(attempt).hooks.get(kind)
+
     def _find_behavior(self, name: str) -> ContainerBehavior | None:
         behaviors = self._node.runtime.behaviors
         if not behaviors:
@@ -301,6 +307,47 @@ class PodRuntime:
         )
         probe.task = None
         self.wake()
+
+    def run_hook(self, name: str, kind: HookKind) -> None:
+        """Start a running container's exec or sleep hook, at most once. The kubelet is woken when it has ended."""
+        container = self.containers.get(name)
+        if container is not None and container.running and kind not in container.hooks:
+            container.hooks = {**container.hooks, kind: None}
+            container.on_stop(self.clock.spawn(self._run_hook(container, kind), f"{kind} hook").cancel)
+
+    async def _run_hook(self, container: Container, kind: HookKind) -> None:
+        hook = get_hook(container.spec, kind)
+        success = True
+        if "sleep" in hook:
+            await self.clock.sleep(hook["sleep"].get("seconds") or 0)
+        elif command := hook["exec"].get("command"):
+            success = await self._run_hook_command(container, command)
+        container.hooks = {**container.hooks, kind: HookResult(success, self.clock.now())}
+        self.wake()
+
+    async def _run_hook_command(self, container: Container, command: Sequence[str]) -> bool:
+        behavior = self._find_behavior(container.name)
+        if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
+            return answer.exit_code == 0
+        sandbox = None if is_wasm_container(self.pod, container.spec) else self.get_sandbox()
+        return sandbox is None or await sandbox.run_hook(container, command)
+
+    def warn_about_default_success(self) -> None:
+        """Warn about the containers of a succeeded pod that exited with 0 only because their commands were not run."""
+        annotated = sources.parse_annotations(self.pod)
+        if annotated.duration is not None or annotated.exit_code is not None:
+            return
+        for spec in self.pod["spec"]["containers"][: 1 if self._node.on_board else None]:
+            container = self.containers.get(spec["name"])
+            if container is None or container.runs_script or not container.fallback_reason:
+                continue
+            run = self._get_run(container)
+            if run.duration is None and run.exit_code is None:
+                self._node.runtime.warn(
+                    f"pod/{self.key[1]}",
+                    f'container "{spec["name"]}" (image {spec.get("image")}) succeeded by default, because its command '
+                    f"was not run: {container.fallback_reason}; use a ContainerBehavior to choose its result",
+                )
 
     def release(self) -> None:
         """End all attempts and free the pod's files."""

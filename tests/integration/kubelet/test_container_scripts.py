@@ -213,3 +213,35 @@ async def test_runs_with_the_same_seed_are_identical() -> None:
             await pods.advance(60)
             results.append([await read_log(pods), *[(await pods.client.list(kind)).items for kind in (PODS, EVENTS)]])
     assert results[0] == results[1]
+
+
+@pytest.mark.parametrize("command", NOT_RUN)
+async def test_job_that_succeeds_without_running_its_command_causes_a_warning(
+    pods: PodCluster, caplog: pytest.LogCaptureFixture, command: list[str]
+) -> None:
+    requests = pods.cluster.log_requests()
+    await run_job(pods, container(command=command), 2)
+    (warning,) = requests.pop_warnings()
+    assert 'container "main" (image main:1) succeeded by default, because its command was not run' in warning
+    assert caplog.messages.count(warning) == 1
+
+
+async def test_job_whose_result_has_a_source_causes_no_warning(pods: PodCluster) -> None:
+    requests = pods.cluster.log_requests()
+    await pods.set_behavior(match={"container": "main"}, runs=[{"exitCode": 0}])
+    await pods.create(container(), script("true", "other"), restartPolicy="Never")
+    await pods.advance(2)
+    assert (await pods.get_status())["phase"] == "Succeeded"
+    assert not requests.pop_warnings()
+
+
+async def test_script_reads_a_valid_service_account_token_that_is_renewed(pods: PodCluster) -> None:
+    path = "/var/run/secrets/kubernetes.io/serviceaccount/token"
+    await pods.create(script(f"for i in 1 2 3; do cat {path} | tee /tmp/$i | md5sum; sleep 2000; done; cat /tmp/3"))
+    await pods.advance(6001)
+    *sums, token = (await read_log(pods)).splitlines()
+    assert sums[0] == sums[1] != sums[2]
+    reviews = Resource("authentication.k8s.io", "v1", "tokenreviews")
+    review = await pods.client.create(reviews, "", {"spec": {"token": token}})
+    assert review["status"]["user"]["username"] == "system:serviceaccount:default:default"
+    assert review["status"]["user"]["extra"]["authentication.kubernetes.io/pod-name"] == ["p"]

@@ -298,6 +298,16 @@ async def test_resize_is_reported_in_the_status(pods: PodCluster, policy: str, r
     assert status["restartCount"] == restarts
 
 
+async def test_status_shows_a_resize_that_is_followed_by_a_new_image(pods: PodCluster) -> None:
+    await pods.create(with_cpu("100m"))
+    await pods.patch({"containers": [with_cpu("200m")]}, "resize")
+    await pods.patch({"containers": [{"name": "main", "image": "main:2"}]})
+    await pods.advance(3)
+    status = await pods.get_container()
+    assert status["resources"] == {"requests": {"cpu": "200m"}}
+    assert status["restartCount"] == 1
+
+
 async def test_resize_that_does_not_fit_is_infeasible_or_deferred(pods: PodCluster) -> None:
     whole_node = (await pods.client.get(NODES, "", "linux-0"))["status"]["allocatable"]["cpu"]
     await pods.create(with_cpu("100m"))

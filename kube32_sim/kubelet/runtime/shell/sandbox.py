@@ -30,7 +30,7 @@ from kube32_sim.kubelet.runtime.shell.environment import (
     get_runtime_variables,
     get_security_setting,
 )
-from kube32_sim.kubelet.runtime.shell.execution import Abandoned, Execution, Outcome, ProcessContext
+from kube32_sim.kubelet.runtime.shell.execution import Abandoned, Execution, Exited, Outcome, ProcessContext
 from kube32_sim.kubelet.runtime.shell.files import ContainerFiles, normalize_path
 from kube32_sim.kubelet.runtime.shell.process import Process, ShellHost
 from kube32_sim.kubelet.runtime.shell.volumes import PodVolumes, get_termination_log_path
@@ -98,7 +98,7 @@ async def _read_nothing() -> bytes:
 
 
 class PodSandbox:
-    """Runs a pod's commands, exec probes and `exec` requests. Implements `Sandbox`."""
+    """Runs a pod's commands, exec probes, hooks and `exec` requests. Implements `Sandbox`."""
 
     def __init__(self, owner: PodHandle, client: Client, clock: Clock, host: ShellHost) -> None:
         self._owner = owner
@@ -188,6 +188,18 @@ class PodSandbox:
         text = output[:MAX_PROBE_OUTPUT_BYTES].decode(errors="replace")
         return ProbeResult(success=outcome.code == 0, output=text, stable=process.execution.repeatable)
 
+    async def run_hook(self, container: Container, command: Sequence[str]) -> bool:
+        if not may_have_program(container.spec, command[0]):
+            return True
+        attempt = await self._prepare(container)
+        if attempt.missing_source:
+            return True
+        outcome = await self._create_process(attempt, command, lambda _data, _stream, _time: None).run()
+        if not isinstance(outcome, Exited):
+            return True
+        await self._sleep(outcome.delay)
+        return outcome.code == 0
+
     async def exec(self, container: Container, command: Sequence[str], streams: ProcessStreams) -> int:
         """Run a command in a running container and return its exit code.
 
@@ -207,11 +219,14 @@ class PodSandbox:
         if isinstance(outcome, Abandoned):
             streams.write_stderr(f"kube32-sim: {outcome.reason}\n".encode())
             return 1
-        if outcome.delay == math.inf:
-            await self._clock.new_signal().wait()
-        elif outcome.delay:
-            await self._clock.sleep(outcome.delay)
+        await self._sleep(outcome.delay)
         return outcome.code
+
+    async def _sleep(self, seconds: float) -> None:
+        if seconds == math.inf:
+            await self._clock.new_signal().wait()
+        elif seconds:
+            await self._clock.sleep(seconds)
 
     async def forward_stdin(self, container: Container, streams: ProcessStreams) -> None:
         """Pass an attached client's input to the main process. With `stdinOnce`, close its input afterwards."""
@@ -349,7 +364,7 @@ class PodSandbox:
             self._exit_at(container, SIGTERM_EXIT_CODE, time)
         else:
             container.fall_back(outcome.reason)
-            if not attempt.process_count and time == container.started_at:
+            if not attempt.process_count and not container.hooks and time == container.started_at:
                 del self._attempts[container.name]  # Most pods of real charts end up here, and need no files.
 
     def _exit_at(self, container: Container, code: int, time: float) -> None:
