@@ -26,7 +26,7 @@ MAX_SCRIPTS = 32  # nested scripts to follow
 MAX_WORDS = 1000
 
 _EVAL = re.compile(r"\beval\b")
-_QUOTED = re.compile(r"""'[^'\n]{0,2000}'|"[^"\n]{0,2000}\"""")
+_QUOTED = re.compile(r"""'[^'\n]{0,2000}'|"(?:[^"\\\n]|\\.){0,2000}\"""")
 _COMMENT = re.compile(r"^[ \t]*#.*", re.MULTILINE)
 _TRAILING_COMMENT = re.compile(r"[ \t]#.*")
 _HOST_STATE = re.compile(r"(?:\$\{?|\(\( ?)(SECONDS|SRANDOM|EPOCHSECONDS|EPOCHREALTIME)\b|(%\([^)]{0,50}\)T)")

@@ -63,6 +63,7 @@ def count_shells() -> int:
         ("/etc/app/run.sh x; sleep 5", 0, 7, "/etc/app/run.sh x\n"),
         ("sleep 1; exit 1 # wait & fail", 1, 1, ""),
         ("echo 'late; time is up'; exit 1", 1, 0, "late; time is up\n"),
+        ('echo "a\\"b & c"; sleep 1; exit 1', 1, 1, 'a"b & c\n'),
         ("(sleep 2; exit 3) & wait $!", 3, 2, ""),
         ("for i in 1 2; do echo $i; sleep 1; done 2>&1; exit 1", 1, 2, "1\n2\n"),
         ("{ echo a; sleep 1; } | tee /tmp/log; exit 1", 1, 1, "a\n"),
