@@ -150,7 +150,9 @@ def _validate_request_conditions(conditions: list[JsonObject], path: str) -> lis
     errors: list[FieldError] = []
     seen: list[str] = []
     for index, condition in enumerate(conditions):
-        item_path, kind, status = f"{path}[{index}]", condition.get("type", ""), condition.get("status", "")
+        item_path = f"{path}[{index}]"
+        kind = condition.get("type", "")
+        status = condition.get("status", "")
         if not kind:
             errors.append(required(f"{item_path}.type"))
         allowed = ("True",) if kind in _FINAL_CONDITIONS else _STATUSES

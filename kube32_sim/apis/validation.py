@@ -206,7 +206,9 @@ def selector_matches(selector: Mapping[str, Any] | None, labels: Mapping[str, st
 
 
 def _matches_expression(expression: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
-    key, operator, values = expression.get("key", ""), expression.get("operator"), expression.get("values") or ()
+    key = expression.get("key", "")
+    operator = expression.get("operator")
+    values = expression.get("values") or ()
     if operator == "In":
         return key in labels and labels[key] in values
     if operator == "NotIn":

@@ -178,7 +178,9 @@ class ClosureCompiler:
     def _compile_comprehension(self, expr: Comprehension) -> Evaluator:
         parts = expr.iter_range, expr.accu_init, expr.loop_condition, expr.loop_step, expr.result
         source, initial, condition, step, result = map(self.compile, parts)
-        first, second, accumulator = expr.iter_var, expr.iter_var2, expr.accu_var
+        first = expr.iter_var
+        second = expr.iter_var2
+        accumulator = expr.accu_var
         # Charge work for each iteration, because a step that has only literals and `&&` has no cost to limit the loop.
         step_work = 1 + sum(1 for _ in walk(expr.loop_step)) // 8
 
@@ -374,7 +376,9 @@ def _look_up_member(container: Any, key: Any, *, optional: bool) -> Any:
 
 def _compile_function(name: str, args: list[Evaluator], cost: Callable[..., int] | None) -> Evaluator:
     def call(frame: _Frame) -> Any:
-        values, signature, characters = [], [], 0
+        values = []
+        signature = []
+        characters = 0
         for arg in args:
             value = arg(frame)
             kind = type(value)

@@ -8,7 +8,9 @@ from typing import Any, NamedTuple
 from kube32_sim.apis.cel.budget import charge_work
 
 NO_OVERLOAD_MSG = "no such overload"
-MIN_INT, MAX_INT, MAX_UINT = -(2**63), 2**63 - 1, 2**64 - 1
+MIN_INT = -(2**63)
+MAX_INT = 2**63 - 1
+MAX_UINT = 2**64 - 1
 NANOS_PER_SECOND = 10**9
 
 

@@ -304,7 +304,9 @@ class WatchStream:
         self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]
     ) -> None:
         self._encoder.mark_caught_up(bool(initial_events))
-        batch, size, first = [], 0, True
+        batch = []
+        size = 0
+        first = True
         for kind, stored in initial_events:
             data = self._encoder.encode_first(kind, stored) if first else self._encoder.encode(kind, stored)
             first = False

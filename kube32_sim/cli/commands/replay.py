@@ -89,7 +89,9 @@ def _print_report(output: str, report: ReplayReport) -> None:
 
 
 def _format_report(report: ReplayReport) -> Sequence[str]:
-    recording, result, differences = report.recording, report.result, report.differences
+    recording = report.recording
+    result = report.result
+    differences = report.differences
     span = format_duration(round(recording.end - recording.start, 3))
     lines = [f"{pluralize(result.requests, 'request')} in {span} of cluster time, replayed in {report.duration:.1f}s"]
     if result.skipped:

@@ -17,7 +17,10 @@ from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kube32.model import index_amounts_by_name
 from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests, parse_amounts
 
-CPU, MEMORY, PSRAM, PINS = "cpu", "memory", "esp32.io/psram", "esp32.io/gpio"
+CPU = "cpu"
+MEMORY = "memory"
+PSRAM = "esp32.io/psram"
+PINS = "esp32.io/gpio"
 _RESOURCE_BY_SORT_KEY = {"cpu": CPU, "memory": MEMORY, "heap": MEMORY, "psram": PSRAM, "pins": PINS}
 
 

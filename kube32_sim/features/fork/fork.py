@@ -72,7 +72,10 @@ class Fork(Generic[C]):
     """A `resource.ForkHandle` that starts its cluster on demand. Created by `create_fork`."""
 
     def __init__(self, clock: VirtualClock, ids: IdGenerator, revision: int, url: str) -> None:
-        self.url, self.uid, self.revision, self.forked_at = url, ids.generate_uid(), revision, clock.now()
+        self.url = url
+        self.uid = ids.generate_uid()
+        self.revision = revision
+        self.forked_at = clock.now()
         self._cluster: C | None = None
         self._server: ApiServer | None = None
         self._start_task: asyncio.Task[None] | None = None

@@ -222,7 +222,9 @@ class WebhookClient:
         reference = client_config.get("service")
         if reference is None:
             return ""
-        namespace, name, port = reference["namespace"], reference["name"], reference.get("port", HTTPS_PORT)
+        namespace = reference["namespace"]
+        name = reference["name"]
+        port = reference.get("port", HTTPS_PORT)
         spec = (self._cluster.get(_SERVICES, namespace, name) or {}).get("spec", {})
         if (
             _find_route(self._routes, namespace, name, port)

@@ -211,7 +211,9 @@ class ImportTransaction:
 
     def _resolve_conflicts(self, objects: Sequence[ValidatedObject]) -> list[ValidatedObject]:
         """Return the objects to store. Raises ApiError 409 for conflicts that the policy does not resolve."""
-        options, accepted, conflicts = self._options, list[ValidatedObject](), list[FieldError]()
+        options = self._options
+        accepted = list[ValidatedObject]()
+        conflicts = list[FieldError]()
         skipped: Counter[str] = Counter()
         served = frozenset(self._registry.table.list_group_resources())
         for validated in objects:
@@ -352,7 +354,9 @@ class ImportTransaction:
 
     def _can_store_unchanged(self, validated: ValidatedObject) -> bool:
         """Return whether the object can be stored as validated, without conversion or reference changes."""
-        resource_type, uids, owners = validated.resource_type, self._uids, validated.owners
+        resource_type = validated.resource_type
+        uids = self._uids
+        owners = validated.owners
         if not validated.uid or validated.uid in uids or resource_type.group_resource in _REWRITTEN_RESOURCES:
             return False
         if self._converter is not None and self._converter.may_change(resource_type, owned=bool(owners)):
