@@ -21,7 +21,7 @@ SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 
 
 class ApiWarning(UserWarning):
-    """A warning from the API server, as shown in pytest's warnings summary."""
+    """A warning from the API server, or about a command that was not run, as shown in pytest's warnings summary."""
 
 
 def __getattr__(name: str) -> Any:

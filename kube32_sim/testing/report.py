@@ -5,10 +5,18 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import EVENTS, PODS
-from kube32_sim.cluster.sync.wait import RunningCluster, format_event, format_pod, format_section, get_event_time
+from kube32_sim.cluster.sync.wait import (
+    RunningCluster,
+    describe_skipped_commands,
+    format_event,
+    format_pod,
+    format_section,
+    get_event_time,
+)
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.replay.request_log import ClientRequest
 
@@ -21,7 +29,7 @@ FROZEN_CLOCK_HINT = (
 
 
 async def describe_cluster(cluster: RunningCluster, first_request: int) -> list[str]:
-    """Return lines about unready pods, warning Events and rejected requests, or none if there is nothing to report.
+    """Return lines about unready pods, warning Events, rejected requests and container behaviors, if there are any.
 
     `first_request` is the count of the cluster's request log when the test began.
     """
@@ -48,6 +56,22 @@ async def describe_cluster(cluster: RunningCluster, first_request: int) -> list[
         [text if count == 1 else f"{text} (x{count})" for text, count in rejections.items()],
         last=True,
     )
+    lines += describe_skipped_commands(pods, cluster.runtime)
+    lines += format_section("ContainerBehaviors that match no existing container", _list_unmatched(cluster, pods))
+    return lines
+
+
+def _list_unmatched(cluster: RunningCluster, pods: Sequence[JsonObject]) -> list[str]:
+    """Describe the behaviors whose patterns may be mistaken, such as `etl` for the image `etl:1`."""
+    sections = ("initContainers", "containers", "ephemeralContainers")
+    containers = [(pod, spec) for pod in pods for section in sections for spec in pod["spec"].get(section) or ()]
+    if not containers:
+        return []
+    lines = []
+    for behavior in cluster.runtime.behaviors:
+        if not any(behavior.matches(pod, spec) for pod, spec in containers):
+            patterns = ", ".join(f"{field}={pattern!r}" for field, pattern in behavior.match.items())
+            lines.append(f"{behavior.name}: {patterns}")
     return lines
 
 

@@ -15,6 +15,7 @@ _UNIT = "|".join(sorted(UNITS, key=len, reverse=True))
 _PART = re.compile(rf"({_NUMBER})({_UNIT})")
 _DURATION = re.compile(rf"(?:{_NUMBER}(?:{_UNIT}))+", re.ASCII)
 _SECONDS = re.compile(_NUMBER, re.ASCII)
+_DAYS = re.compile(r"([0-9]{1,6})d")
 
 
 def parse_duration(text: str) -> float:
@@ -23,6 +24,8 @@ def parse_duration(text: str) -> float:
         seconds = float(text)
     elif _DURATION.fullmatch(text):
         seconds = sum(float(number) * UNITS[unit] for number, unit in _PART.findall(text))
+    elif days := _DAYS.fullmatch(text):
+        raise ValueError(f"invalid duration {text!r}: the largest unit is the hour, so use {int(days[1]) * 24}h")
     else:
         raise ValueError(f"invalid duration {text!r}: use a value such as 500ms, 15s or 1m30s, or a number of seconds")
     if not math.isfinite(seconds):

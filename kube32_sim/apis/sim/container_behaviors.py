@@ -164,6 +164,16 @@ class ContainerBehaviorStrategy(SpecStrategy):
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return list(validate_spec(obj.get("spec") or {}))
 
+    def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        warnings = []
+        for index, run in enumerate(parse_container_behavior(obj).runs):
+            if run.exit_code is None and run.reason not in ("", "Completed"):
+                warnings.append(
+                    f'spec.runs[{index}].reason: "{run.reason}" does not make the container fail; '
+                    f"set exitCode, or use {' or '.join(_IMPLIED_EXIT_CODES)}"
+                )
+        return warnings
+
 
 def validate_spec(spec: JsonObject) -> Iterator[FieldError]:
     yield from _validate_match(spec.get("match") or {})

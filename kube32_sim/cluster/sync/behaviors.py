@@ -65,6 +65,8 @@ _MATCH_FIELDS = {
     "labels": "labelSelector",
 }
 _PULL_FIELDS = {"pull_duration": "duration", "pull_error": "error"}
+# Examples for the arguments that are easily mistaken for a list or a dict.
+_TEXT_FIELDS = {"image": "etl:*", "command": "python app.py*", "labels": "app=etl", "log": "first\nsecond\n"}
 _DURATION_FIELDS = ("duration", "readyAfter", "stopAfter")
 _GENERATED_NAME = re.compile(r"behavior-(\d{6})")
 
@@ -73,7 +75,7 @@ def build_behavior(name: str, fields: BehaviorFields) -> JsonObject:
     """Return the ContainerBehavior for keyword arguments. The API server validates their values.
 
     Raises:
-        TypeError: An argument is unknown.
+        TypeError: An argument is unknown, or is not a string although it must be.
         ValueError: `runs` is combined with the fields of a single run.
     """
     spec: JsonObject = {}
@@ -81,6 +83,8 @@ def build_behavior(name: str, fields: BehaviorFields) -> JsonObject:
     for key, value in fields.items():
         if key not in BehaviorFields.__annotations__:
             raise TypeError(f"unknown argument {key!r}; valid arguments: {', '.join(BehaviorFields.__annotations__)}")
+        if key in _TEXT_FIELDS and not isinstance(value, str | None):
+            raise TypeError(f"{key} must be a string, such as {_TEXT_FIELDS[key]!r}, not {type(value).__name__}")
         if key in _MATCH_FIELDS:
             spec.setdefault("match", {})[_MATCH_FIELDS[key]] = value
         elif key in _PULL_FIELDS:

@@ -418,15 +418,16 @@ class ClusterOperations:
     ) -> Objects:
         """Wait for a condition, like `kubectl wait --for`, and return the matching objects.
 
-        A virtual clock advances only as far as necessary. While an external client has an open watch, the clock runs at
-        most 20 times faster than real time so that the client can keep up.
+        A ticking or virtual clock is advanced only as far as necessary. While an external client has an open watch, or
+        an external kubelet is alive on a ticking clock, the clock runs at most 20 times faster than real time so that
+        the client can keep up.
 
         Args:
             reference: An object such as `deployment/web`, or a type. For a type, all selected objects must meet the
                 condition, and at least one must exist unless the condition is `delete`.
             condition: `condition=Available`, `condition=Ready=False`, `jsonpath={.status.phase}=Running`, `delete`,
                 `create`, or a predicate that takes the object.
-            timeout: Duration on the cluster's clock. Defaults to 10m on a virtual clock and 30s on the real clock.
+            timeout: Duration on the cluster's clock. Defaults to 10m, or to 30s on the real clock.
             labels: A label selector, used if `reference` is a type.
 
         Raises:

@@ -22,7 +22,10 @@ from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.replay.request_log import RequestLog
+from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
+from kube32_sim.kubelet.runtime.explain import explain_containers
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions
 
 
@@ -249,6 +252,7 @@ class RunningCluster(Protocol):
     clock: Clock
     registry: Registry
     client: LocalClient
+    runtime: ContainerRuntime
     executor: ContainerExecutor
     access: Access
     url: str
@@ -269,6 +273,20 @@ class RunningCluster(Protocol):
     def watchers(self, group_resource: GroupResource | None = None) -> int: ...
 
 
+def describe_skipped_commands(pods: Iterable[JsonObject], runtime: ContainerRuntime) -> Iterable[str]:
+    """Yield a section on the running Linux containers that follow the defaults because their commands are not run."""
+    lines = []
+    for pod in pods:
+        is_running = pod.get("status", {}).get("phase") == "Running"
+        is_simulated = runtime.get_pod(pod["metadata"]["uid"]) is not None
+        if not is_running or not is_simulated or is_wasm_container(pod, pod["spec"]["containers"][0]):
+            continue
+        for container in explain_containers(pod, runtime):
+            if container.source == "Default":
+                lines.append(f"{pod['metadata']['name']}/{container.name}: {container.message}")
+    return format_section("containers without a ContainerBehavior", lines)
+
+
 async def poll_real_time(condition: Callable[[], object], seconds: float) -> bool:
     """Poll a condition, and return whether it became true within `seconds` of real time."""
     real = RealClock()
@@ -281,7 +299,7 @@ async def poll_real_time(condition: Callable[[], object], seconds: float) -> boo
 
 
 class ClockDriver:
-    """Clock stepper that throttles virtual time while external clients are watching."""
+    """Clock stepper that throttles virtual time while external clients are watching or external kubelets are alive."""
 
     def __init__(self, cluster: RunningCluster, *, skip_idle: bool = False) -> None:
         self._cluster = cluster
@@ -305,7 +323,7 @@ class ClockDriver:
         return self._clock.now() < until
 
     async def _hurry(self, until: float) -> bool:
-        if not isinstance(self._clock, VirtualClock) or not self._cluster.watchers():
+        if not isinstance(self._clock, VirtualClock) or not (self._cluster.watchers() or self._has_external_kubelet()):
             self._throttle_start = None
             return await self._clock.step(until, skip_idle=self._skip_idle)
         if self._throttle_start is None:
@@ -316,6 +334,13 @@ class ClockDriver:
             return True
         await self._real.step(self._real.now() + IDLE_POLL_SECONDS)
         return self._clock.now() < until
+
+    def _has_external_kubelet(self) -> bool:
+        """Return whether a kubelet that only polls may still act, or its node may still fail, in real time."""
+        if not isinstance(self._clock, TickingClock):
+            return False
+        not_ready, _ = self._cluster.options.node_timeouts
+        return self._real.monotonic() < self._cluster.log_requests().last_heartbeat + not_ready
 
 
 class ConditionWaiter:
@@ -416,6 +441,7 @@ class ConditionWaiter:
             if event.get("involvedObject", {}).get("uid") in uids or self._is_event_for(event, obj)
         ]
         lines += format_section("events", sorted(format_event(event) for event in related), last=True)
+        lines += describe_skipped_commands([obj] if self._target.resource == PODS else pods, self._cluster.runtime)
         return lines
 
     def _is_event_for(self, event: JsonObject, obj: JsonObject) -> bool:

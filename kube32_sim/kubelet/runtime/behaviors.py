@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, parse_container_behavior
@@ -18,6 +18,9 @@ class BehaviorSet:
 
     def __bool__(self) -> bool:
         return bool(self._by_name)
+
+    def __iter__(self) -> Iterator[ContainerBehavior]:
+        return iter(self._by_name.values())
 
     def replace_all(self, objects: Iterable[JsonObject]) -> None:
         self._set({obj["metadata"]["name"]: parse_container_behavior(obj) for obj in objects})

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.admission import is_wasm_container
 from kube32_sim.kubelet.runtime.container import Container, Sandbox
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction, ExecFunctionCall, ExecResult
+from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.interface import find_container
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 
@@ -116,6 +117,11 @@ class ContainerExecutor:
             raise self._function_error
 
     async def forward_stdin(self, pod: JsonObject, container: str, streams: ProcessStreams) -> None:
+        # Without this, `kubectl run -i` would print nothing and report success.
+        for explanation in explain_containers(pod, self._runtime):
+            if explanation.name == container and explanation.source == "Default":
+                notice = f"kube32-sim: container {container}: {explanation.message}\n"
+                streams.write_stderr(notice.encode(errors="replace"))
         if found := self._find_sandbox(pod, container):
             sandbox, running = found
             await sandbox.forward_stdin(running, streams)

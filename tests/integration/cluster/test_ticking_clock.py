@@ -8,6 +8,7 @@ from math import inf, nan
 from pathlib import Path
 from typing import Any
 
+import aiohttp
 import pytest
 
 from kube32_sim.apimachinery.util.clock import (
@@ -22,6 +23,7 @@ from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import CLOCKS, JOBS, LEASES, NODES
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.sync.wait import ClockDriver
 from kube32_sim.kubelet.node_status import is_ready
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.objects import job, node, pod_template
@@ -215,3 +217,17 @@ async def test_external_kubelet_fails_only_when_its_lease_expires_in_real_time_t
         await real_time.advance(1.5)
         await cluster.advance("1s")
         assert not_ready == {local, "external"}
+
+
+async def test_wait_does_not_skip_ahead_of_an_external_kubelet() -> None:
+    async with Cluster(clock="ticking", clock_speed=CRAWL, nodes=0, not_ready_timeout=3600) as cluster:
+        cluster.log_requests()
+        async with aiohttp.ClientSession(cluster.url, raise_for_status=True) as http:
+            path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+            await http.post(path, json={"metadata": {"name": "desk"}, "spec": {}})
+        await cluster.settle()
+        start = cluster.clock.now()
+        driver = ClockDriver(cluster, skip_idle=True)
+        for _ in range(5):
+            await driver.step(start + 86_400)
+        assert cluster.clock.now() < start + 3600

@@ -12,6 +12,7 @@ import pytest
 from kube32_sim.client import ApiError
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32
+from kube32_sim.testing.report import describe_cluster
 from kube32_sim.testing.scenarios.parser import ScenarioValidationError, parse_scenario
 from kube32_sim.testing.scenarios.runner import run
 from tests.support.objects import container, pod, with_kind
@@ -132,3 +133,38 @@ def test_invalid_scenario_step_is_rejected(step: dict[str, Any], message: str) -
     with pytest.raises(ScenarioValidationError) as caught:
         build_scenario(step)
     assert message in str(caught.value)
+
+
+def test_report_names_a_behavior_that_matches_no_container(cluster: Kube32) -> None:
+    cluster.set_behavior(image="etl", exit_code=1)  # The pattern lacks the tag.
+    cluster.apply(JOB)
+    cluster.wait_for("job/etl", "condition=Complete")
+    report = cluster.run(describe_cluster(cluster.cluster, 0))
+    assert report == ["  ContainerBehaviors that match no existing container:", "    behavior-999999: image='etl'"]
+
+
+def test_report_omits_a_behavior_that_matches(cluster: Kube32) -> None:
+    cluster.set_behavior(image="etl:*", exit_code=0)
+    cluster.apply(JOB)
+    cluster.wait_for("job/etl", "condition=Complete")
+    assert cluster.run(describe_cluster(cluster.cluster, 0)) == []
+
+
+def test_timeout_and_report_say_why_a_bare_pod_never_finishes(cluster: Kube32) -> None:
+    spec = {"restartPolicy": "Never", "containers": [container(command=["python", "app.py"])]}
+    cluster.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "task"}, "spec": spec})
+    with pytest.raises(TimeoutError, match=r"its command is not run: .*python.*runs until it is stopped"):
+        cluster.wait_for("pod/task", "jsonpath={.status.phase}=Succeeded")
+    assert "its command is not run" in cluster.run(describe_cluster(cluster.cluster, 0))[-1]
+
+
+def test_reason_that_implies_no_exit_code_causes_a_warning(cluster: Kube32) -> None:
+    cluster.set_behavior(runs=[{"reason": "OOMKilled"}, {"reason": "OOM"}, {"reason": "StartError", "exit_code": 128}])
+    (warning,) = cluster.cluster.log_requests().pop_warnings()
+    assert 'spec.runs[1].reason: "OOM" does not make the container fail' in warning
+
+
+def test_command_pattern_must_be_a_string(cluster: Kube32) -> None:
+    fields: dict[str, Any] = {"command": ["python", "app.py"]}
+    with pytest.raises(TypeError, match="command must be a string, such as"):
+        cluster.set_behavior(**fields)

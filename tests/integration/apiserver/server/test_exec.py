@@ -336,6 +336,16 @@ async def test_attach_feeds_stdin_and_replays_the_output_of_a_stdin_once_contain
     assert status["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
 
 
+async def test_attach_says_that_the_command_is_not_run(cluster, http) -> None:
+    await start_pod(cluster, "q", command=["curl", "http://db"], stdin=True, stdinOnce=True)
+    async with http.ws_connect(build_path(name="q", stdin=True), protocols=[V5]) as socket:
+        await socket.send_bytes(b"\xff\x00")
+        await cluster.advance("2s")
+        output = await read_output(socket)
+    assert output.stdout == b""
+    assert b"its command is not run" in output.stderr
+
+
 async def test_end_of_input_detaches_from_a_container_whose_stdin_stays_open(cluster, http) -> None:
     await start_pod(cluster, "q", command=["sh"], stdin=True)
     for line, output in ((b"a=1; echo set", b"set\n"), (b"echo $a", b"1\n")):

@@ -36,6 +36,11 @@ def test_parse_duration_rejects_invalid_text(text: str) -> None:
         parse_duration(text)
 
 
+def test_error_for_days_gives_the_duration_in_hours() -> None:
+    with pytest.raises(ValueError, match="use 720h"):
+        parse_duration("30d")
+
+
 @pytest.mark.parametrize(
     ("seconds", "text"),
     [
