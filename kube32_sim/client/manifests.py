@@ -1,6 +1,6 @@
 """Load manifests from files, directories, standard input, text or dictionaries, as kubectl does.
 
-Only apiVersion, kind and name are checked here. `features.preview.objects` applies the API server's validation.
+Only apiVersion, kind and name are checked here.
 """
 
 from __future__ import annotations
@@ -90,6 +90,15 @@ def read_manifests(
     return reader.manifests
 
 
+def decode_manifests(display_name: str, data: bytes) -> list[Manifest]:
+    """Build manifests from the content of one file, with the same checks as `read_manifests`."""
+    reader = _ManifestReader("default", None)
+    reader.add_documents(display_name, data)
+    if reader.problems:
+        raise ManifestError("\n".join(reader.problems))
+    return reader.manifests
+
+
 def parse_manifests(values: Iterable[tuple[Any, str]]) -> list[Manifest]:
     """Build manifests from parsed (value, source) pairs, with the same checks as `read_manifests`."""
     reader = _ManifestReader("default", None)
@@ -139,7 +148,7 @@ class _ManifestReader:
                 display_name = _STDIN_DISPLAY_NAME if file == _STDIN else file
                 self.problems.append(f"{display_name}: {getattr(error, 'strerror', None) or error}")
             else:
-                self._add_documents(_STDIN_DISPLAY_NAME if file == _STDIN else file, data)
+                self.add_documents(_STDIN_DISPLAY_NAME if file == _STDIN else file, data)
 
     def _read_file(self, file: str) -> bytes:
         if file != _STDIN:
@@ -152,7 +161,7 @@ class _ManifestReader:
             raise ManifestError("standard input is closed")
         return (self.stdin or sys.stdin.buffer).read()
 
-    def _add_documents(self, display_name: str, data: bytes) -> None:
+    def add_documents(self, display_name: str, data: bytes) -> None:
         for number, document in enumerate(parse_documents(data), 1):
             source = f"{display_name}, document {number}"
             if document.error_message:
@@ -189,6 +198,9 @@ def _inherit_type_meta(item: Any, parent: JsonObject) -> Any:
 
 def _validate_object(value: Any) -> Iterator[str]:
     """Yield the reasons why a value is not a valid manifest."""
+    if isinstance(value, list) and value and all(_is_operation(item) for item in value):
+        yield "this is a list of Kestrel operations, not a manifest; run it with kube32-sim preview --operations FILE"
+        return
     if not isinstance(value, dict):
         yield f"must be an object, not {_describe_type(value)}"
         return
@@ -207,6 +219,10 @@ def _validate_object(value: Any) -> Iterator[str]:
             yield f"items must be an array, not {_describe_type(value['items'])}"
     else:
         yield from _validate_metadata(value.get("metadata"))
+
+
+def _is_operation(value: Any) -> bool:
+    return isinstance(value, list) and bool(value) and isinstance(value[0], str)
 
 
 def _validate_metadata(metadata: Any) -> Iterator[str]:

@@ -76,6 +76,7 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
     from kube32_sim.features.fork.fork import Fork, ForkState
     from kube32_sim.features.fork.resource import ForkQuota
+    from kube32_sim.features.preview.sandbox import Sandbox, SandboxSpec
     from kube32_sim.features.replay.request_log import RequestLog
 
 log = logging.getLogger(__name__)
@@ -228,6 +229,7 @@ class Cluster:
         self.faults = load_faults(self.options, self.clock)
         return register_virtual_resources(
             SimApiDependencies(
+                sandbox_factory=self._create_sandbox,
                 options=self.options,
                 registry=self.registry,
                 scheduler=scheduler,
@@ -239,6 +241,11 @@ class Cluster:
                 runtime=self.runtime,
             )
         )
+
+    def _create_sandbox(self, spec: SandboxSpec) -> Sandbox:
+        from kube32_sim.cluster.sandbox import PreviewSandbox  # Most clusters never simulate a preview.
+
+        return PreviewSandbox(spec, self.options)
 
     async def _bootstrap(self) -> None:
         await self._ensure_default_objects()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetri
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
+from kube32_sim.client.runtime.apply import EventSink
 from kube32_sim.client.runtime.controller import Create, Emit
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import EventRecorder
@@ -146,7 +147,7 @@ class ControllerManager:
         table: ResourceTable,
         store: Store,
         client: LocalClient,
-        recorder: EventRecorder,
+        recorder: EventSink,
         clock: Clock,
         ca: str,
         key: SigningKey,
@@ -181,7 +182,7 @@ class ControllerManager:
             log.warning("--controllers enables %s, which the %s profile does not simulate", name, profile.name)
 
         self._runners: list[ControllerRunner | OnDemandController] = []
-        for row in profile.controllers.values():
+        for row in self._select_rows(profile):
             if row.create is None:
                 continue
             create_runner = partial(self._create_runner, row)
@@ -189,6 +190,9 @@ class ControllerManager:
                 self._runners.append(OnDemandController(row.name, row.triggers, store, clock, create_runner))
             else:
                 self._runners.append(create_runner())
+
+    def _select_rows(self, profile: Profile) -> Iterable[ControllerDescriptor]:
+        return profile.controllers.values()
 
     def _create_runner(self, row: ControllerDescriptor) -> ControllerRunner:
         """Create a row's controller, and a runner that writes as that controller's user."""

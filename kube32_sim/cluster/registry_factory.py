@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
@@ -48,12 +50,16 @@ def build_registry(
     broadcasters: set[WatchBroadcaster],
     pod_binding: PodBindingHook | None,
     has_scheduler: bool,
+    extra_hooks: Sequence[KindHook] = (),
+    instead_of_webhooks: Callable[[str, AdmissionRequest], None] | None = None,
 ) -> Registry:
     """Build a registry. The caller must stop its `dynamic_admission` on shutdown.
 
     Args:
         broadcasters: All broadcasters of the store, whose watchers need computed resources to be kept up to date.
         pod_binding: None unless the scheduler binds pods when they are created.
+        extra_hooks: Additional steps for writes.
+        instead_of_webhooks: If set, no webhook is ever called. It receives the name of each matching admission webhook.
     """
     for name in sorted(profile.admission_plugins.intersection(UNSIMULATED_PLUGINS)):
         log.warning("--enable-admission-plugins enables %s, which is not simulated and has no effect", name)
@@ -65,7 +71,15 @@ def build_registry(
     reader = StoreObjectReader(store)
     webhook_client = WebhookClient(reader, parse_webhook_routes(options.webhook_routes))
     webhooks = StoreWebhookDispatcher(
-        table, store, reader, authorizer, clock, ids, webhook_client, skip_simulated=api.skip_simulated_webhooks
+        table,
+        store,
+        reader,
+        authorizer,
+        clock,
+        ids,
+        webhook_client,
+        skip_simulated=api.skip_simulated_webhooks,
+        instead_of_call=instead_of_webhooks,
     )
     policies = StorePolicyDispatcher(store, table, authorizer)
     is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards)
@@ -82,11 +96,11 @@ def build_registry(
         authorizer=authorizer,
         signing_key=deps.credentials.key,
         dynamic_admission=DynamicAdmission(table, reader, policies, webhooks, profile.admission_plugins),
-        webhook_client=webhook_client,
+        webhook_client=None if instead_of_webhooks else webhook_client,
         pod_binding=pod_binding,
         computed=ComputedEndpoints(store, broadcasters, clock, ids) if api.computed_endpoints else None,
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
-        extra_hooks=hooks,
+        extra_hooks=[*hooks, *extra_hooks],
         observers=[deps.journal],
         metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate_usage),
         cascade_by_default=api.cascade_by_default,

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from kube32_sim.features.fork.fork import Fork
     from kube32_sim.features.fork.resource import ForkQuota, ForkResource
     from kube32_sim.features.preview.resource import PreviewResource
+    from kube32_sim.features.preview.sandbox import SandboxFactory
     from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 
 T = TypeVar("T")
@@ -70,6 +71,7 @@ class SimApiDependencies:
     forks: LazyForkResource
     faults: FaultScenarioResource
     journal: Journal
+    sandbox_factory: SandboxFactory
     runtime: ContainerRuntime
 
 
@@ -301,5 +303,13 @@ class _LazyPreviewResource:
 
             deps = self._dependencies
             profile = resolve_profile(deps.options)
-            self._previews = PreviewResource(deps.registry, deps.scheduler, profile.name, profile.scheduler)
+            self._previews = PreviewResource(
+                registry=deps.registry,
+                scheduler=deps.scheduler,
+                profile=profile.name,
+                scheduler_profile=profile.scheduler,
+                scheduler_config=deps.options.scheduler_config,
+                admission=build_admission_config(deps.options),
+                sandbox_factory=deps.sandbox_factory,
+            )
         return await self._previews.preview(request, obj)

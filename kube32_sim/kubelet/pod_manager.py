@@ -287,6 +287,8 @@ class PodManager:
         if not self._is_tracked(entry):
             return  # The pod was deleted after it became due.
         entry.due = None
+        if self._node_handle.runtime.is_frozen(entry.pod):
+            return
         if not is_finished(entry.pod):
             await entry.runtime.prepare()
             if not self._is_tracked(entry):

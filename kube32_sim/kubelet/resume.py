@@ -49,12 +49,13 @@ def iter_running_nodes(store: Store, now: float, *, include_ready: bool = False)
         imported = RUNS_AS in (node["metadata"].get("annotations") or {})
         is_alive = (include_ready and is_ready(node)) or _has_valid_lease(store, stored.name, now)
         if imported or get_node_fault(node).kind or is_alive:
-            node_type = _resolve_node_type(store, node)
+            node_type = resolve_node_type(store, node)
             if node_type is not None:
                 yield stored.name, node_type
 
 
-def _resolve_node_type(store: Store, node: JsonObject) -> NodeType | None:
+def resolve_node_type(store: Store, node: JsonObject) -> NodeType | None:
+    """Return the type with which a kubelet can take over a stored node, or None if its annotation is invalid."""
     annotations = node["metadata"].get("annotations") or {}
     pods = (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
     own_type = detect_node_type(node) if get_simulated_node_type(node) else None

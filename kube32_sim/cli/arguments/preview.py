@@ -13,22 +13,25 @@ def add_parser(commands: Commands) -> None:
         commands,
         "preview",
         "Show where pods would be scheduled, without creating them",
-        usage="(-f FILE... | --explain POD | --operations FILE) [OPTION]...",
+        usage="(-f FILE... | QUESTION | --operations FILE) [OPTION]...",
         details=[
-            "Supports Pods, Deployments, ReplicaSets, ReplicationControllers, StatefulSets, DaemonSets and Jobs.",
+            "Applies the manifests to a temporary copy of the cluster, and runs its controllers until they settle.",
+            "A QUESTION is --explain, --survive, --drain or --nodes-needed. Each can be combined with -f.",
             SERVER_LOOKUP_HELP,
-            "To work offline, save the output of this command to a file and pass the file to --nodes:",
-            "`kubectl get all,nodes,ns,limits,quota,pc,pdb,pv,pvc,sc -A -o yaml`",
+            "To work offline, pass a file from `kube32-sim snapshot save` to --nodes.",
         ],
         examples={
             "Preview a manifest on the running simulator": "-f manifests/blinky.yaml",
             "Show the result for every pod on every node": "-f app/ -o wide",
             "Preview on another cluster": "-f app.yaml --kubeconfig ~/.kube/config",
             "Preview on the nodes and pods in a file": "-f app.yaml --nodes state.yaml",
+            "Preview on six new nodes": "-f app.yaml --nodes 6",
             "Suggest changes that would make a pod in the manifest fit": "-f app.yaml --explain web-2",
             "Suggest changes for a Pending pod in the cluster": "--explain web-2",
             "Count how many more pods fit": "-f app.yaml --how-many",
             "Count how many more pods fit if any one node fails": "-f app.yaml --how-many --survive node",
+            "Check whether a node can be drained": "--drain worker-3",
+            "Count the nodes to add": "-f app.yaml --nodes-needed",
             "Run Kestrel operations on an empty cluster": "--operations replay.json",
         },
     )
@@ -50,9 +53,13 @@ def add_parser(commands: Commands) -> None:
     )
     source = add_server_options(parser)
     source.add_argument(
-        "--nodes", default="", metavar="FILE", help="Read the nodes and existing pods from a file instead of a server."
+        "--nodes",
+        default="",
+        metavar="FILE|N",
+        help="Read the cluster from a file instead of a server, or use an empty cluster with N nodes or with counts "
+        "by type, such as esp32-s3=20,linux=2.",
     )
-    add_serve_flags(parser, "board_file")
+    add_serve_flags(parser, "board_file", "scheduler_config")
     _add_scheduling_options(parser)
 
 
@@ -81,12 +88,7 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         help="With -o wide, json or yaml, show only the K best nodes for each pod and count the rest. (default: "
         "all nodes)",
     )
-    parser.add_argument(
-        "--verify",
-        action="store_true",
-        help="Check the result against kube32-sim's own scheduler by creating the pods in a private simulator. "
-        "Exit with status 1 if the placements differ.",
-    )
+    parser.add_argument("--verify", action="store_true", help=argparse.SUPPRESS)  # removed; prints a notice
     add_analysis_options(parser)
     parser.add_argument(
         "--operations",
@@ -124,6 +126,18 @@ def add_analysis_options(parser: argparse.ArgumentParser) -> None:
         metavar="DOMAIN",
         help="Check whether all pods still fit after the loss of any one DOMAIN: node or zone. With --how-many, "
         "count how many more pods fit in that case.",
+    )
+    parser.add_argument(
+        "--drain",
+        default=None,
+        metavar="NODE|SELECTOR",
+        help="Check whether `kubectl drain --ignore-daemonsets` finishes for a node, or for the nodes that match a "
+        "label selector, and show what blocks it.",
+    )
+    parser.add_argument(
+        "--nodes-needed",
+        action="store_true",
+        help="Count how many more nodes, like which existing ones, make all pods fit.",
     )
 
 

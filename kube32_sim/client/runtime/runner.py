@@ -113,6 +113,9 @@ class ControllerRunner:
         self._interval = interval
         self._sweep = controller.sweep if isinstance(controller, SweepingController) else None
         self._resources = {to_group_resource(resource): resource for resource in controller.watches}
+        self._list_initial: Callable[[Resource], Iterable[Any]] = informer.list_stored
+        self._accepts_key: Callable[[str], bool] | None = None
+        self._is_silent = False
         self._dirty: dict[str, None] = {}
         self._initial_objects: list[tuple[Resource, Any]] = []
         self._dirty_since: float | None = None
@@ -134,6 +137,27 @@ class ControllerRunner:
         """Make a periodic controller wait for one interval after `start`."""
         self._last_pass = 0
 
+    def restrict(
+        self,
+        *,
+        list_initial: Callable[[Resource], Iterable[Any]],
+        list_observed: Callable[[Resource], Iterable[Any]],
+        accepts_key: Callable[[str], bool] | None,
+        errors: dict[str, str],
+    ) -> None:
+        """Limit the objects of the first pass and, unless `accepts_key` is None, the keys that are ever reconciled.
+
+        The controller is shown the objects of `list_observed` now, so that it can index them, but they cause no work.
+        Instead of being logged, the error of each key that is failing is kept in `errors`.
+        """
+        self._list_initial = list_initial
+        self._accepts_key = accepts_key
+        self._logged_errors = errors
+        self._is_silent = True
+        for resource in self._controller.watches if self._sweep is None else ():
+            for stored in list_observed(resource):
+                self._map_to_keys(resource, stored)
+
     def start(self) -> None:
         """Start watching, and schedule the first reconciliation pass over all existing objects."""
         self._unsubscribe = self._informer.subscribe(
@@ -141,7 +165,7 @@ class ControllerRunner:
         )
         if self._sweep is None:
             for resource in self._controller.watches:
-                self._initial_objects += ((resource, stored) for stored in self._informer.list_stored(resource))
+                self._initial_objects += ((resource, stored) for stored in self._list_initial(resource))
         self._start = self._dirty_since = self._clock.now()
         self._task = self._clock.spawn(self._run(), f"controller {self._name}")
 
@@ -277,6 +301,8 @@ class ControllerRunner:
             log.exception("%s: failed to list the keys to reconcile", self._name)
 
     async def _reconcile(self, key: str) -> None:
+        if self._accepts_key is not None and not self._accepts_key(key):
+            return
         self._reconcile_count += 1
         if self._reconcile_count % YIELD_EVERY == 0:
             await yield_to_loop()
@@ -347,7 +373,7 @@ class ControllerRunner:
         The first quoted name in each message is ignored, because generated names change with every attempt.
         """
         previous, self._logged_errors[key] = self._logged_errors.get(key), QUOTED_NAME.sub('""', message, count=1)
-        return previous != self._logged_errors[key]
+        return not self._is_silent and previous != self._logged_errors[key]
 
     def _enforce_object_limit(self, action: Action) -> Action:
         """Return the action, with a rejection if it would add an object to a resource that has `MAX_OBJECTS`."""

@@ -1,4 +1,5 @@
-"""Predict pod placement and remaining capacity without creating anything.
+"""Predict what applying manifests, or losing nodes, would do to a cluster, without changing it.
 
-`workloads` expands manifests into pods, and `placer` schedules them. `resource` serves SchedulingPreview.
+`state` reads the cluster, `simulator` runs a temporary copy of it, and `engine` applies the manifests and reports the
+difference. `direct` is a shortcut for standalone pods. `resource` serves SchedulingPreview.
 """

@@ -1,21 +1,20 @@
 """Estimate how many more pods of one template, or of a mix of templates, fit in a cluster.
 
-Pods are placed one at a time until one is unschedulable or is rejected by its kubelet or a quota. Preemption is
-disabled, because replacing a pod does not add capacity.
+Pods are placed one at a time until one is unschedulable or is rejected by its kubelet. Preemption is
+disabled, because replacing a pod does not add capacity. `scaling` finds the other limits by simulation.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from math import gcd
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
-from kube32_sim.features.preview.admission import QuotaLedger
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import (
     BoundPod,
@@ -44,7 +43,7 @@ class StopReason:
 
     Attributes:
         template: The template of the first pod that did not fit.
-        rejection: The kubelet's or a quota's error, or "" if no node passed the filters.
+        rejection: The error of the kubelet or of admission, or "" if no node passed the filters.
         reasons: Number of nodes by their first failing filter.
         shortages: Number of otherwise eligible nodes by insufficient resource.
     """
@@ -109,38 +108,6 @@ class CapacityEstimate:
         return None if self.rounds is None else tuple(count * self.rounds for count in self.per_round)
 
 
-def group_templates(candidates: Sequence[CandidatePod], counts: Mapping[str, int]) -> list[Template]:
-    """Build one template per owner or standalone pod. `counts` overrides replicas by NAME or KIND/NAME.
-
-    Raises:
-        PreviewError: A workload is a DaemonSet, a count matches no workload, or the total is out of range.
-    """
-    by_owner: dict[str, list[CandidatePod]] = {}
-    for pod in candidates:
-        by_owner.setdefault(pod.owner or f"pod/{pod.name}", []).append(pod)
-    for name in by_owner:
-        if name.startswith("DaemonSet/"):
-            raise PreviewError(f"--how-many: {name}: a DaemonSet runs one pod per node and cannot be scaled")
-    unused_counts = dict(counts)
-    templates = []
-    for name, pods in by_owner.items():
-        keys = [key for key in unused_counts if key.lower() in (name.lower(), name.partition("/")[2])]
-        count = unused_counts.pop(keys[0]) if keys else len(pods)
-        templates.append(Template(name, _copy_without_preemption(pods[0]), count))
-    total = sum(template.count for template in templates)
-    if not 0 < total <= MAX_PODS:
-        raise PreviewError(f"--count: the total must be between 1 and {MAX_PODS} pods, got {total}")
-    if unused_counts:
-        raise PreviewError(
-            f"--count: {', '.join(unused_counts)}: no such workload; the manifests contain {', '.join(by_owner)}"
-        )
-    return templates
-
-
-def _copy_without_preemption(pod: CandidatePod) -> CandidatePod:
-    return replace(pod, obj={**pod.obj, "spec": {**pod.obj["spec"], "preemptionPolicy": "Never"}})
-
-
 class CapacityPlanner:
     """Estimator that measures spare capacity by scheduling pods in a simulation until one does not fit.
 
@@ -166,6 +133,11 @@ class CapacityPlanner:
         self.rounds: list[list[BoundPod]] = []
         self.stop_reason: StopReason | None = None
         self.bounded = True
+        self._limit: tuple[int, StopReason] | None = None
+
+    def limit_rounds(self, rounds: int, reason: StopReason) -> None:
+        """Make `fill` stop after this many rounds, because of something that the scheduler does not see."""
+        self._limit = rounds, reason
 
     def estimate(self, *, mix: bool) -> CapacityEstimate:
         """Compute the capacity estimate, leaving all complete rounds placed in the simulation.
@@ -203,11 +175,10 @@ class CapacityPlanner:
         Return the placed pods and the number placed for each template.
         """
         bound_pods, fits = list[BoundPod](), []
-        quotas = QuotaLedger(self.state)
         for template in self.templates:
             count = 0
             while count < min(template.count, MAX_PODS):
-                bound_pod = quotas.charge(template.pod.obj) or self.simulation.schedule(template.pod.obj)
+                bound_pod = self.simulation.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
                     break
                 bound_pods.append(bound_pod)
@@ -224,21 +195,24 @@ class CapacityPlanner:
         size = sum(self.per_round)
         if not size:
             return
-        quotas = QuotaLedger(self.state)
         while (len(self.rounds) + 1) * size <= MAX_PODS:
-            bound_pods = self._place_round(quotas)
+            if self._limit is not None and len(self.rounds) == self._limit[0]:
+                self.stop_reason = self._limit[1]
+                return
+            bound_pods = self._place_round()
             if bound_pods is None:
                 return
             self.rounds.append(bound_pods)
-            if len(self.rounds) == _MAX_EMPTY_ROUNDS and not any(map(self._consumes_capacity, self.templates)):
+            is_unlimited = self._limit is None and len(self.rounds) == _MAX_EMPTY_ROUNDS
+            if is_unlimited and not any(map(self._consumes_capacity, self.templates)):
                 break
         self.bounded = False
 
-    def _place_round(self, quotas: QuotaLedger) -> list[BoundPod] | None:
+    def _place_round(self) -> list[BoundPod] | None:
         bound_pods: list[BoundPod] = []
         for template, count in zip(self.templates, self.per_round, strict=True):
             for _ in range(count):
-                bound_pod = quotas.charge(template.pod.obj) or self.simulation.schedule(template.pod.obj)
+                bound_pod = self.simulation.schedule(template.pod.obj)
                 if isinstance(bound_pod, str):
                     self.stop_reason = self._build_stop_reason(template, bound_pod)
                     for placed in reversed(bound_pods):

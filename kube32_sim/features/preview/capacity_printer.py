@@ -1,13 +1,21 @@
-"""Format capacity estimates and node failure analyses as tables, JSON or YAML."""
+"""Format the answers of --how-many, --survive, --drain and --nodes-needed as tables, JSON or YAML."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
+from kube32_sim.apimachinery.util.terminal import (
+    escape_unprintable,
+    format_names,
+    format_noun_and_names,
+    format_table,
+    pluralize,
+)
 from kube32_sim.features.preview.capacity import MAX_PODS, CapacityEstimate, ResourceUsage
+from kube32_sim.features.preview.drain import DrainResult
+from kube32_sim.features.preview.node_count import NodesNeeded
 from kube32_sim.features.preview.node_failure import DomainFailure, FailureAnalysis
 from kube32_sim.features.preview.pod_changes import format_quantity
 from kube32_sim.features.preview.printer import NONE, Row, dump_yaml
@@ -27,6 +35,64 @@ def render(profile: str, capacity: CapacityEstimate | None, analysis: FailureAna
     if analysis is not None:
         blocks += _format_failure_sections(analysis, capacity, wide=wide)
     return "\n\n".join("\n".join(block) for block in blocks if block) + "\n"
+
+
+def render_drain(profile: str, drain: DrainResult, output: str) -> str:
+    """Render the result of `--drain` like `render`."""
+    status = {
+        "nodes": list(drain.nodes),
+        "completes": drain.completes,
+        "evicted": list(drain.evicted),
+        "blocked": [
+            {"pod": item.pod, "node": item.node, "podDisruptionBudget": item.budget or None, "message": item.message}
+            for item in drain.blocked
+        ],
+        "stranded": list(drain.stranded),
+    }
+    subject = f"The drain of {format_noun_and_names('node', drain.nodes)}"
+    outcome = "finishes" if drain.completes else "does not finish"
+    lines = [f"{subject} {outcome}: {pluralize(len(drain.evicted), 'pod')} would be evicted."]
+    if drain.stranded:
+        lines.append(
+            f"{pluralize(len(drain.stranded), 'pod')} would not run elsewhere: {format_names(drain.stranded)}."
+        )
+    lines = list(map(escape_unprintable, lines))
+    if drain.blocked:
+        rows = [(item.pod, item.node, item.message) for item in drain.blocked]
+        lines += ["", *format_table([("POD", "NODE", "BLOCKED BY"), *rows])]
+    return _render_status(profile, {"drain": status}, lines, output)
+
+
+def render_nodes_needed(profile: str, result: NodesNeeded, output: str) -> str:
+    """Render the result of `--nodes-needed` like `render`."""
+    total = sum(addition.count for addition in result.additions)
+    status = {
+        "fits": not result.unplaced,
+        "total": total,
+        "nodes": [
+            {"like": addition.like, "count": addition.count, "daemonSetPods": addition.daemon_pods}
+            for addition in result.additions
+        ],
+        "unplaced": list(result.unplaced),
+    }
+    if result.unplaced:
+        summary = f"More nodes like the existing ones would not help these pods: {format_names(result.unplaced)}."
+    elif total:
+        summary = f"All pods fit with {pluralize(total, 'more node')}."
+    else:
+        summary = "All pods fit: no more nodes are needed."
+    lines = [escape_unprintable(summary)]
+    if total:
+        rows = [(addition.like, str(addition.count), str(addition.daemon_pods)) for addition in result.additions]
+        lines += ["", *format_table([("LIKE NODE", "ADD", "DAEMONSET PODS"), *rows])]
+    return _render_status(profile, {"nodesNeeded": status}, lines, output)
+
+
+def _render_status(profile: str, status: JsonObject, lines: Sequence[str], output: str) -> str:
+    document = {**build_document(profile, None, None), "status": status}
+    if output == "json":
+        return json.dumps(document, indent=4) + "\n"
+    return (dump_yaml(document) if output == "yaml" else "\n".join(lines)) + "\n"
 
 
 def _format_capacity_sections(

@@ -1,11 +1,12 @@
 """Find the smallest changes that would let an unschedulable pod run.
 
-`pod_changes` and `node_changes` propose changes. A change is reported only if it gets the pod scheduled and admitted.
+`pod_changes` and `node_changes` propose changes. A change is reported only if the scheduler then finds a node, and
+if the pod also runs when the change is tried in the simulation (`trials`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -29,12 +30,14 @@ from kube32_sim.features.preview.pod_changes import (
 )
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import SchedulingSimulation
-from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import CachingTranslator, Translator
 
 MAX_SUGGESTIONS = 3  # for each of: uncordon a node, make a node Ready, delete a pod
 _MAX_ATTEMPTS = 12  # candidates verified per kind; most of them pass
 _MAX_PAIRS = 20
+
+Confirm = Callable[[ClusterState, JsonObject], Awaitable[bool]]
+"""Returns whether a changed pod really runs in a changed state."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +72,9 @@ class Explanation:
         return would_run(self.placement)
 
 
-def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str) -> Explanation:
+async def build_explanation(
+    state: ClusterState, candidate: CandidatePod, profile: str, confirm: Confirm
+) -> Explanation:
     """Place a pod, and compute either its request headroom or the changes that would make it fit.
 
     `state` must not contain the pod. Raises PreviewError if the profile does not support a node or pod.
@@ -83,10 +88,10 @@ def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str
         return Explanation(
             placement, profile, limits=tuple(_compute_headroom(simulation, candidate.obj)), warnings=warnings
         )
-    verifier = ChangeVerifier(state, candidate, profile, simulation, translator)
-    verified = verifier.select_verified(_propose_changes(state, simulation, candidate.obj))
+    verifier = ChangeVerifier(state, candidate, profile, simulation, translator, confirm)
+    verified = await verifier.select_verified(_propose_changes(state, simulation, candidate.obj))
     changes = tuple(sorted(verified, key=lambda change: change.sort_key))
-    pair = () if changes else verifier.find_change_pair()
+    pair = () if changes else await verifier.find_change_pair()
     return Explanation(placement, profile, changes, pair, warnings=warnings)
 
 
@@ -103,38 +108,6 @@ def apply_changes(
     for change in changes:
         state, obj = change.edit(state, obj)
     return state, replace(candidate, obj=obj)
-
-
-def compute_state_after_placing(
-    state: ClusterState, earlier: Sequence[CandidatePod], candidate: CandidatePod, profile: str
-) -> ClusterState:
-    """Return the state after placing the `earlier` pods, including preemptions and deletions.
-
-    Unschedulable and rejected pods are omitted.
-    """
-    if not earlier and not candidate.after_deleting:
-        return state
-    deleted = {format_namespaced_name(old): old for pod in (*earlier, candidate) for old in pod.after_deleting}
-    placer = create_placer(profile, state, [*earlier, candidate])
-    initial = [placer.place(pod, details=False) for pod in earlier]
-    moved = {victim.pod: victim.node for placement in initial for victim in placement.victims}
-    pods = [
-        _with_node_name(pod, moved[name]) if (name := format_namespaced_name(pod)) in moved else pod
-        for pod in state.pods
-    ]
-    pods = [pod for pod in pods if format_namespaced_name(pod) not in deleted]
-    state = replace(state, replaced=[*state.replaced, *deleted.values()])
-    final = placer.finalize(initial)
-    pods += [
-        _with_node_name(after.pod.obj, after.node)
-        for before, after in zip(initial, final, strict=True)
-        if would_run(before)
-    ]
-    return replace(state, pods=[pod for pod in pods if pod["spec"].get("nodeName") != ""])
-
-
-def _with_node_name(pod: JsonObject, node: str) -> JsonObject:
-    return {**pod, "spec": {**pod["spec"], "nodeName": node}, "status": {"phase": "Pending"}}
 
 
 def _propose_changes(
@@ -169,24 +142,28 @@ class ChangeVerifier:
         profile: str,
         simulation: SchedulingSimulation,
         translator: Translator,
+        confirm: Confirm,
     ) -> None:
+        self._confirm = confirm
         self._translator = translator
         self._state, self._candidate, self._profile, self._simulation = state, candidate, profile, simulation
 
-    def select_verified(
+    async def select_verified(
         self, candidates: Iterable[tuple[int | None, Iterator[ProposedChange]]]
-    ) -> Iterator[ProposedChange]:
-        """Yield the changes that let the pod run, up to the limit of each category (None for no limit)."""
+    ) -> list[ProposedChange]:
+        """Return the changes that let the pod run, up to the limit of each category (None for no limit)."""
+        selected = []
         for limit, changes in candidates:
             verified = 0
             for attempt, change in enumerate(changes, 1):
-                if (result := self.verify((change,))) is not None:
+                if (result := await self.verify((change,))) is not None:
                     verified += 1
-                    yield result[-1]
+                    selected.append(result[-1])
                 if limit is not None and (verified == limit or attempt == _MAX_ATTEMPTS):
                     break
+        return selected
 
-    def verify(self, changes: tuple[ProposedChange, ...]) -> tuple[ProposedChange, ...] | None:
+    async def verify(self, changes: tuple[ProposedChange, ...]) -> tuple[ProposedChange, ...] | None:
         """Return the changes annotated with the resulting nodes and victims, or None if the pod cannot run."""
         state, candidate = apply_changes(changes, self._state, self._candidate)
         try:
@@ -195,7 +172,7 @@ class ChangeVerifier:
             )
         except PreviewError:
             return None
-        if not would_run(placement):
+        if not would_run(placement) or not await self._confirm(state, candidate.obj):
             return None
         victims = tuple(victim.pod for victim in placement.victims)
         nodes: Sequence[str] = [placement.node]
@@ -203,7 +180,7 @@ class ChangeVerifier:
             nodes = sorted(self._simulation.iter_feasible_nodes(candidate.obj)) or nodes
         return tuple(replace(change, nodes=tuple(nodes), victims=victims) for change in changes)
 
-    def find_change_pair(self) -> tuple[ProposedChange, ...]:
+    async def find_change_pair(self) -> tuple[ProposedChange, ...]:
         """Return two changes that together let the pod run, or an empty tuple if no such pair is found.
 
         Only the `_MAX_ATTEMPTS` least disruptive pairs are tried, in that order.
@@ -212,8 +189,10 @@ class ChangeVerifier:
             self._iter_candidate_pairs(),
             key=lambda pair: (*(change.sort_key[0] for change in pair), sum(change.reduction for change in pair)),
         )
-        results = (self.verify(pair) for pair in pairs[:_MAX_ATTEMPTS])
-        return next((result for result in results if result is not None), ())
+        for pair in pairs[:_MAX_ATTEMPTS]:
+            if (result := await self.verify(pair)) is not None:
+                return result
+        return ()
 
     def _iter_candidate_pairs(self) -> Iterator[tuple[ProposedChange, ProposedChange]]:
         """Yield unverified pairs of changes that together might let the pod run.

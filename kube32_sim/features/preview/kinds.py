@@ -1,13 +1,67 @@
 """List the kinds that a preview reads in addition to nodes and pods."""
 
+from __future__ import annotations
+
+from kube32_sim.apis import sim
+from kube32_sim.client import Resource
 from kube32_sim.scheduler.kubernetes.model import RELATED_KINDS
 
-OTHER_KINDS = {
+_ADMISSION = "admissionregistration.k8s.io"
+
+SCHEDULING_KINDS = {
     **{kind: group_resource for group_resource, kind in RELATED_KINDS.items()},
     "DaemonSet": ("apps", "daemonsets"),
     "Deployment": ("apps", "deployments"),
     "Job": ("batch", "jobs"),
+    "LimitRange": ("", "limitranges"),
+    "PriorityClass": ("scheduling.k8s.io", "priorityclasses"),
     "ResourceQuota": ("", "resourcequotas"),
     "RuntimeClass": ("node.k8s.io", "runtimeclasses"),
 }
-"""The kinds in `ClusterState.objects`, which the scheduler, controllers or admission read."""
+"""The workloads, and the kinds that the scheduler or built-in admission reads. All have the version v1."""
+
+DYNAMIC_ADMISSION_KINDS = {
+    "MutatingWebhookConfiguration": Resource(_ADMISSION, "v1", "mutatingwebhookconfigurations"),
+    "ValidatingWebhookConfiguration": Resource(_ADMISSION, "v1", "validatingwebhookconfigurations"),
+    "MutatingAdmissionPolicy": Resource(_ADMISSION, "v1beta1", "mutatingadmissionpolicies"),
+    "MutatingAdmissionPolicyBinding": Resource(_ADMISSION, "v1beta1", "mutatingadmissionpolicybindings"),
+    "ValidatingAdmissionPolicy": Resource(_ADMISSION, "v1", "validatingadmissionpolicies"),
+    "ValidatingAdmissionPolicyBinding": Resource(_ADMISSION, "v1", "validatingadmissionpolicybindings"),
+}
+CLUSTER_WIDE_KINDS = {
+    **{kind: Resource(group, "v1", plural) for kind, (group, plural) in SCHEDULING_KINDS.items()},
+    **DYNAMIC_ADMISSION_KINDS,
+    "ContainerBehavior": Resource(sim.GROUP, sim.VERSION, "containerbehaviors"),
+    "ControllerRevision": Resource("apps", "v1", "controllerrevisions"),
+    "HorizontalPodAutoscaler": Resource("autoscaling", "v2", "horizontalpodautoscalers"),
+    "ServiceAccount": Resource("", "v1", "serviceaccounts"),
+}
+"""The kinds that every preview lists in all namespaces. Other kinds are listed only if the manifests need them."""
+
+CRD_KIND = "CustomResourceDefinition"
+WORKLOAD_KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "ReplicationController")
+CLUSTER_SCOPED_KINDS = frozenset(
+    (
+        *("CSIDriver", "CSINode", "DeviceClass", "Namespace", "Node", "PersistentVolume", "PriorityClass"),
+        *("ResourceSlice", "RuntimeClass", "StorageClass", "VolumeAttachment"),
+    )
+)
+_BUILT_IN_PREFIXES = frozenset(
+    (
+        *("admissionregistration", "apiextensions", "apiregistration", "certificates", "coordination", "discovery"),
+        *("events", "flowcontrol.apiserver", "networking", "node", "rbac.authorization", "resource", "scheduling"),
+        "storage",
+    )
+)
+
+
+def is_custom_group(group: str) -> bool:
+    """Return whether an API group belongs to a CRD or an aggregated server rather than to Kubernetes or kube32."""
+    is_built_in = group.endswith(".k8s.io") and group.removesuffix(".k8s.io") in _BUILT_IN_PREFIXES
+    return "." in group and not is_built_in and group not in ("kube32.io", sim.GROUP)
+
+
+def get_kind_key(api_version: str, kind: str) -> str:
+    """Return a kind's key in `ClusterState.objects`. A custom kind includes its group, because it may be any name."""
+    group = api_version.rpartition("/")[0]
+    return f"{kind}.{group}" if is_custom_group(group) else kind

@@ -2,37 +2,35 @@
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from itertools import islice
 from typing import overload
 
+from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.boards import (
     KubeletAdmission,
-    copy_node_without_pods,
     copy_nodes_without_pods,
-    group_reported_pods_by_node,
 )
-from kube32_sim.features.preview.kinds import OTHER_KINDS
-from kube32_sim.features.preview.objects import POD, WORKLOADS, find_resource_type
-from kube32_sim.features.preview.placements import ClusterState, PreviewError
-from kube32_sim.features.preview.profiles import collect_kube32_warnings
+from kube32_sim.features.preview.kinds import CLUSTER_WIDE_KINDS
+from kube32_sim.features.preview.placements import ClusterState
+from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, collect_kube32_warnings
 from kube32_sim.features.preview.simulation import SchedulingSimulation
+from kube32_sim.features.preview.state import ListRequest, StateBuilder, iter_cluster_wide_lists, plan_extra_lists
 from kube32_sim.kestrel.models import Node
-from kube32_sim.scheduler.cache import get_pod_key
+from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.objects import PodTranslation, Translator, translate_node, translate_pod
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-NODES, PODS, REPLICA_SETS = ("", "nodes"), ("", "pods"), ("apps", "replicasets")
-PRIORITY_CLASSES, LIMIT_RANGES = ("scheduling.k8s.io", "priorityclasses"), ("", "limitranges")
+NODES = ("", "nodes")
+PODS = ("", "pods")
 
 
 class StoredObjects(Sequence[JsonObject]):
@@ -58,113 +56,85 @@ class StoredObjects(Sequence[JsonObject]):
 
 
 class CapturedState:
-    """The stored objects at one revision, which a worker thread can decode without accessing the store."""
+    """The stored objects that a request needs, at one revision. A worker thread can decode them without the store.
 
-    def __init__(self, store: Store) -> None:
-        self.nodes, self.pods = store.list(NODES), store.list(PODS)
-        self._others = {key: store.list(key) for key in (PRIORITY_CLASSES, LIMIT_RANGES, *OTHER_KINDS.values())}
-        self._base = build_state(store, (), ())
+    `may_list` returns whether the caller may see the kinds that only some previews read, such as Secrets.
+    """
+
+    def __init__(
+        self, registry: Registry, manifests: Sequence[Manifest], may_list: Callable[[ResourceType, str], bool]
+    ) -> None:
+        store = registry.store
+        self.nodes = store.list(NODES)
+        self.pods = store.list(PODS)
+        self._lists: dict[ListRequest, Sequence[StoredObject]] = {}
+        self._denied: dict[str, None] = {}
+        policies: list[JsonObject] = []
+        for request, resource in iter_cluster_wide_lists():
+            if resource_type := registry.table.get_by_path(resource.group, resource.version, resource.plural):
+                self._capture(registry, resource_type, "")
+                if request.kind.endswith("AdmissionPolicy"):
+                    policies += StoredObjects(store, resource_type.group_resource)
+        for request in plan_extra_lists(manifests, policies):
+            group, _, version = request.api_version.rpartition("/")
+            resource_type = registry.table.get_by_kind(group, version, request.kind)
+            if resource_type is not None and resource_type.is_stored:
+                namespace = request.namespace if resource_type.namespaced else ""
+                if may_list(resource_type, namespace):
+                    self._capture(registry, resource_type, namespace)
+                else:
+                    self._denied[resource_type.plural] = None
+
+    def _capture(self, registry: Registry, resource_type: ResourceType, namespace: str) -> None:
+        stored_type = registry.table.get_by_group_resource(resource_type.group_resource)
+        request = ListRequest(stored_type.api_version, stored_type.kind, namespace)
+        self._lists[request] = registry.store.list(stored_type.group_resource, namespace)
 
     def decode(self, translations: TranslationCache | None = None) -> ClusterState:
         """Decode the objects into a `ClusterState`, reusing the decoded nodes and pods of `translations` if given."""
-        others = {key: [stored.copy() for stored in items] for key, items in self._others.items()}
-        return replace(
-            self._base,
-            nodes=translations.nodes if translations else [stored.copy() for stored in self.nodes],
-            pods=translations.pods if translations else [stored.copy() for stored in self.pods],
-            priority_classes=others[PRIORITY_CLASSES],
-            limit_ranges=others[LIMIT_RANGES],
-            objects={kind: others[group_resource] for kind, group_resource in OTHER_KINDS.items()},
-        )
+        builder = StateBuilder()
+        builder.listed.add(("Pod", ""))
+        for request, items in self._lists.items():
+            builder.add_list(request, (stored.copy() for stored in items))
+        for plural in self._denied:
+            builder.add_failure(plural, "you may not list them")
+        if translations is not None:
+            return builder.build(translations.nodes, translations.pods)
+        return builder.build([stored.copy() for stored in self.nodes], [stored.copy() for stored in self.pods])
 
 
-def read_related_state(store: Store, manifests: Iterable[Manifest]) -> ClusterState:
-    """Return the cluster state with only those pods that are relevant to the manifests.
-
-    A pod is relevant if the manifests may replace it or if its name may collide with a new pod's name.
-    """
-    pods = [stored.get_object() for stored in _find_related_pods(store, manifests).values()]
-    return build_state(store, StoredObjects(store, NODES), pods)
-
-
-def build_state(store: Store, nodes: Sequence[JsonObject], pods: Sequence[JsonObject]) -> ClusterState:
-    return ClusterState(
-        nodes,
-        pods,
-        priority_classes=StoredObjects(store, PRIORITY_CLASSES),
-        limit_ranges=StoredObjects(store, LIMIT_RANGES),
-        namespaces=[stored.name for stored in store.list(("", "namespaces"))],
-        objects={kind: StoredObjects(store, group_resource) for kind, group_resource in OTHER_KINDS.items()},
-    )
-
-
-def _find_related_pods(store: Store, manifests: Iterable[Manifest]) -> dict[str, StoredObject]:
-    related: dict[str, StoredObject] = {}
-    prefixes: dict[str, list[str]] = {}
-    for manifest in manifests:
-        resource_type = None
-        with suppress(PreviewError):  # `expand_manifests` reports the error later
-            resource_type = find_resource_type(manifest)
-        if resource_type not in WORKLOADS:
-            continue
-        key = f"{manifest.namespace}/{manifest.name}"
-        if resource_type is POD and manifest.obj["metadata"].get("name"):
-            pod = store.get(PODS, key)
-            if pod is not None:
-                related[key] = pod
-            continue
-        prefixes.setdefault(manifest.namespace, []).append(key)
-        owner = store.get((resource_type.group, resource_type.plural), key)
-        if owner is not None:
-            related |= {pod.key: pod for pod in _find_owned_pods(store, owner.uid)}
-    for namespace, keys in prefixes.items():
-        key_prefixes = tuple(keys)
-        related |= {pod.key: pod for pod in store.list(PODS, namespace) if pod.key.startswith(key_prefixes)}
-    return related
-
-
-def _find_owned_pods(store: Store, uid: str) -> Iterator[StoredObject]:
-    for stored in store.list_by_owner(uid):
-        if stored.group_resource == PODS:
-            yield stored
-        elif stored.group_resource == REPLICA_SETS:
-            yield from (pod for pod in store.list_by_owner(stored.uid) if pod.group_resource == PODS)
+def read_related_state(registry: Registry, manifest: Manifest, cache: SchedulerCache) -> ClusterState:
+    """Return the state that `direct.admit_pods` needs for one pod. Objects are decoded on access."""
+    store = registry.store
+    key = f"{manifest.namespace}/{manifest.name}"
+    if manifest.obj["metadata"].get("name"):
+        related = [store.get(PODS, key)]
+    else:
+        related = [stored for stored in store.list(PODS, manifest.namespace) if stored.key.startswith(key)]
+    related += (store.get(PODS, pending) for pending in islice(cache.waiting, 1))
+    objects = {
+        kind: StoredObjects(store, (resource.group, resource.plural))
+        for kind, resource in CLUSTER_WIDE_KINDS.items()
+        if registry.table.serves((resource.group, resource.plural))
+    }
+    pods = [stored.get_object() for stored in related if stored is not None]
+    return ClusterState(StoredObjects(store, NODES), pods, objects=objects, is_complete=True)
 
 
 @contextmanager
 def simulate_live(algorithm: SchedulingAlgorithm, store: Store, state: ClusterState) -> Iterator[SchedulingSimulation]:
-    """Yield a simulation that runs on the live scheduler cache, and roll back all changes on exit.
-
-    The simulation includes the nodes that `state` adds, and excludes the pods that it replaces.
-    """
-    added = {} if isinstance(state.nodes, StoredObjects) else _find_added_nodes(state.nodes, store)
-    replaced = {get_pod_key(pod) for pod in state.replaced}
+    """Yield a simulation that runs on the live scheduler cache, and roll back all changes on exit."""
 
     def get_node(name: str) -> JsonObject | None:
         stored = store.get(NODES, name)
-        return added.get(name) if stored is None else stored.get_object()
+        return None if stored is None else stored.get_object()
 
     def iter_pods_on_node(name: str) -> Iterator[JsonObject]:
-        bound = store.list_by_field(PODS, "spec.nodeName", name)
-        return (stored.get_object() for stored in bound if stored.key not in replaced)
+        return (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", name))
 
-    cache = algorithm.cache
-    with cache.transaction():
-        for obj in added.values():
-            cache.put_node(obj, 0)
-        for key in replaced:
-            cache.drop_pod(key)
-        for name, pods in group_reported_pods_by_node(state.replaced).items():
-            if (node := get_node(name)) is not None and reports_free_resources(node):
-                # The maximum revision marks this report as including all of the board's running pods.
-                cache.put_node(copy_node_without_pods(node, pods, 0), sys.maxsize)
-        warnings = collect_kube32_warnings(state.nodes, sorted(cache.waiting))
+    warnings = collect_kube32_warnings(state.nodes) if algorithm.name == DEFAULT_PROFILE else ()
+    with algorithm.cache.transaction():
         yield SchedulingSimulation(algorithm, KubeletAdmission(get_node, iter_pods_on_node), warnings)
-
-
-def _find_added_nodes(nodes: Iterable[JsonObject], store: Store) -> dict[str, JsonObject]:
-    by_name = {node["metadata"]["name"]: node for node in nodes}
-    return {name: node for name, node in by_name.items() if store.get(NODES, name) is None}
 
 
 class TranslationCache(Translator):

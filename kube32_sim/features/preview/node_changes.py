@@ -9,12 +9,14 @@ from pathlib import Path
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
+from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.features.preview.boards import KubeletAdmission
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.pod_changes import Edit, ProposedChange, propose_pod_changes
+from kube32_sim.features.preview.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.profiles import PROFILES
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
@@ -121,6 +123,8 @@ def _find_blocking_pods(
             (check.resource_index, check.minimum - node.free[check.resource_index]) for check in request.checks
         ]
         for bound_pod in bound_pods:
+            if is_tied_to_node(bound_pod.obj):  # It would come back.
+                continue
             amounts = bound_pod.entry.spec.request.amounts
             if all(amounts[index] >= shortage for index, shortage in shortages if shortage > 0):
                 taken = zip(amounts, node.capacity, strict=True)
@@ -134,7 +138,7 @@ def _find_blocking_pods(
 def _build_deletion(victim: JsonObject) -> ProposedChange:
     name, owner = format_namespaced_name(victim), get_controller_ref(victim)
     node = victim["spec"]["nodeName"]
-    hint = f" (scale down {owner.get('kind')} {owner.get('name')})" if owner is not None else ""
+    hint = f" (scale down {_describe_scalable_owner(victim, owner)})" if owner and owner.get("kind") != "Job" else ""
 
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
         remaining = [other for other in state.pods if format_namespaced_name(other) != name]
@@ -142,6 +146,14 @@ def _build_deletion(victim: JsonObject) -> ProposedChange:
 
     text = f"delete pod {name} on {node}{hint}"
     return ProposedChange("delete", f"pod/{name}", "", victim["metadata"]["name"], None, text, edit)
+
+
+def _describe_scalable_owner(pod: JsonObject, owner: JsonObject) -> str:
+    name = str(owner.get("name"))
+    suffix = f"-{get_labels(pod).get('pod-template-hash')}"
+    if owner.get("kind") == "ReplicaSet" and name.endswith(suffix):
+        return f"Deployment {name.removesuffix(suffix)}"
+    return f"{owner.get('kind')} {name}"
 
 
 def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:

@@ -1,32 +1,32 @@
-"""Check whether all pods can be rescheduled after a node or zone fails.
+"""Fail each node or zone in a simulation, and find the pods that do not run again elsewhere.
 
-The displaced pods are placed one at a time, by priority, node and age, without preemption. All other pods stay where
-they are. DaemonSet pods and static pods are lost with their node.
-
-Greedy placement is not monotonic: fewer pods can fail where more succeed. The search therefore counts down from the
-largest number of pods instead of bisecting.
+A failed node stops sending heartbeats. The controllers notice, taint it, evict its pods and replace them, and the node
+remains in the cluster throughout. DaemonSet pods and static pods are lost with their node.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.common.util.pod_control import get_controller_ref
 
-from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
-from kube32_sim.features.preview.capacity import CapacityPlanner
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
-from kube32_sim.features.preview.profiles import create_simulation
-from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
-from kube32_sim.kestrel.filters import passes_static_filters
-from kube32_sim.scheduler.cache import ZONE_LABEL
-from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
-from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
+from kube32_sim.apimachinery.meta import get_labels, get_name
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apis.core.pod.state import is_active
+from kube32_sim.features.preview.placements import ClusterState, PreviewError
+from kube32_sim.features.preview.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.recording import find_workload
+from kube32_sim.features.preview.report import describe_startup_problem
+from kube32_sim.features.preview.simulator import PODS, UNSETTLED_MESSAGE, Simulator
+from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
+from kube32_sim.storage.objects import StoredObject
 
 NODE = "node"
-_MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
+DETECTION_PERIOD = 120.0  # seconds within which a silent node is tainted, even at the slowest eviction rate
+MAX_TOLERATION = 3600  # seconds; a pod that tolerates a failed node for longer counts as stranded
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +75,7 @@ def find_failure_domains(state: ClusterState, domain_type: str) -> tuple[dict[st
     Raises:
         PreviewError: Zones were requested, but no node has a zone label.
     """
-    zones = {node["metadata"]["name"]: (node["metadata"].get("labels") or {}).get(ZONE_LABEL) for node in state.nodes}
+    zones = {get_name(node): get_labels(node).get(ZONE_LABEL) for node in state.nodes}
     if domain_type == NODE:
         return {name: (name,) for name in sorted(zones)}, []
     by_zone: dict[str, list[str]] = {}
@@ -84,213 +84,120 @@ def find_failure_domains(state: ClusterState, domain_type: str) -> tuple[dict[st
             by_zone.setdefault(zone, []).append(name)
     if not by_zone:
         raise PreviewError(f"--survive zone: no node has the label {ZONE_LABEL}")
-    unlabeled = [name for name, zone in zones.items() if not zone]
-    warnings = (
-        [f"nodes without the label {ZONE_LABEL} are excluded from zone failures: {format_names(unlabeled)}"]
-        if unlabeled
-        else []
-    )
+    warnings = []
+    if unlabeled := [name for name, zone in zones.items() if not zone]:
+        warnings.append(
+            f"nodes without the label {ZONE_LABEL} are excluded from zone failures: {format_names(unlabeled)}"
+        )
     return {zone: tuple(nodes) for zone, nodes in sorted(by_zone.items())}, warnings
 
 
-def estimate_resilient_capacity(
-    planner: CapacityPlanner, domain_type: str, progress: Callable[[int], object] = int
-) -> FailureAnalysis:
-    """Return an analysis of how many new pods the cluster can hold and still survive any single failure.
-
-    `domain_type` selects node or zone failures. Call `planner.fill` first. Rounds of pods are then removed from the
-    planner until the pods of any failed domain can be rescheduled, or no rounds remain.
-    """
-    domains, warnings = find_failure_domains(planner.state, domain_type)
-    analyzer = NodeFailureAnalyzer(
-        planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
-    )
-    max_rounds, last_round = len(planner.rounds), None
-    while analyzer.can_failure_strand_pods():
-        progress(1)
-        if not planner.rounds:
-            failures = analyzer.simulate_failures()
-            return FailureAnalysis(
-                domain_type,
-                failures,
-                _find_worst_failure(failures),
-                warnings=(*warnings, *analyzer.iter_ignored_constraint_warnings()),
-            )
-        last_round = planner.rounds.pop()
-        analyzer.remove_pods(last_round)
-    rounds, failures = len(planner.rounds), analyzer.simulate_failures()
-    worst = _find_worst_failure(failures)
-    if last_round is not None:
-        analyzer.restore_pods(last_round)
-        worst = _find_worst_failure(analyzer.simulate_failures())
-        analyzer.remove_pods(last_round)
-    unbounded = not planner.bounded and rounds == max_rounds
-    return FailureAnalysis(
-        domain_type,
-        failures,
-        worst,
-        rounds,
-        unbounded,
-        warnings=(*warnings, *analyzer.iter_ignored_constraint_warnings()),
-    )
-
-
-def analyze_failures(
-    state: ClusterState, candidates: Sequence[CandidatePod], profile: str, domain_type: str
-) -> FailureAnalysis:
-    """Place the candidate pods, and then simulate the failure of each node or zone."""
-    domains, zone_warnings = find_failure_domains(state, domain_type)
-    simulation = create_simulation(state, profile, candidates)
-    bound_pods, unplaced = list[BoundPod](), []
-    for pod in candidates:
-        simulation.delete_existing(pod.after_deleting)
-        bound_pod = pod.denied or simulation.schedule(pod.obj)
-        if isinstance(bound_pod, str):
-            unplaced.append(format_namespaced_name(pod.obj))
-        else:
-            bound_pods.append(bound_pod)
-    simulation.delete_existing(pod for outcome in state.outcomes for pod in outcome.deleted)
-    analyzer = NodeFailureAnalyzer(simulation, domains, bound_pods)
-    failures = analyzer.simulate_failures()
-    warnings = (*simulation.warnings, *zone_warnings, *analyzer.iter_ignored_constraint_warnings())
-    return FailureAnalysis(
-        domain_type, failures, _find_worst_failure(failures), unplaced=tuple(unplaced), warnings=warnings
-    )
-
-
-def _find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | None:
+def find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | None:
     return min(failures, key=lambda failure: (-len(failure.stranded), -failure.moved, failure.domain), default=None)
 
 
-class NodeFailureAnalyzer:
-    """Analyzer that simulates the failure of each node or zone and reschedules the displaced pods.
-
-    `bound_pods` are the new pods, in placement order.
-    """
-
-    def __init__(
-        self, simulation: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], bound_pods: Sequence[BoundPod]
-    ) -> None:
-        self._simulation, self._domains = simulation, domains
-        self._check_order = list(domains)
-        self._new_pods: dict[str, list[BoundPod]] = {}
-        for bound_pod in bound_pods:
-            self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
-        self._capacity_check = CapacityPrecheck(simulation, bound_pods)
-
-    def remove_pods(self, bound_pods: Sequence[BoundPod]) -> None:
-        """Remove pods from the simulation. They must be the most recently placed of the new pods."""
-        for bound_pod in reversed(bound_pods):
-            self._simulation.remove(bound_pod)
-            self._new_pods[bound_pod.node].pop()
-            self._capacity_check.adjust_count(bound_pod, -1)
-
-    def restore_pods(self, bound_pods: Sequence[BoundPod]) -> None:
-        for bound_pod in bound_pods:
-            self._simulation.add(bound_pod)
-            self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
-            self._capacity_check.adjust_count(bound_pod, 1)
-
-    def can_failure_strand_pods(self) -> bool:
-        """Return whether the failure of any one node or zone would leave a pod without a node."""
-        if any(self._capacity_check.lacks_capacity(nodes) for nodes in self._domains.values()):
-            return True
-        for index, domain in enumerate(self._check_order):
-            if self._simulate_failure(domain, max_stranded=1).stranded:
-                self._check_order.insert(0, self._check_order.pop(index))
-                return True
-        return False
-
-    def simulate_failures(self) -> tuple[DomainFailure, ...]:
-        return tuple(self._simulate_failure(domain) for domain in self._domains)
-
-    def _simulate_failure(self, domain: str, max_stranded: int = 0) -> DomainFailure:
-        """Simulate the failure of one node or zone, roll it back, and return the outcome.
-
-        If `max_stranded` is nonzero, stop as soon as that many pods have failed to find a new node.
-        """
-        simulation, nodes = self._simulation, self._domains[domain]
-        displaced = sorted(
-            self._list_movable_pods(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0)
-        )
-        stranded = []
-        with simulation.cache.transaction():
-            for bound_pod in displaced:
-                simulation.remove(bound_pod)
-            for node in nodes:
-                simulation.cache.restrict_node(node, "node(s) were lost", simulation.table.nodes[node].taints)
-            for bound_pod in displaced:
-                if isinstance(simulation.schedule(bound_pod.obj), str):
-                    stranded.append(format_namespaced_name(bound_pod.obj))
-                    if len(stranded) == max_stranded:
-                        break
-        return DomainFailure(domain, nodes, len(displaced), tuple(stranded))
-
-    def _list_movable_pods(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
-        """Yield the reschedulable pods on these nodes: existing pods by node and age, and then new pods."""
-        for node in nodes:
-            yield from filter(_is_movable, self._simulation.existing_pods.get(node, ()))
-        for node in nodes:
-            yield from filter(_is_movable, self._new_pods.get(node, ()))
-
-    def iter_ignored_constraint_warnings(self) -> Iterator[str]:
-        """Yield warnings about constraints that Kestrel ignores when it reschedules existing pods."""
-        by_problem: dict[str, list[str]] = {}
-        for bound_pod in self._list_movable_pods([node for nodes in self._domains.values() for node in nodes]):
-            for problem in map(str, bound_pod.ignored):
-                by_problem.setdefault(problem, []).append(format_namespaced_name(bound_pod.obj))
-        for problem, names in by_problem.items():
-            yield f"rescheduling {format_noun_and_names('pod', names)} ignores {problem}"
+async def analyze_failures(
+    simulator: Simulator, domain_type: str, progress: Callable[[int], object] = int
+) -> FailureAnalysis:
+    """Fail each node or zone in turn. `progress` is called with the number of nodes after each failure."""
+    domains, warnings = find_failure_domains(simulator.capture_state(), domain_type)
+    notes = _Notes()
+    failures = []
+    for domain, nodes in domains.items():
+        pods = list_movable_pods(simulator, nodes)
+        stranded = await _fail_nodes(simulator, nodes, pods, notes) if pods else []
+        failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
+        progress(len(nodes))
+    warnings += notes.list_warnings()
+    return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), warnings=tuple(warnings))
 
 
-class CapacityPrecheck:
-    """A fast check for failures whose displaced new pods exceed the capacity of the remaining nodes.
+class _Notes:
+    """The remarks of all failures."""
 
-    Passing the check does not prove that the pods can be rescheduled.
-    """
+    def __init__(self) -> None:
+        self.fenced: dict[str, None] = {}
+        self.standalone: dict[str, None] = {}
+        self.others: dict[str, None] = {}
 
-    def __init__(self, simulation: SchedulingSimulation, bound_pods: Sequence[BoundPod]) -> None:
-        self._simulation = simulation
-        self._counts: dict[int, Counter[str]] = {}
-        self._eligible: dict[int, frozenset[str]] = {}
-        self._amounts: dict[int, tuple[int, ...]] = {}
-        for bound_pod in filter(_is_movable, bound_pods):
-            key = id(bound_pod.obj)
-            if key not in self._counts:
-                request = simulation.get_request(bound_pod.obj)
-                nodes = simulation.table.nodes.values()
-                eligible = frozenset(
-                    node.name for node in nodes if passes_static_filters(simulation.policy, request, node)
-                )
-                self._counts[key], self._eligible[key] = Counter(), eligible
-                self._amounts[key] = request.amounts
-            self.adjust_count(bound_pod, 1)
-
-    def adjust_count(self, bound_pod: BoundPod, delta: int) -> None:
-        if id(bound_pod.obj) in self._counts:
-            self._counts[id(bound_pod.obj)][bound_pod.node] += delta
-
-    def lacks_capacity(self, lost: Sequence[str]) -> bool:
-        nodes = self._simulation.table.nodes
-        for key, counts in self._counts.items():
-            displaced = sum(counts[name] for name in lost)
-            if not displaced:
-                continue
-            remaining = [nodes[name].free for name in self._eligible[key].difference(lost)]
-            for index, amount in enumerate(self._amounts[key]):
-                if amount > 0 and sum(free[index] // amount for free in remaining if free[index] > 0) < displaced:
-                    return True
-        return False
+    def list_warnings(self) -> list[str]:
+        warnings = list(self.others)
+        if self.fenced:
+            warnings.append(
+                "these pods are replaced only after their failed node is deleted or tainted "
+                f"node.kubernetes.io/out-of-service, which the preview assumes: {format_names(self.fenced)}"
+            )
+        if self.standalone:
+            warnings.append(f"pods without a controller are not recreated: {format_names(self.standalone)}")
+        return warnings
 
 
-def _is_movable(bound_pod: BoundPod) -> bool:
-    metadata = bound_pod.obj["metadata"]
-    owner = get_controller_ref(bound_pod.obj)
-    is_daemon = owner is not None and owner.get("kind") == "DaemonSet"
-    terminating = "deletionTimestamp" in metadata
-    return not (
-        is_daemon
-        or terminating
-        or _MIRROR_ANNOTATION in (metadata.get("annotations") or {})
-        or find_pinned_node(bound_pod.obj["spec"])
+def list_movable_pods(simulator: Simulator, nodes: Iterable[str]) -> list[JsonObject]:
+    pods = (pod.get_object() for node in nodes for pod in simulator.store.list_by_field(PODS, "spec.nodeName", node))
+    return [pod for pod in pods if is_active(pod) and not is_tied_to_node(pod)]
+
+
+async def _fail_nodes(
+    simulator: Simulator, nodes: Collection[str], pods: Sequence[JsonObject], notes: _Notes
+) -> list[str]:
+    tolerated = (item.get("tolerationSeconds") or 0 for pod in pods for item in pod["spec"].get("tolerations") or ())
+    longest = min(max(tolerated, default=0), MAX_TOLERATION)
+    async with simulator.trial(frozenset(nodes)) as experiment:
+        await simulator.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(simulator, nodes))
+        # Without a kubelet, an evicted pod terminates forever. Most controllers do not wait for it.
+        for pod in pods:
+            stored = simulator.store.get_by_uid(pod["metadata"]["uid"])
+            if stored is not None and stored.deleting and _waits_for_deletion(simulator, pod):
+                await simulator.store.delete(PODS, stored.key, lambda current: None)
+                if (get_controller_ref(pod) or {}).get("kind") not in (None, "ReplicaSet"):
+                    notes.fenced[stored.key] = None
+        await simulator.settle()
+        stranded = find_stranded_pods(simulator, pods, nodes)
+        notes.others |= dict.fromkeys(experiment.list_warnings())
+        if not experiment.is_settled:
+            notes.others[UNSETTLED_MESSAGE] = None
+    for pod in pods if simulator.is_upstream else ():
+        if get_controller_ref(pod) is None and get_pod_key(pod) in stranded:
+            notes.standalone[get_pod_key(pod)] = None
+    return stranded
+
+
+def _waits_for_deletion(simulator: Simulator, pod: JsonObject) -> bool:
+    """Return whether a pod's controller replaces it only after it is gone."""
+    reference = get_controller_ref(pod)
+    if reference is None:
+        return simulator.requeues_standalone_pods
+    owner = simulator.store.get_by_uid(reference["uid"])
+    return (
+        owner is None
+        or reference["kind"] == "StatefulSet"
+        or owner.get_object()["spec"].get("podReplacementPolicy") == "Failed"
     )
+
+
+def find_stranded_pods(simulator: Simulator, displaced: Sequence[JsonObject], nodes: Collection[str]) -> list[str]:
+    """Return the pods that left `nodes`, or were preempted, in the current experiment and that nothing replaces."""
+    store = simulator.store
+    log = simulator.experiment.log
+
+    def is_running_elsewhere(stored: StoredObject | None) -> bool:
+        if stored is None or stored.deleting or stored.get_field_value("spec.nodeName") in ("", *nodes):
+            return False
+        return not describe_startup_problem(stored.get_object())
+
+    running = [record for uid, record in log.created.items() if is_running_elsewhere(store.get_by_uid(uid))]
+    same_names = {record.latest.key for record in running}
+    lost = {pod["metadata"]["uid"]: pod for pod in displaced}
+    lost |= {uid: pod for uid, pod in log.deleted.items() if uid in log.preemptors and uid not in log.created}
+    lost_names = set(map(get_pod_key, lost.values()))
+    replacements = Counter(record.workload for record in running if record.latest.key not in lost_names)
+    stranded = []
+    for uid, pod in lost.items():
+        # kube32 moves the pod itself, and a StatefulSet reuses its name.
+        if is_running_elsewhere(store.get_by_uid(uid)) or get_pod_key(pod) in same_names:
+            continue
+        workload = find_workload(store, pod)
+        replacements[workload] -= 1
+        if replacements[workload] < 0:
+            stranded.append(get_pod_key(pod))
+    return stranded

@@ -1,23 +1,22 @@
-"""Decode, default and validate manifests as the API server would.
+"""Decode and default objects as the API server would.
 
-Only the kinds that affect a preview are covered, because importing `apis.builtin` would double the load time.
+The kinds that the scheduler and pod admission read have their own types here, because importing `apis.builtin` would
+double the time that the preview of a single pod takes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
-from types import MappingProxyType
 from typing import Any
 
-from kube32_sim.apimachinery import quantity, schema
+from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import collect_field_errors
-from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.serializer.decode.scalars import InvalidScalarError, normalize_quantity
-from kube32_sim.apimachinery.strategy import ObjectReader, Strategy, WriteContext
+from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import scheduling
@@ -29,10 +28,8 @@ from kube32_sim.apis.core.pod import strategy as pods
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.kinds import OTHER_KINDS
+from kube32_sim.features.preview.kinds import CLUSTER_SCOPED_KINDS, SCHEDULING_KINDS, is_custom_group
 from kube32_sim.features.preview.placements import PreviewError
-
-PLACEHOLDER_UID = "00000000-0000-0000-0000-000000000000"  # fixed, so that previews are reproducible
 
 _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
     **pods.STRATEGIES,
@@ -45,11 +42,10 @@ _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
 _SERVER_FIELDS = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
 _DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
 _QUANTITY_ERRORS = (quantity.INVALID_FORMAT_MSG, quantity.INVALID_SUFFIX_MSG, quantity.INVALID_NUMBER_MSG)
-_CLUSTER_SCOPED = ("Namespace", "PersistentVolume", "RuntimeClass", "StorageClass")
-_SCHEDULING_GROUP = "scheduling.k8s.io"
 
 
-def _build_resource_type(group: str, kind: str, plural: str, *, namespaced: bool = True) -> ResourceType:
+def _build_resource_type(kind: str, group: str, plural: str) -> ResourceType:
+    namespaced = kind not in CLUSTER_SCOPED_KINDS
     key = f"io.k8s.api.{group.partition('.')[0] or 'core'}.v1.{kind}"
     strategy = _STRATEGIES.get((group, kind)) or Strategy()
     group_resource = (group, plural)
@@ -58,111 +54,57 @@ def _build_resource_type(group: str, kind: str, plural: str, *, namespaced: bool
     )
 
 
-POD = _build_resource_type("", "Pod", "pods")
-WORKLOADS = (
-    POD,
-    _build_resource_type("apps", "Deployment", "deployments"),
-    _build_resource_type("apps", "ReplicaSet", "replicasets"),
-    _build_resource_type("apps", "StatefulSet", "statefulsets"),
-    _build_resource_type("apps", "DaemonSet", "daemonsets"),
-    _build_resource_type("batch", "Job", "jobs"),
-    _build_resource_type("", "ReplicationController", "replicationcontrollers"),
-)
-LIMIT_RANGE = _build_resource_type("", "LimitRange", "limitranges")
-PRIORITY_CLASS = _build_resource_type(_SCHEDULING_GROUP, "PriorityClass", "priorityclasses", namespaced=False)
-NODE = _build_resource_type("", "Node", "nodes", namespaced=False)
-CRON_JOB = _build_resource_type("batch", "CronJob", "cronjobs")
-RELATED_TYPES = tuple(
-    _build_resource_type(group, kind, plural, namespaced=kind not in _CLUSTER_SCOPED)
-    for kind, (group, plural) in OTHER_KINDS.items()
-    if all(workload.kind != kind for workload in WORKLOADS)
-)
-"""Types that are decoded but not validated."""
-RESOURCE_TYPES: Mapping[tuple[str, str, str], ResourceType] = MappingProxyType(
-    {
-        (resource_type.group, resource_type.version, resource_type.kind): resource_type
-        for resource_type in (*WORKLOADS, NODE, LIMIT_RANGE, PRIORITY_CLASS, CRON_JOB, *RELATED_TYPES)
-    }
-)
+POD = _build_resource_type("Pod", "", "pods")
+NODE = _build_resource_type("Node", "", "nodes")
+RESOURCE_TYPES: Mapping[str, ResourceType] = {
+    "Pod": POD,
+    "Node": NODE,
+    **{kind: _build_resource_type(kind, *group_resource) for kind, group_resource in SCHEDULING_KINDS.items()},
+}
+"""The types that can be decoded without the resource table, by kind."""
 
 
-def find_resource_type(manifest: Manifest) -> ResourceType | None:
-    """Return a manifest's resource type, or None if the kind does not affect a preview.
+def describe_unknown_kind(manifest: Manifest) -> str:
+    """Return kubectl's message for a kind that is not served, with a suggestion if it resembles a common kind."""
+    from difflib import get_close_matches  # rarely needed
 
-    Raises:
-        PreviewError: The kind or version looks like a misspelled built-in one.
-    """
-    kind = (manifest.group, manifest.version, manifest.kind)
-    resource_type = RESOURCE_TYPES.get(kind)
-    if resource_type is None and not schema.is_registered(*kind) and _looks_built_in(manifest):
-        message = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
-        raise PreviewError(f"{manifest.display_name}: {message}{_suggest_kind(manifest)}")
-    return resource_type
-
-
-def _looks_built_in(manifest: Manifest) -> bool:
-    """Return whether the group or kind suggests a built-in type. Custom resource groups contain a dot."""
-    if manifest.group in ("", "apps", "batch", _SCHEDULING_GROUP):
-        return True
-    return "." not in manifest.group and manifest.kind.lower() in (
-        resource_type.singular for resource_type in RESOURCE_TYPES.values()
-    )
-
-
-def _suggest_kind(manifest: Manifest) -> str:
-    from difflib import get_close_matches
-
+    message = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
     by_singular = {resource_type.singular: resource_type for resource_type in RESOURCE_TYPES.values()}
     matches = get_close_matches(manifest.kind.lower(), by_singular, n=1, cutoff=0.8)
-    if not matches:
-        return ""
+    if not matches or is_custom_group(manifest.group):
+        return message
     resource_type = by_singular[matches[0]]
-    return f"; did you mean {resource_type.kind} in {resource_type.api_version}?"
+    return f"{message}; did you mean {resource_type.kind} in {resource_type.api_version}?"
 
 
-def prepare_manifest(
-    manifest: Manifest,
-    resource_type: ResourceType,
-    cluster: ObjectReader,
-    warnings: list[str],
-    *,
-    upstream: bool,
-    lenient: bool,
-) -> JsonObject:
-    """Return a copy of a manifest's object as the server would store it on creation.
-
-    A Pod is validated but returned unprepared, because `admission.admit` prepares every pod. Raises PreviewError with
-    one line per problem. See `expand_manifests` for `upstream` and `lenient`.
-    """
-    obj, unknown = _decode(manifest, resource_type, warnings, lenient=not upstream)
-    if unknown:  # kubectl rejects unknown fields by default.
-        raise _build_preview_error(
-            manifest.display_name, dict.fromkeys(map(field_validation.format_unknown_field, unknown))
-        )
-    metadata = obj.setdefault("metadata", {})
-    stored_uid = metadata.get("uid")  # Set if the manifest was exported from a cluster.
+def strip_server_fields(manifest: Manifest) -> JsonObject:
+    """Return a copy of a manifest's object without what a server adds, so that `kubectl get` output can be applied."""
+    obj = deepcopy(manifest.obj)
+    metadata = obj["metadata"]
+    was_stored = "uid" in metadata
     for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
         metadata.pop(name, None)
-    if resource_type is not NODE:  # a Node is created with its status
+    if manifest.kind != "Node":  # A Node is created with its status.
         obj.pop("status", None)
-    if resource_type.namespaced:
-        metadata["namespace"] = manifest.namespace
-    else:
-        metadata.pop("namespace", None)
-    if metadata.get("name"):
-        metadata.pop("generateName", None)
-    else:
-        metadata["name"] = f"{metadata['generateName']}0"
-    if resource_type is not POD:  # only owners need a UID
-        metadata["uid"] = stored_uid or PLACEHOLDER_UID  # A stored Job's generated selector contains its UID.
-    elif spec := obj.get("spec"):  # undo changes that were made after the pod's creation
-        spec.pop("ephemeralContainers", None)
-        if stored_uid:
+    if manifest.kind == "Pod" and isinstance(obj.get("spec"), dict):
+        obj["spec"].pop("ephemeralContainers", None)
+        if was_stored:
             unmerge_label_keys(obj)
-    (select_pod_strategy(lenient) if resource_type is POD else resource_type.strategy).set_defaults(obj)
-    prepare_and_validate(
-        deepcopy(obj) if resource_type is POD else obj, resource_type, cluster, manifest.display_name, lenient=lenient
-    )
+    return obj
+
+
+def decode_strictly(
+    manifest: Manifest, resource_type: ResourceType, warnings: list[str], *, lenient: bool
+) -> JsonObject:
+    """Decode a manifest of a built-in type, and add to `warnings`.
+
+    Raises:
+        PreviewError: A value has the wrong type, or a field is unknown, which kubectl rejects by default.
+    """
+    obj, unknown = _decode(manifest, resource_type, warnings, lenient=lenient)
+    if unknown:
+        messages = dict.fromkeys(map(field_validation.format_unknown_field, unknown))
+        raise _build_preview_error(manifest.display_name, messages)
     return obj
 
 
@@ -193,26 +135,6 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType) -> tuple[Js
     return obj, warnings + [
         f"{manifest.display_name}: {field_validation.format_unknown_field(field)}" for field in unknown
     ]
-
-
-def prepare_and_validate(
-    obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader, title: str, *, lenient: bool = True
-) -> JsonObject:
-    """Prepare an object for creation in place and validate it. Raise PreviewError with the field errors."""
-    context = build_write_context(obj, resource_type, cluster)
-    resource_type.strategy.prepare_create(obj, context)
-    field_errors = run_validation(
-        lambda: validate_metadata(obj["metadata"], resource_type) + resource_type.strategy.validate(obj, context),
-        lenient,
-    )
-    if field_errors:
-        raise _build_preview_error(title, dict.fromkeys(map(str, field_errors)))
-    return obj
-
-
-def build_write_context(obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader) -> WriteContext:
-    metadata = obj["metadata"]
-    return WriteContext(resource_type, metadata.get("namespace", ""), metadata["name"], now="", cluster=cluster)
 
 
 def _build_preview_error(title: str, messages: Iterable[str]) -> PreviewError:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from heapq import nsmallest
 from typing import TYPE_CHECKING, NamedTuple
@@ -12,6 +12,7 @@ from kube32_sim.options import CommandError
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.node_types import NodeType
+    from kube32_sim.options.values import ConfigDocument
 
 
 class PreviewError(CommandError):
@@ -26,16 +27,12 @@ class CandidatePod:
         owner: The workload, such as `Deployment/web`, or "" for a standalone pod.
         source: The originating file and object, for messages.
         volume_paths: The field path of each volume in the StatefulSet that owns the pod. Empty for other owners.
-        after_deleting: Existing pods that controllers delete between the previous pod's placement and this one's.
-        denied: The ResourceQuota or Pod Security error that prevents the pod's creation, or "".
     """
 
     obj: JsonObject
     owner: str = ""
     source: str = ""
     volume_paths: Sequence[str] = ()
-    after_deleting: Sequence[JsonObject] = ()
-    denied: str = ""
 
     @property
     def namespace(self) -> str:
@@ -45,15 +42,10 @@ class CandidatePod:
     def name(self) -> str:
         return str(self.obj["metadata"]["name"])
 
-
-@dataclass(frozen=True, slots=True)
-class WorkloadUpdate:
-    """An update to an existing workload, with the workload's pods split into current and outdated pods."""
-
-    obj: JsonObject
-    source: str
-    current: Sequence[JsonObject]
-    outdated: Sequence[JsonObject]
+    @property
+    def workload(self) -> tuple[str, str]:
+        """The namespace, and the owner or else `Pod/NAME`."""
+        return self.namespace, self.owner or f"Pod/{self.name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,40 +68,33 @@ class ClusterState:
     """The API objects that a preview starts from.
 
     Attributes:
-        replaced: Pods that were removed from `pods` because candidate pods replace them.
-        namespaces: The names of all namespaces, or None if unknown.
+        replaced: Pods that were removed from `pods`, but that the reports of boards still include.
         board_types: The user-defined types from `--board-file`.
-        objects: The objects of each kind in `kinds.OTHER_KINDS`, by kind.
+        objects: The other objects, by the key that `kinds.get_kind_key` returns.
+        listed: The (kind key, namespace) pairs of which every object is present. "" means all namespaces.
+        is_complete: Every kind is listed.
         server_profile, server_scheduler: The settings of the simulator that the state was read from, if any.
-        updates: The existing workloads among the manifests. `rollout.plan_changes` turns them into `outcomes`.
     """
 
     nodes: Sequence[JsonObject]
     pods: Sequence[JsonObject]
-    priority_classes: Sequence[JsonObject] = ()
-    limit_ranges: Sequence[JsonObject] = ()
     warnings: Sequence[str] = ()
     replaced: Sequence[JsonObject] = ()
-    namespaces: Sequence[str] | None = None
     board_types: Sequence[NodeType] = ()
     objects: Mapping[str, Sequence[JsonObject]] = field(default_factory=dict)
+    listed: Collection[tuple[str, str]] = ()
+    is_complete: bool = False
     server_profile: str = ""
     server_scheduler: str = ""
-    updates: Sequence[WorkloadUpdate] = ()
-    outcomes: Sequence[WorkloadOutcome] = ()
+    scheduler_config: ConfigDocument | None = None
 
     def index_objects(self, kind: str) -> dict[tuple[str, str], JsonObject]:
         """Return the `objects` of a kind by namespace and name."""
         return {get_object_key(obj): obj for obj in self.objects.get(kind, ())}
 
-    def with_objects(self, kind: str, objects: Iterable[JsonObject]) -> ClusterState:
-        """Return the state with objects of one kind added or replaced."""
-        added = {get_object_key(obj): obj for obj in objects}
-        return (
-            replace(self, objects={**self.objects, kind: [*(self.index_objects(kind) | added).values()]})
-            if added
-            else self
-        )
+    def has_listed(self, kind: str, namespace: str = "") -> bool:
+        """Return whether an object of this kind that the state lacks is known not to exist."""
+        return self.is_complete or (kind, "") in self.listed or (kind, namespace) in self.listed
 
 
 def get_object_key(obj: JsonObject) -> tuple[str, str]:
@@ -176,6 +161,35 @@ class Placement:
     node_results: tuple[NodeResult, ...] = ()
     note: str = ""
     omitted: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Prediction:
+    """The predicted result of applying manifests.
+
+    Attributes:
+        rejections: One line for each reason why the API server would reject an object.
+        failures: Problems that neither a placement nor an outcome shows, such as a hook that cannot run.
+        unstarted: Number of pods that get a node, but that its kubelet would not start.
+    """
+
+    placements: Sequence[Placement]
+    outcomes: Sequence[WorkloadOutcome] = ()
+    warnings: Sequence[str] = ()
+    rejections: Sequence[str] = ()
+    failures: Sequence[str] = ()
+    unstarted: int = 0
+
+    def list_problems(self) -> list[str]:
+        """Return a summary of everything that would fail, apart from the `rejections`."""
+        total = len(self.placements)
+        problems = []
+        if unplaced := sum(not placement.node for placement in self.placements):
+            problems.append(f"{unplaced} of {total} pods would not be placed")
+        if self.unstarted:
+            problems.append(f"{self.unstarted} of {total} pods would not pass kubelet admission or not start")
+        problems += [f"the rollout of {outcome.name} would be stuck" for outcome in self.outcomes if outcome.stuck]
+        return [*problems, *self.failures]
 
 
 def limit_results(placement: Placement, limit: int) -> Placement:

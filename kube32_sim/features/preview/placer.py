@@ -1,4 +1,4 @@
-"""Schedule the pods of a preview in order, and describe each decision."""
+"""Schedule standalone pods in order on a scheduler cache, and describe each decision."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from kube32_sim.features.preview.placements import (
     Victim,
     limit_results,
 )
-from kube32_sim.features.preview.profiles import PROFILES, create_simulation
+from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.bindings import Pod, get_reschedule_sort_key
 from kube32_sim.kestrel.filters import (
@@ -28,7 +28,7 @@ from kube32_sim.kestrel.filters import (
     find_untolerated_taint,
 )
 from kube32_sim.kestrel.models import Node, PodSpec, Request
-from kube32_sim.scheduler.cache import needs_scheduling
+from kube32_sim.scheduler.cache import ResourceModel, needs_scheduling
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import Translator
@@ -37,7 +37,6 @@ from kube32_sim.scheduler.kube32.model import PSRAM
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 MAX_NODE_RESULTS = 250_000  # per response; one result takes a few hundred bytes as JSON and ten times that in memory
-KINDS_WITHOUT_CONTROLLER = frozenset(("StatefulSet", "ReplicaSet", "ReplicationController"))
 
 
 class PodPlacer:
@@ -61,15 +60,11 @@ class PodPlacer:
 
     def place(self, pod: CandidatePod, *, details: bool) -> Placement:
         """Place one pod. With `details`, include every node's result from before the placement."""
-        self.simulation.delete_existing(pod.after_deleting)
-        self._used_names.difference_update(map(format_namespaced_name, pod.after_deleting))
         spec = self.simulation.get_spec(pod.obj)
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
         name = self._register(entry, pod.obj)
-        if pod.denied:
-            return Placement(pod, "", None, pod.denied)
-        if skipped := get_skip_reason(pod.obj, self._cache.model.schedules_all_pods):
+        if skipped := get_skip_reason(pod.obj, self._cache.model):
             node = pod.obj["spec"].get("nodeName", "")
             if node and node not in self._cache.table.nodes:
                 return Placement(pod, "", None, f"spec.nodeName refers to unknown node {node}")
@@ -89,7 +84,6 @@ class PodPlacer:
         for victim in evicted:
             self._cache.forget(victim)
             self.simulation.admission.remove(self._objects[victim], node)
-        self.simulation.reserve_volumes(pod.namespace, decision)
         note = self._bind(pod, entry, node)
         for victim in sorted(evicted, key=get_reschedule_sort_key):
             if self._is_recreated(victim) and (selected := self._algorithm.select_node(victim.spec)):
@@ -138,28 +132,10 @@ class PodPlacer:
     def _bind(self, pod: CandidatePod, entry: Pod, node: str) -> str:
         """Bind a pod to a node in the simulation. Return the kubelet's rejection message, or "" if admitted."""
         self._used_names.add(self._names[entry])
-        rejection = self._check_preassigned(pod.obj, node)
-        if not rejection:
-            self._cache.assume(entry, node)
-            rejection = self.simulation.admission.admit(pod.obj, node)
+        self._cache.assume(entry, node)
+        rejection = self.simulation.admission.admit(pod.obj, node)
         self.rejected += bool(rejection)
         return rejection
-
-    def _check_preassigned(self, pod: JsonObject, node: str) -> str:
-        """Return the kubelet's rejection message for a pod that sets `spec.nodeName`, or "" if it is admitted.
-
-        Such a pod bypasses the scheduler, but the kubelet repeats some of the filters. Only the kubernetes profile runs
-        this check.
-        """
-        spec = pod["spec"]
-        if not (self.simulation.is_upstream and spec.get("nodeName")):
-            return ""
-        affinity = {key: value for key, value in (spec.get("affinity") or {}).items() if key == "nodeAffinity"}
-        relaxed = {**spec, "affinity": affinity, "tolerations": [{"operator": "Exists"}]}
-        relaxed |= {"nodeName": "", "topologySpreadConstraints": [], "volumes": []}
-        probe = self.simulation.get_spec({"metadata": {**pod["metadata"], "labels": {}}, "spec": relaxed})
-        reason = self._algorithm.run_filters(probe, [self._cache.table.nodes[node]]).get(node)
-        return f"{node} rejects the pod: {reason}" if reason else ""
 
     def _warn(self, text: str) -> None:
         if text not in self.warnings:
@@ -297,9 +273,9 @@ def _format_amount(resource: str, amount: int) -> str:
     return quantity.from_nanos(amount * NANOS_PER_UNIT.get(resource, quantity.NANO), suffixes).text
 
 
-def get_skip_reason(pod: JsonObject, schedules_all_pods: bool) -> str:
+def get_skip_reason(pod: JsonObject, model: ResourceModel) -> str:
     """Return the reason why the scheduler would skip a pod, or "" if it would schedule the pod."""
-    if needs_scheduling(pod, schedules_all_pods):
+    if needs_scheduling(pod, model.schedules_all_pods, model.scheduler_names):
         return ""
     spec = pod["spec"]
     if spec.get("nodeName"):
@@ -335,12 +311,3 @@ def place_all(
         placements.append(limit_results(placer.place(pod, details=details), limit))
         progress(1)
     return list(placer.finalize(placements))
-
-
-def iter_missing_controller_warnings(candidates: Sequence[CandidatePod], profile: str) -> Iterator[str]:
-    """Yield a warning for each workload whose kind has no controller, if the profile is kube32."""
-    if not PROFILES[profile].models_boards:
-        return
-    owners = {pod.owner: pod.source for pod in candidates if pod.owner.partition("/")[0] in KINDS_WITHOUT_CONTROLLER}
-    for source in owners.values():
-        yield f"{source}: kube32 has no controller for this kind, so the simulator would not create these pods"

@@ -35,6 +35,8 @@ CHANGE_KINDS = (
 )
 """The kinds of change, from least to most disruptive."""
 _SEARCH_LIMIT = 2**50
+_MEBIBYTE = 2**20
+_MIN_REMAINING_FRACTION = 0.1  # of a request; no application would run with less
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,6 +175,10 @@ def propose_reductions(simulation: SchedulingSimulation, pod: JsonObject, only: 
         maximum = _find_largest_fitting_amount(simulation, request, pod)
         if maximum is None or (not maximum and "/" not in request.resource):  # never suggest zero memory or CPU
             continue
+        if "/" not in request.resource and maximum < request.amount * _MIN_REMAINING_FRACTION:
+            continue
+        if request.resource in BYTE_RESOURCES and request.amount % _MEBIBYTE == 0 and maximum >= 16 * _MEBIBYTE:
+            maximum -= maximum % _MEBIBYTE  # Answer in the unit of the request.
         change = _build_reduction(pod, request, maximum)
         if request.resource not in best or change.reduction < best[request.resource].reduction:
             best[request.resource] = change

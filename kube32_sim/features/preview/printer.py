@@ -12,7 +12,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
-from kube32_sim.features.preview.placements import NodeResult, Placement, WorkloadOutcome
+from kube32_sim.features.preview.placements import NodeResult, Placement, Prediction, WorkloadOutcome
 
 OUTPUTS = ("table", "wide", "json", "yaml")
 NONE = "<none>"
@@ -23,11 +23,13 @@ MAX_NAMES = 3  # names listed in a message before "and N more"
 Row = Sequence[str]
 
 
-def render(placements: Sequence[Placement], profile: str, output: str, outcomes: Sequence[WorkloadOutcome] = ()) -> str:
+def render(prediction: Prediction, profile: str, output: str) -> str:
     """Render a preview in one of the `OUTPUTS` formats, with a trailing newline."""
     if output in ("json", "yaml"):
-        document = build_document(placements, profile, outcomes)
+        document = build_document(prediction, profile)
         return (json.dumps(document, indent=4) if output == "json" else dump_yaml(document)) + "\n"
+    placements = prediction.placements
+    outcomes = prediction.outcomes
     blocks = [_format_summary(placements)] if placements or not outcomes else []
     if output == "wide":
         blocks += map(_format_details, placements)
@@ -155,17 +157,19 @@ def _format_reason(result: NodeResult, placement: Placement) -> str:
     return "; ".join(filter(None, reasons))
 
 
-def build_document(
-    placements: Sequence[Placement], profile: str, outcomes: Sequence[WorkloadOutcome] = ()
-) -> JsonObject:
+def build_document(prediction: Prediction, profile: str) -> JsonObject:
     """Build the SchedulingPreview object. Do not modify it, because equal node results share one dict."""
     cache = _ResultObjectCache()
-    workloads = {"workloads": list(map(_serialize_outcome, outcomes))} if outcomes else {}
+    status: JsonObject = {"placements": [_serialize_placement(placement, cache) for placement in prediction.placements]}
+    if prediction.outcomes:
+        status["workloads"] = list(map(_serialize_outcome, prediction.outcomes))
+    if warnings := [*prediction.rejections, *prediction.failures, *prediction.warnings]:
+        status["warnings"] = list(dict.fromkeys(warnings))
     return {
         "apiVersion": "sim.kube32.io/v1alpha1",
         "kind": "SchedulingPreview",
         "spec": {"profile": profile},
-        "status": {"placements": [_serialize_placement(placement, cache) for placement in placements], **workloads},
+        "status": status,
     }
 
 

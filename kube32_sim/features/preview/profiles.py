@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 
+from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
 from kube32_sim.apis.core.node_state import reports_free_resources
@@ -15,6 +15,7 @@ from kube32_sim.features.preview.boards import KubeletAdmission, get_revision, r
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.models import NODE, ZONE, Node
+from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import (
     HOSTNAME_LABEL,
     UNCOUNTABLE_REASON,
@@ -23,7 +24,6 @@ from kube32_sim.scheduler.cache import (
     SchedulerCache,
     get_effective_spec,
     get_pod_key,
-    needs_scheduling,
 )
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -60,13 +60,11 @@ class PreviewProfile:
 
     Attributes:
         load: Builds a simulation from the state and the pods that will be placed.
-        models_boards: Follow kube32's controllers, node reports and kubelet admission instead of upstream's behavior.
-        lenient: Accept the manifests that only kube32's API accepts.
+        models_boards: Follow kube32's node reports and kubelet admission instead of upstream's behavior.
     """
 
     load: Callable[[ClusterState, Sequence[CandidatePod], Translator], SchedulingSimulation]
     models_boards: bool
-    lenient: bool = True
 
 
 def create_simulation(
@@ -83,7 +81,7 @@ def create_simulation(
 def _load_kube32(
     state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
 ) -> SchedulingSimulation:
-    return _load_cache(Kube32Algorithm(), state, partial(collect_kube32_warnings, state.nodes))
+    return _load_cache(Kube32Algorithm(), state, collect_kube32_warnings(state.nodes))
 
 
 def check_resource_claims(spec: JsonObject) -> str:
@@ -99,17 +97,17 @@ def _load_kubernetes(
         f"{pod.source}: {reason}" for pod in candidates if (reason := check_resource_claims(pod.obj["spec"]))
     ]:
         raise PreviewError("\n".join(dict.fromkeys(problems)))
-    return _load_cache(KubernetesAlgorithm(), resolve_priorities(state), collect_pending_pod_warnings)
+    return _load_cache(
+        create_algorithm(KubernetesAlgorithm.name, state.scheduler_config), resolve_priorities(state), ()
+    )
 
 
 def resolve_priorities(state: ClusterState) -> ClusterState:
     return replace(state, pods=[_with_priority(pod, state) for pod in state.pods])
 
 
-def _load_cache(
-    algorithm: SchedulingAlgorithm, state: ClusterState, warn: Callable[[list[str]], Iterable[str]]
-) -> SchedulingSimulation:
-    """Load the state as the live scheduler does. `warn` receives the names of the pending pods."""
+def _load_cache(algorithm: SchedulingAlgorithm, state: ClusterState, warnings: Iterable[str]) -> SchedulingSimulation:
+    """Load the state as the live scheduler does."""
     state = release_pods(state, state.replaced)
     cache = algorithm.cache
     for kind in algorithm.model.related_kinds.values():
@@ -125,14 +123,15 @@ def _load_cache(
             if _is_bound(pod) and (entry := cache.get_assigned_pod(get_pod_key(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
-    warnings = warn(sorted(cache.waiting))
-    reports = () if algorithm.model.capacity_is_allocatable else state.nodes
-    return SchedulingSimulation(algorithm, KubeletAdmission.from_state(state), warnings, list_existing, reports=reports)
+    return SchedulingSimulation(algorithm, KubeletAdmission.from_state(state), warnings, list_existing)
 
 
 def _load_kestrel(
     state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator
 ) -> SchedulingSimulation:
+    # Such an amount was decoded as 0, and Kestrel must not count what it cannot read.
+    if unreadable := [text for text in state.warnings if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
+        raise PreviewError("\n".join(unreadable))
     if not translator.releases_pods:
         state = release_pods(state, [*state.pods, *state.replaced])
     translated_nodes = [translator.translate_node(node) for node in state.nodes]
@@ -157,7 +156,6 @@ def _load_kestrel(
     warnings = [
         *_collect_node_warnings(state.nodes, nodes.values(), NODE in users),
         *_collect_pod_warnings(new, bound, nodes),
-        *collect_pending_pod_warnings([format_namespaced_name(pod) for pod in state.pods if needs_scheduling(pod)]),
     ]
     for pod in bound:
         for problem in pod.translation.accounting_problems:
@@ -177,18 +175,20 @@ def _load_kestrel(
 PROFILES = {
     KestrelAlgorithm.name: PreviewProfile(_load_kestrel, models_boards=False),
     Kube32Algorithm.name: PreviewProfile(_load_kube32, models_boards=True),
-    KubernetesAlgorithm.name: PreviewProfile(_load_kubernetes, models_boards=False, lenient=False),
+    KubernetesAlgorithm.name: PreviewProfile(_load_kubernetes, models_boards=False),
 }
 DEFAULT_PROFILE = Kube32Algorithm.name
 
 
-def has_upstream_controllers(state: ClusterState, profile: str) -> bool:
-    """Return whether a preview models upstream's workload controllers rather than kube32's.
+def select_cluster_profile(state: ClusterState, profile: str) -> str:
+    """Return the `serve --profile` whose API rules and controllers a preview with this scheduler uses.
 
     `--scheduler-profile` does not change a simulator's controllers, so a preview that uses the simulator's own
     scheduler also uses its controllers.
     """
-    return not PROFILES[state.server_profile if profile == state.server_scheduler else profile].models_boards
+    if profile == state.server_scheduler:
+        return state.server_profile
+    return Kube32Algorithm.name if PROFILES[profile].models_boards else KubernetesAlgorithm.name
 
 
 def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
@@ -214,7 +214,7 @@ def _with_priority(pod: JsonObject, state: ClusterState) -> JsonObject:
     spec = pod["spec"]
     if spec.get("priority") is not None or not spec.get("priorityClassName"):
         return pod
-    values = {obj["metadata"]["name"]: obj.get("value", 0) for obj in state.priority_classes}
+    values = {obj["metadata"]["name"]: obj.get("value", 0) for obj in state.objects.get("PriorityClass", ())}
     value = values.get(spec["priorityClassName"])
     return pod if value is None else {**pod, "spec": {**spec, "priority": value}}
 
@@ -305,17 +305,10 @@ def _assume_bound_pods(
         yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints), pod.translation.unsupported_terms)
 
 
-def collect_kube32_warnings(nodes: Sequence[JsonObject], pending: Sequence[str]) -> Iterator[str]:
-    """Yield warnings about pending pods and about using the kube32 profile without boards."""
+def collect_kube32_warnings(nodes: Sequence[JsonObject]) -> Iterator[str]:
+    """Yield a warning if the kube32 profile is used without boards."""
     if nodes and not any(map(reports_free_resources, nodes)):
         yield "no boards found, and the kube32 profile ignores cpu, taints and affinity; use --profile kubernetes"
-    yield from collect_pending_pod_warnings(pending)
-
-
-def collect_pending_pod_warnings(names: Collection[str]) -> Iterator[str]:
-    """Yield a warning that the preview ignores these pending pods, if there are any."""
-    if names:
-        yield f"pending pods are ignored but may be scheduled first: {format_names(names)}"
 
 
 def _collect_node_warnings(

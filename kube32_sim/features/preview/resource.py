@@ -1,7 +1,7 @@
 """Serve SchedulingPreview requests from the server's current state.
 
-If the request and the scheduler both use the kube32 profile, a small preview of new workloads runs on the live
-scheduler cache. All other previews run in a worker thread on a copy of the state.
+A single pod is placed on the live scheduler cache if possible, or else on a copy of it in a worker thread. All other
+previews are simulated on the server's event loop, as forks are.
 """
 
 from __future__ import annotations
@@ -15,40 +15,37 @@ from kube32_controllers.common.scheduler import Scheduler
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, offload, report_work, run_step
 from kube32_sim.apis.sim import GROUP
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.registry.identity import ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
+from kube32_sim.features.preview.direct import admit_pods, are_standalone_pods, place_pods
+from kube32_sim.features.preview.engine import check_manifests, predict
 from kube32_sim.features.preview.live import (
-    NODES,
     CapturedState,
     TranslationCache,
     read_related_state,
     simulate_live,
 )
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
-from kube32_sim.features.preview.placer import (
-    MAX_NODE_RESULTS,
-    PodPlacer,
-    create_placer,
-    iter_missing_controller_warnings,
-    place_all,
-)
+from kube32_sim.features.preview.placements import ClusterState, Prediction, PreviewError
+from kube32_sim.features.preview.placer import MAX_NODE_RESULTS, PodPlacer, create_placer
 from kube32_sim.features.preview.printer import build_document
-from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
-from kube32_sim.features.preview.rollout import needs_rollout_plan, plan_changes
-from kube32_sim.features.preview.workloads import expand_manifests
+from kube32_sim.features.preview.profiles import PROFILES
+from kube32_sim.features.preview.sandbox import SandboxFactory
+from kube32_sim.features.preview.simulator import open_simulator
+from kube32_sim.options.values import ConfigDocument
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "SchedulingPreview"
 MAX_PODS = 5_000  # per request
-MAX_INLINE_PODS, MAX_INLINE_NODE_RESULTS = 200, 20_000  # per preview that runs on the event loop
 MAX_CACHED_OBJECTS = 20_000  # Kestrel translations are not cached for more nodes and pods than this
 CACHE_TTL = 60.0  # real seconds that translations stay cached after the last preview
 MAX_CAUSES = 50  # field errors per response
@@ -70,10 +67,24 @@ class _PreviewRequest:
 class PreviewResource:
     """The handler for SchedulingPreview requests. `scheduler` is None if the scheduler is disabled."""
 
-    def __init__(self, registry: Registry, scheduler: Scheduler | None, profile: str, scheduler_profile: str) -> None:
-        self._profile, self._scheduler_profile = profile, scheduler_profile
+    def __init__(
+        self,
+        *,
+        registry: Registry,
+        scheduler: Scheduler | None,
+        profile: str,
+        scheduler_profile: str,
+        scheduler_config: ConfigDocument | None,
+        admission: AdmissionConfig,
+        sandbox_factory: SandboxFactory,
+    ) -> None:
         self._registry = registry
         self._scheduler = scheduler
+        self._profile = profile
+        self._scheduler_profile = scheduler_profile
+        self._scheduler_config = scheduler_config
+        self._admission = admission
+        self._sandbox_factory = sandbox_factory
         self._translations: TranslationCache | None = None
         self._real_clock = RealClock()
         self._cancel_expiry: Callable[[], object] = lambda: None
@@ -89,83 +100,94 @@ class PreviewResource:
         name = metadata.get("name", "")
         preview_request = await run_step(_parse_request, name, spec, self._scheduler_profile, size=request.size)
         try:
-            with pause_gc():
-                status = self._preview_live(preview_request) if request.size < LARGE_INPUT_BYTES else None
-                if status is None:
-                    status = await self._preview_offloaded(preview_request)
+            prediction = self._preview_live(preview_request) if request.size < LARGE_INPUT_BYTES else None
+            if prediction is None:
+                prediction = await self._preview_copy(request, preview_request)
+            if prediction.rejections:
+                raise PreviewError("\n".join(prediction.rejections))
         except PreviewError as error:
             raise errors.invalid(
                 GROUP, KIND, name, list(_to_field_errors(error, preview_request))[:MAX_CAUSES]
             ) from None
         echoed = {key: metadata[key] for key in ("name", "labels", "annotations") if metadata.get(key)}
-        envelope = build_document((), preview_request.profile)
-        return {**envelope, "metadata": echoed, "spec": {**spec, "profile": preview_request.profile}, "status": status}
+        document = build_document(prediction, preview_request.profile)
+        return {**document, "metadata": echoed, "spec": {**spec, "profile": preview_request.profile}}
 
-    def _preview_live(self, request: _PreviewRequest) -> JsonObject | None:
-        """Compute the preview's status on the live scheduler cache, or return None if a worker thread is needed."""
-        store, scheduler = self._registry.store, self._scheduler
-        if scheduler is None or not request.profile == self._scheduler_profile == DEFAULT_PROFILE:
+    def _preview_live(self, request: _PreviewRequest) -> Prediction | None:
+        """Place a single pod on the live scheduler cache. Return None if the request needs more than that."""
+        scheduler = self._scheduler
+        if scheduler is None or request.profile != self._scheduler_profile or request.profile == KestrelAlgorithm.name:
             return None
-        max_pods = min(MAX_INLINE_PODS, MAX_INLINE_NODE_RESULTS // max(1, store.count(NODES)))
-        try:
-            pods, state = self._expand_manifests(request, read_related_state(store, request.manifests), max_pods)
-        except PreviewError:
-            return None  # The preview is too large, or it has an error that `_compute_status` reports.
-        if needs_rollout_plan(pods, state, request.profile):
+        if not are_standalone_pods(request.manifests, request.profile):
             return None
-        with simulate_live(scheduler.algorithm, store, state) as simulation:
-            return _build_status(PodPlacer(simulation), pods, state, request)
+        state = self._add_settings(read_related_state(self._registry, request.manifests[0], scheduler.cache), request)
+        pods = admit_pods(request.manifests, state, request.profile, self._admission)
+        if pods is None:
+            return None
+        with pause_gc(), simulate_live(scheduler.algorithm, self._registry.store, state) as simulation:
+            return place_pods(PodPlacer(simulation), pods, state, details=True, limit=request.limit)
 
-    async def _preview_offloaded(self, request: _PreviewRequest) -> JsonObject:
-        """Compute the preview's status in a worker thread.
+    async def _preview_copy(self, write: WriteRequest, request: _PreviewRequest) -> Prediction:
+        def may_list(resource_type: ResourceType, namespace: str) -> bool:
+            attributes = AuthorizationAttributes(
+                "list", resource_type.group, resource_type.version, resource_type.plural, namespace=namespace
+            )
+            return self._registry.authorizer.decide(write.user, attributes).allowed
+
+        captured = CapturedState(self._registry, request.manifests, may_list)
+        max_pods = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(captured.nodes)))
+        check_manifests(request.manifests, len(captured.nodes), max_pods)
+        if are_standalone_pods(request.manifests, request.profile):
+            with pause_gc():
+                prediction = await self._place_offloaded(request, captured)
+            if prediction is not None:
+                return prediction
+        state = self._add_settings(await offload(captured.decode), request)
+        async with open_simulator(
+            state, request.profile, self._sandbox_factory, request.manifests, max_pods
+        ) as simulator:
+            return await predict(simulator, request.manifests, details=True, limit=request.limit)
+
+    async def _place_offloaded(self, request: _PreviewRequest, captured: CapturedState) -> Prediction | None:
+        """Place standalone pods in a worker thread, or return None if they need a simulation.
 
         Kestrel translations are cached for `CACHE_TTL` seconds if the cluster has at most `MAX_CACHED_OBJECTS` nodes
         and pods in total.
         """
-        captured = CapturedState(self._registry.store)
         if request.profile != KestrelAlgorithm.name:
-            return await offload(self._compute_status, request, captured, None)
+            return await offload(self._place, request, captured, None)
         translations = self._translations or TranslationCache()
         self._drop_translations()  # Take the cache, so that concurrent previews cannot share it.
-        status = await offload(self._compute_status, request, captured, translations)
+        prediction = await offload(self._place, request, captured, translations)
         if self._translations is None and len(captured.nodes) + len(captured.pods) <= MAX_CACHED_OBJECTS:
             self._translations = translations
             self._cancel_expiry = self._real_clock.call_at(self._real_clock.now() + CACHE_TTL, self._drop_translations)
-        return status
+        return prediction
 
-    def _compute_status(
+    def _place(
         self, request: _PreviewRequest, captured: CapturedState, translations: TranslationCache | None
-    ) -> JsonObject:
+    ) -> Prediction | None:
         if translations is not None:
             translations.refresh(captured)
-            pods, state = self._expand_manifests(request, captured.decode(translations), MAX_PODS)
-            if not needs_rollout_plan(pods, state, request.profile):
-                return _build_status(create_placer(request.profile, state, pods, translations), pods, state, request)
-        pods, state = self._expand_manifests(request, captured.decode(), MAX_PODS)
-        planned, state = plan_changes(pods, state, request.profile)
-        return _build_status(create_placer(request.profile, state, planned), planned, state, request)
+        state = self._add_settings(captured.decode(translations), request)
+        pods = admit_pods(request.manifests, state, request.profile, self._admission)
+        if pods is None:
+            return None
+        placer = create_placer(request.profile, state, pods, translations)
+        return place_pods(placer, pods, state, details=True, limit=request.limit, progress=report_work)
 
-    def _expand_manifests(
-        self, request: _PreviewRequest, state: ClusterState, max_pods: int
-    ) -> tuple[list[CandidatePod], ClusterState]:
-        max_pods = min(max_pods, MAX_NODE_RESULTS // max(1, len(state.nodes)))
-        state = replace(state, server_profile=self._profile, server_scheduler=self._scheduler_profile)
-        return expand_manifests(request.manifests, state, request.profile, max_pods=max_pods)
+    def _add_settings(self, state: ClusterState, request: _PreviewRequest) -> ClusterState:
+        config = self._scheduler_config if request.profile == self._scheduler_profile else None
+        return replace(
+            state,
+            server_profile=self._profile,
+            server_scheduler=self._scheduler_profile,
+            scheduler_config=config,
+        )
 
     def _drop_translations(self) -> None:
         self._translations = None
         self._cancel_expiry()
-
-
-def _build_status(
-    placer: PodPlacer, candidates: Sequence[CandidatePod], state: ClusterState, request: _PreviewRequest
-) -> JsonObject:
-    placements = place_all(placer, candidates, details=True, limit=request.limit, progress=report_work)
-    status: JsonObject = build_document(placements, placer.profile, state.outcomes)["status"]
-    warnings = dict.fromkeys(
-        (*state.warnings, *iter_missing_controller_warnings(candidates, placer.profile), *placer.warnings)
-    )
-    return {**status, "warnings": list(warnings)} if warnings else status
 
 
 def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _PreviewRequest:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -11,13 +10,11 @@ from functools import cached_property
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.boards import KubeletAdmission, copy_nodes_without_pods, get_revision
-from kube32_sim.features.preview.placements import get_object_key
-from kube32_sim.features.preview.volumes import CLAIM, VOLUME
+from kube32_sim.features.preview.boards import KubeletAdmission, get_revision
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import find_static_rejection_reason
 from kube32_sim.kestrel.models import Amounts, PodSpec, Request
-from kube32_sim.scheduler.interface import SELECTED_NODE, Decision, SchedulingAlgorithm
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.affinity import ParsedTerm
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
@@ -50,7 +47,6 @@ class SchedulingSimulation:
         warnings: Messages about the parts of the initial state that the simulation ignores.
         list_existing: Lists the initially bound pods, oldest first. Called on demand.
         pod_limits: Pod counts by node above which a preview warns.
-        reports: The Nodes whose scores depend on their latest report, which changes when an existing pod is deleted.
     """
 
     def __init__(
@@ -60,9 +56,7 @@ class SchedulingSimulation:
         warnings: Iterable[str],
         list_existing: Callable[[], Iterable[BoundPod]] = tuple,
         pod_limits: Mapping[str, int | None] | None = None,
-        reports: Iterable[JsonObject] = (),
     ) -> None:
-        self._reports = {node["metadata"]["name"]: node for node in reports}
         self.algorithm, self.cache, self.table = algorithm, algorithm.cache, algorithm.cache.table
         self.policy, self.resources = self.cache.model.policy, self.cache.model.resources
         self.admission = admission
@@ -116,32 +110,6 @@ class SchedulingSimulation:
         self.cache.forget(pod.entry)
         self.admission.remove(pod.obj, pod.node)
         self.cache.on_rollback(self.admission.add, pod.obj, pod.node)
-
-    def delete_existing(self, pods: Iterable[JsonObject]) -> None:
-        """Permanently remove existing pods from the simulation, ignoring pending or already removed pods."""
-        for obj in pods:
-            neighbors = self.existing_pods.get(obj["spec"].get("nodeName", ""), [])
-            if pod := next((other for other in neighbors if get_object_key(other.obj) == get_object_key(obj)), None):
-                neighbors.remove(pod)
-                if report := self._reports.get(pod.node):
-                    self.admission.remove(obj, pod.node)
-                    self.cache.drop_pod(pod.entry.name)
-                    self._reports[pod.node] = report = copy_nodes_without_pods([report], [obj])[0]
-                    self.cache.put_node(report, sys.maxsize)  # The report includes all running pods.
-                elif pod.entry.node is not None:  # It may have been preempted.
-                    self.remove(pod)
-
-    def reserve_volumes(self, namespace: str, decision: Decision) -> None:
-        """Record the volumes and the node that a decision selects for a pod's unbound claims."""
-        for claim, volume in decision.volumes:
-            reference = {"namespace": namespace, "name": claim}
-            if volume:
-                obj = self.cache.get_objects(VOLUME)[volume]
-                self.cache.put_object(VOLUME, {**obj, "spec": {**obj["spec"], "claimRef": reference}})
-            else:
-                obj = self.cache.get_objects(CLAIM, namespace)[claim]
-                annotations = {**(obj["metadata"].get("annotations") or {}), SELECTED_NODE: decision.node}
-                self.cache.put_object(CLAIM, {**obj, "metadata": {**obj["metadata"], "annotations": annotations}})
 
     @contextmanager
     def override_node(self, obj: JsonObject) -> Iterator[None]:

@@ -1,43 +1,121 @@
-"""Load the initial state of a preview from a running cluster or a file."""
+"""Load the initial state of a preview from a running cluster or a file. A cluster only receives GET requests."""
 
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
+
+import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
+from kube32_sim.apis import sim
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.apis.sim import PROFILE_LABEL, SCHEDULER_LABEL
 from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
-from kube32_sim.features.preview.kinds import OTHER_KINDS
+from kube32_sim.client.manifests import Manifest, decode_manifests, parse_manifests
+from kube32_sim.features.preview.kinds import CLUSTER_WIDE_KINDS, CRD_KIND, get_kind_key, is_custom_group
+from kube32_sim.features.preview.objects import RESOURCE_TYPES, decode_existing, describe_unknown_kind
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
+from kube32_sim.features.preview.references import find_pod_spec, iter_references
+from kube32_sim.features.snapshot.files import STDIO
+from kube32_sim.features.snapshot.files import read_file as read_bytes
+from kube32_sim.features.snapshot.reader import split_json_lines
+from kube32_sim.storage.gc_pause import pause_gc
 
 if TYPE_CHECKING:
     from kube32_sim.client.http import HttpClient
     from kube32_sim.client.kubeconfig import Access
-    from kube32_sim.client.manifests import Manifest
+
+# Kinds that can make a change fail although no manifest refers to them.
+_RESTRICTING_KINDS = (
+    "ResourceQuota",
+    "LimitRange",
+    "PodDisruptionBudget",
+    "HorizontalPodAutoscaler",
+    "ValidatingAdmissionPolicy",
+    "ValidatingWebhookConfiguration",
+    "MutatingWebhookConfiguration",
+)
+_IRRELEVANT_KINDS = frozenset(("Event", "Lease"))
 
 
-PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
-LIMIT_RANGES = Resource("", "v1", "limitranges")
+class ListRequest(NamedTuple):
+    """A kind to list in one namespace, or in all if `namespace` is ""."""
+
+    api_version: str
+    kind: str
+    namespace: str
 
 
-async def read_cluster(access: Access) -> ClusterState:
-    """Read the state from an API server, listing nodes and pods at the same resourceVersion."""
-    from kube32_sim.client.http import HttpClient
+def plan_extra_lists(manifests: Sequence[Manifest], policies: Iterable[JsonObject]) -> list[ListRequest]:
+    """Return what must be listed in addition to `CLUSTER_WIDE_KINDS`.
 
+    These are the kinds of the manifests, the kinds that their pods refer to and the parameters of admission policies.
+    """
+    requests = []
+    for manifest in manifests:
+        requests.append(ListRequest(manifest.api_version, manifest.kind, manifest.namespace))
+        for reference in iter_references(find_pod_spec(manifest.obj)):
+            requests.append(ListRequest(reference.api_version, reference.kind, manifest.namespace))
+    for policy in policies:
+        if parameters := policy.get("spec", {}).get("paramKind"):
+            requests.append(ListRequest(parameters.get("apiVersion", ""), parameters.get("kind", ""), ""))
+    if any(is_custom_group(request.api_version.rpartition("/")[0]) for request in requests):
+        requests.append(ListRequest("apiextensions.k8s.io/v1", CRD_KIND, ""))
+    covered = {"Pod", "Node", *CLUSTER_WIDE_KINDS}
+    return [item for item in dict.fromkeys(requests) if get_kind_key(item.api_version, item.kind) not in covered]
+
+
+class StateBuilder:
+    """Collector of the lists that a state is made of."""
+
+    def __init__(self) -> None:
+        self.objects: dict[str, list[JsonObject]] = defaultdict(list)
+        self.listed: set[tuple[str, str]] = set()
+        self.warnings: list[str] = []
+
+    def add_list(self, request: ListRequest, items: Iterable[JsonObject]) -> None:
+        key = get_kind_key(request.api_version, request.kind)
+        self.objects[key] += ({**item, "apiVersion": request.api_version, "kind": request.kind} for item in items)
+        self.listed.add((key, request.namespace))
+
+    def add_failure(self, plural: str, message: str) -> None:
+        self.warnings.append(f"{plural} cannot be read and are ignored: {message}")
+
+    def list_policies(self) -> list[JsonObject]:
+        return [*self.objects["ValidatingAdmissionPolicy"], *self.objects["MutatingAdmissionPolicy"]]
+
+    def build(self, nodes: Sequence[JsonObject], pods: Sequence[JsonObject]) -> ClusterState:
+        for kind in ("PriorityClass", "RuntimeClass"):
+            if (kind, "") not in self.listed:
+                self.objects[kind] = _infer_classes(kind, pods)
+        return ClusterState(nodes, pods, warnings=self.warnings, objects=dict(self.objects), listed=self.listed)
+
+
+def iter_cluster_wide_lists() -> Iterator[tuple[ListRequest, Resource]]:
+    for kind, resource in CLUSTER_WIDE_KINDS.items():
+        api_version = f"{resource.group}/{resource.version}".removeprefix("/")
+        yield ListRequest(api_version, kind, ""), resource
+
+
+async def read_cluster(access: Access, manifests: Sequence[Manifest] = ()) -> ClusterState:
+    """Read what previewing `manifests` needs from an API server. Nodes and pods have the same resourceVersion."""
+    from kube32_sim.client.http import HttpClient  # slow to import, and a file does not need it
+
+    builder = StateBuilder()
     async with HttpClient(access) as client:
         try:
             nodes = await client.list(NODES)
             pods = await client.list(PODS, at=nodes.resource_version)
-            resources = [Resource(group, "v1", plural) for group, plural in OTHER_KINDS.values()]
-            classes, ranges, *others = await asyncio.gather(
-                *(_read_if_allowed(client, resource) for resource in (PRIORITY_CLASSES, LIMIT_RANGES, *resources))
-            )
+            await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in iter_cluster_wide_lists()))
+            for request in plan_extra_lists(manifests, builder.list_policies()):
+                await _discover_and_list(client, builder, request)
             settings: dict[str, str] = {}
             with suppress(ApiError):  # Only a simulator has a Clock.
                 settings = (await client.get(CLOCKS, "", "cluster"))["metadata"].get("labels", {})
@@ -45,74 +123,102 @@ async def read_cluster(access: Access) -> ClusterState:
             raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
         except UnreachableError as error:
             raise PreviewError(f"cannot reach the cluster: {error}") from error
-    objects = {kind: items for kind, (items, _) in zip(OTHER_KINDS, others, strict=True)}
-    return ClusterState(
-        nodes.items,
-        pods.items,
-        priority_classes=classes[0],
-        limit_ranges=ranges[0],
-        namespaces=[namespace["metadata"]["name"] for namespace in objects["Namespace"]] or None,
-        warnings=[warning for _, warning in (classes, ranges, *others) if warning],
-        objects=objects,
-        server_profile=settings.get(PROFILE_LABEL, ""),
-        server_scheduler=settings.get(SCHEDULER_LABEL, ""),
+    builder.listed.add(("Pod", ""))
+    builder.warnings.sort()  # The responses arrive in any order.
+    return replace(
+        builder.build(nodes.items, pods.items),
+        server_profile=settings.get(sim.PROFILE_LABEL, ""),
+        server_scheduler=settings.get(sim.SCHEDULER_LABEL, ""),
     )
 
 
-async def _read_if_allowed(client: HttpClient, resource: Resource) -> tuple[list[JsonObject], str]:
-    """List a resource and return its objects and a warning, which is "" on success.
-
-    After an API error, the list is empty. A 404 produces no warning.
-    """
+async def _list_if_allowed(client: HttpClient, builder: StateBuilder, request: ListRequest, resource: Resource) -> None:
     try:
-        return (await client.list(resource)).items, ""
+        builder.add_list(request, (await client.list(resource, request.namespace)).items)
     except ApiError as error:
-        return [], "" if error.code == 404 else f"{resource.plural} cannot be read and are ignored: {error.message}"
+        if error.code != 404:
+            builder.add_failure(resource.plural, error.message)
+
+
+async def _discover_and_list(client: HttpClient, builder: StateBuilder, request: ListRequest) -> None:
+    group, _, version = request.api_version.rpartition("/")
+    if not all(part.replace(".", "").replace("-", "").isalnum() for part in request.api_version.split("/")):
+        return  # It cannot be part of a path. Applying the manifest reports the error.
+    try:
+        discovery = await client.request("GET", f"/apis/{group}/{version}" if group else f"/api/{version}")
+    except ApiError as error:
+        if error.code != 404:
+            builder.add_failure(f"the resources of {request.api_version}", error.message)
+        return
+    for entry in discovery.get("resources") or ():
+        if entry["kind"] == request.kind and "/" not in entry["name"] and "list" in entry.get("verbs", ()):
+            scoped = request if entry.get("namespaced") else request._replace(namespace="")
+            if (get_kind_key(request.api_version, request.kind), scoped.namespace) not in builder.listed:
+                await _list_if_allowed(client, builder, scoped, Resource(group, version, entry["name"]))
 
 
 def read_file(path: str) -> ClusterState:
-    """Read the state from a file such as the output of `kubectl get nodes,pods -A -o yaml`.
+    """Read the state from the output of `snapshot save` or `kubectl get`, or from handwritten objects.
 
-    Raises ManifestError or PreviewError with one line per problem. Unknown fields, and invalid objects other than
-    Nodes, produce warnings.
+    Raises CommandError with one line per problem. Unknown fields, and invalid objects other than Nodes, produce
+    warnings.
     """
-    from kube32_sim.client.manifests import read_manifests
-
-    collector = _StateCollector()
-    for manifest in read_manifests([path]):
-        try:
+    collector = _FileCollector()
+    with pause_gc():
+        header, manifests = _parse_file(path)
+        for manifest in manifests:
             collector.add(manifest)
-        except PreviewError as error:
-            if manifest.kind == "Node":
-                collector.problems.append(str(error))
-            else:
-                collector.warnings += [f"{line}; the object is ignored" for line in str(error).splitlines()]
     if collector.problems:
         raise PreviewError("\n".join(collector.problems))
-    if not collector.by_kind["Node"]:
+    nodes = collector.objects.pop("Node", [])
+    if not nodes:
         raise PreviewError(f"{path}: the file contains no Node objects")
-    return ClusterState(
-        collector.by_kind["Node"],
-        collector.by_kind["Pod"],
-        priority_classes=collector.by_kind["PriorityClass"] or _infer_priority_classes(collector.by_kind["Pod"]),
-        limit_ranges=collector.by_kind["LimitRange"],
-        warnings=collector.warnings,
-        objects={kind: collector.by_kind[kind] for kind in OTHER_KINDS},
-    )
+    is_complete = bool(header.get("complete"))
+    # Handwritten objects describe the whole cluster, whereas an export may have left out any kind.
+    if not is_complete and "uid" in nodes[0]["metadata"]:
+        absent = [kind for kind in ("Pod", *_RESTRICTING_KINDS) if (kind, "") not in collector.listed]
+        if absent:
+            collector.warnings.append(
+                f"{path} has no {', '.join(absent)} objects, so any that the cluster has are ignored; "
+                "export the cluster with kube32-sim snapshot save"
+            )
+    pods = collector.objects.pop("Pod", [])
+    return replace(collector.build(nodes, pods), is_complete=is_complete)
 
 
-def _infer_priority_classes(pods: list[JsonObject]) -> list[JsonObject]:
-    """Reconstruct the PriorityClasses that admission resolved for existing pods."""
-    specs = {pod["spec"].get("priorityClassName"): pod["spec"] for pod in pods if "priority" in pod["spec"]}
-    return [
-        {
-            "metadata": {"name": name},
-            "value": spec["priority"],
-            "preemptionPolicy": spec.get("preemptionPolicy", "PreemptLowerPriority"),
-        }
-        for name, spec in specs.items()
-        if name
-    ]
+def _parse_file(path: str) -> tuple[JsonObject, list[Manifest]]:
+    """Return the spec of the file's snapshot header, or `{}` if it has none, and its objects."""
+    name = "standard input" if path == STDIO else path
+    data = read_bytes(path)
+    lines = split_json_lines(data)
+    if lines is not None:
+        with suppress(orjson.JSONDecodeError):  # The general parser describes the error.
+            values = [(orjson.loads(line), f"{name}, line {number}") for number, line in enumerate(lines, 1) if line]
+            if len(values) > 1:
+                header = values.pop(0)[0] if _is_header(values[0][0]) else {}
+                return header.get("spec") or {}, parse_manifests(values)
+    first, separator, rest = data.removeprefix(b"---\n").partition(b"\n---\n")
+    if separator and b"\nkind: Snapshot\n" in first:
+        return {"complete": b"\n  complete: true" in first}, decode_manifests(name, b"---\n" + rest)
+    return {}, decode_manifests(name, data)
+
+
+def _is_header(value: object) -> bool:
+    return isinstance(value, dict) and (value.get("apiVersion"), value.get("kind")) == (sim.API_VERSION, "Snapshot")
+
+
+def _infer_classes(kind: str, pods: Iterable[JsonObject]) -> list[JsonObject]:
+    """Reconstruct the PriorityClasses or RuntimeClasses that admission resolved for existing pods."""
+    classes = {}
+    for pod in pods:
+        spec = pod.get("spec") or {}
+        if kind == "PriorityClass" and spec.get("priorityClassName") and "priority" in spec:
+            policy = spec.get("preemptionPolicy", "PreemptLowerPriority")
+            classes[spec["priorityClassName"]] = {"value": spec["priority"], "preemptionPolicy": policy}
+        elif kind == "RuntimeClass" and spec.get("runtimeClassName") and spec.get("overhead"):
+            classes[spec["runtimeClassName"]] = {"handler": "unknown", "overhead": {"podFixed": spec["overhead"]}}
+    type_meta = {"apiVersion": RESOURCE_TYPES[kind].api_version, "kind": kind}
+    return [{**type_meta, "metadata": {"name": name}, **fields} for name, fields in classes.items()]
 
 
 def assume_pod_limits(state: ClusterState) -> ClusterState:
@@ -120,9 +226,10 @@ def assume_pod_limits(state: ClusterState) -> ClusterState:
 
     Handwritten Nodes often omit the limit, which kube-scheduler would treat as 0. A warning lists the affected nodes.
     """
-    nodes, names = list(state.nodes), []
+    nodes = list(state.nodes)
+    names = []
     for index, node in enumerate(nodes):
-        allocatable = (node.get("status") or {}).get("allocatable")
+        allocatable = get_nested(node, "status.allocatable")
         if allocatable and "pods" not in allocatable and not reports_free_resources(node):
             nodes[index] = {**node, "status": {**node["status"], "allocatable": {**allocatable, "pods": "110"}}}
             names.append(node["metadata"]["name"])
@@ -130,29 +237,39 @@ def assume_pod_limits(state: ClusterState) -> ClusterState:
     return replace(state, nodes=nodes, warnings=[*state.warnings, warning]) if names else state
 
 
-class _StateCollector:
-    """The decoded and defaulted objects of a state file, grouped by kind."""
+class _FileCollector(StateBuilder):
+    """The objects of a state file. Those that affect scheduling are decoded and defaulted."""
 
     def __init__(self) -> None:
-        self.by_kind: dict[str, list[JsonObject]] = {
-            kind: [] for kind in ("Node", "Pod", "PriorityClass", "LimitRange", *OTHER_KINDS)
-        }
-        self.warnings: list[str] = []
+        super().__init__()
         self.problems: list[str] = []
-        self._seen: dict[tuple[str, str, str], str] = {}
+        self._seen: dict[tuple[str, str, str], Manifest] = {}
 
     def add(self, manifest: Manifest) -> None:
-        from kube32_sim.features.preview.objects import decode_existing, find_resource_type
+        try:
+            self._add(manifest)
+        except PreviewError as error:
+            if manifest.kind == "Node":
+                self.problems.append(str(error))
+            else:
+                self.warnings += [f"{line}; the object is ignored" for line in str(error).splitlines()]
 
-        if manifest.kind not in self.by_kind or (resource_type := find_resource_type(manifest)) is None:
+    def _add(self, manifest: Manifest) -> None:
+        kind = get_kind_key(manifest.api_version, manifest.kind)
+        if kind in _IRRELEVANT_KINDS:
             return
-        obj, warnings = decode_existing(manifest, resource_type)
-        self.warnings += warnings
-        key = (manifest.kind, manifest.namespace if resource_type.namespaced else "", manifest.name)
-        if key in self._seen:
+        obj = manifest.obj
+        if resource_type := RESOURCE_TYPES.get(kind):
+            if manifest.api_version != resource_type.api_version:
+                raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
+            obj, warnings = decode_existing(manifest, resource_type)
+            obj |= {"apiVersion": manifest.api_version, "kind": manifest.kind}
+            self.warnings += warnings
+        first = self._seen.setdefault((kind, obj["metadata"].get("namespace", ""), manifest.name), manifest)
+        if first is not manifest:
             uid = obj["metadata"].get("uid")
-            if uid and any(other["metadata"].get("uid") == uid for other in self.by_kind[manifest.kind]):
+            if uid and uid == first.obj["metadata"].get("uid"):
                 return  # Overlapping queries, such as `kubectl get all,pods`, repeat objects.
-            raise PreviewError(f"{manifest.display_name}: duplicate of the object in {self._seen[key]}")
-        self._seen[key] = manifest.source
-        self.by_kind[manifest.kind].append(obj)
+            raise PreviewError(f"{manifest.display_name}: duplicate of the object in {first.source}")
+        self.objects[kind].append(obj)
+        self.listed.add((kind, ""))

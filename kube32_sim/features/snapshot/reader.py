@@ -127,7 +127,7 @@ class _SnapshotParser:
             self.problems.append(str(error))
             return
         display_name = "stdin" if file == STDIO else file
-        lines = _split_json_lines(data)
+        lines = split_json_lines(data)
         if lines is not None:
             self._parse_lines(lines, display_name)
         else:
@@ -214,7 +214,7 @@ class _SnapshotParser:
         (self._crds if kind == _CRD_KIND else self._objects).append((line, source))
 
 
-def _split_json_lines(data: bytes) -> list[bytes] | None:
+def split_json_lines(data: bytes) -> list[bytes] | None:
     """Split data in JSON lines format. Return None for YAML or multi-line JSON."""
     first = next((line.strip() for line in BytesIO(data) if not line.isspace()), b"")
     if not _is_json_line(first):

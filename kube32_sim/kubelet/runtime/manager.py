@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.sim import GROUP
@@ -75,6 +76,10 @@ class ContainerRuntime:
         self._write_callbacks = []
         for callback in callbacks:
             callback()
+
+    def is_frozen(self, pod: JsonObject) -> bool:
+        """Return whether kubelets must leave a pod's status as it is. Only a preview freezes pods."""
+        return False
 
     def get_pod(self, pod_uid: str) -> PodRuntime | None:
         return self.pods.get(pod_uid)

@@ -84,10 +84,10 @@ async def send(cluster: Cluster, method: str, path: str, body: Any, content_type
         (bodies, "decode_body", MAPS_PATH, config_map("c", a=LARGE)),
         (DocumentCache, "get_json", "/openapi/v3/version", None),
         (
-            previews,
-            "place_all",
+            previews.CapturedState,
+            "decode",
             f"{SIM}/schedulingpreviews",
-            {"spec": {"objects": [with_kind("Deployment", deployment("web", 201))]}},
+            {"spec": {"objects": [with_kind("Deployment", deployment("web", 2))]}},
         ),
         (
             ImportValidator,

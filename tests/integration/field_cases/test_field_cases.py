@@ -107,7 +107,7 @@ def test_pod_runs_on_node_that_advertises_its_extended_resource(cluster: Blockin
 def test_preview_counts_running_pods(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     new = tmp_path / "new.yaml"
     new.write_text(yaml.safe_dump(with_kind("Pod", pod("new", requests={"memory": "24Gi"}))))
-    assert main.run(["preview", "-f", str(new), "--nodes", str(find_case(10)), "--verify"]) == 1
+    assert main.run(["preview", "-f", str(new), "--nodes", str(find_case(10))]) == 1
     assert "1 Insufficient memory" in capsys.readouterr().out
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -65,6 +66,7 @@ class StoreWebhookDispatcher:
         client: WebhookClient,
         *,
         skip_simulated: bool,
+        instead_of_call: Callable[[str, AdmissionRequest], None] | None = None,
     ) -> None:
         self._mutating = WebhookConfigurations(table, store, MUTATING)
         self._validating = WebhookConfigurations(table, store, VALIDATING)
@@ -75,6 +77,7 @@ class StoreWebhookDispatcher:
         self._client = client
         self._store = store
         self._skip_simulated = skip_simulated
+        self._instead_of_call = instead_of_call
 
     async def stop(self) -> None:
         self._mutating.stop()
@@ -172,6 +175,9 @@ class StoreWebhookDispatcher:
         With `skip_simulated`, a webhook that is backed by simulated pods is not called, and the response allows the
         request with a warning.
         """
+        if self._instead_of_call is not None:  # A preview must not reach another cluster's webhooks.
+            self._instead_of_call(hook.name, request)
+            return None
         if request.dry_run and not hook.supports_dry_run:
             raise review.build_dry_run_unsupported_error(hook.name)
         if self._skip_simulated and (reason := self._client.explain_simulated_backend(hook.client_config, self._store)):

@@ -1,10 +1,16 @@
 """Build ordinary nodes and workloads, and request previews through the API."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
+from kube32_sim.client.manifests import Manifest, parse_manifests
+from kube32_sim.cluster.sandbox import PreviewSandbox
+from kube32_sim.features.preview.engine import predict
+from kube32_sim.features.preview.placements import ClusterState, Prediction
+from kube32_sim.features.preview.simulator import open_simulator
 from tests.support import objects
 from tests.support.objects import with_kind
 
@@ -29,3 +35,24 @@ def nodes_of(status):
 
 async def preview(cluster: Cluster, **spec: Any) -> JsonObject:
     return (await cluster.client.create(PREVIEWS, "", {"spec": spec}))["status"]
+
+
+async def simulate(
+    state: ClusterState, manifests: Sequence[Manifest], profile: str = "kube32", *, details: bool = False
+) -> Prediction:
+    """Preview manifests by simulation, even if they are standalone pods."""
+    async with open_simulator(state, profile, PreviewSandbox, manifests) as simulator:
+        return await predict(simulator, manifests, details=details)
+
+
+def to_manifests(*objects: JsonObject) -> list[Manifest]:
+    return parse_manifests((obj, f"document {number}") for number, obj in enumerate(objects, 1))
+
+
+def requesting(cpu: str, **fields: Any) -> list[JsonObject]:
+    """Build the containers of a pod that requests CPU."""
+    return [objects.container(resources={"requests": {"cpu": cpu}}, **fields)]
+
+
+def named_pod(name: str, **spec: Any) -> JsonObject:
+    return {**objects.pod_manifest(**spec), "metadata": {"name": name}}

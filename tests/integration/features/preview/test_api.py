@@ -16,12 +16,9 @@ from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
-from kube32_sim.features.preview.placer import create_placer, place_all
 from kube32_sim.features.preview.printer import build_document
-from kube32_sim.features.preview.rollout import plan_changes
 from kube32_sim.features.preview.state import read_cluster
-from kube32_sim.features.preview.workloads import expand_manifests
-from tests.integration.features.preview.helpers import PREVIEWS, preview
+from tests.integration.features.preview.helpers import PREVIEWS, preview, simulate, to_manifests
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support import objects
 from tests.support.rbac import binding, rule
@@ -73,15 +70,11 @@ def fingerprint(cluster: Cluster) -> bytes:
     return orjson.dumps([cluster.store.revision, nodes])
 
 
-async def cli_preview(cluster: Cluster, pods: list[JsonObject], profile: str, limit: int = 0) -> JsonObject:
-    """Compute the status as the `preview` command would."""
-    from kube32_sim.client.manifests import parse_manifests
-
-    values = [({"apiVersion": "v1", "kind": "Pod", **item}, f"spec.pods[{index}]") for index, item in enumerate(pods)]
-    candidates, state = expand_manifests(parse_manifests(values), await read_cluster(cluster.access), profile)
-    candidates, state = plan_changes(candidates, state, profile)
-    placer = create_placer(profile, state, candidates)
-    return build_document(place_all(placer, candidates, details=True, limit=limit), profile, state.outcomes)["status"]
+async def cli_preview(cluster: Cluster, pods: list[JsonObject], profile: str) -> JsonObject:
+    """Compute the status by simulation, which the API's shortcut for standalone pods must match."""
+    manifests = to_manifests(*({"apiVersion": "v1", "kind": "Pod", **item} for item in pods))
+    state = await read_cluster(cluster.access, manifests)
+    return build_document(await simulate(state, manifests, profile, details=True), profile)["status"]
 
 
 @pytest.mark.parametrize("seed", seeds(range(25)))
@@ -89,7 +82,7 @@ async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
-        await cluster.clock.settle()
+        await cluster.advance(2)  # A preview lets pending pods go first.
         pods = [manifest.obj for manifest in generator.manifests()]
         before = fingerprint(cluster)
         result = await preview(cluster, pods=pods)
@@ -103,32 +96,12 @@ async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
                 assert unschedulable_message(created) == placement["message"]
 
 
-@pytest.mark.parametrize("seed", seeds(range(25, 45)))
-async def test_replacing_existing_pods_matches_cli_and_is_rolled_back(seed: int) -> None:
-    async with Cluster(ONLY_SCHEDULER) as cluster:
-        generator = RandomCluster(cluster, seed)
-        await generator.populate()
-        await cluster.clock.settle()
-        existing = [item["metadata"]["name"] for item in (await cluster.client.list(PODS, namespace="default")).items]
-        chosen = random.Random(seed).sample(existing, min(3, len(existing)))
-        pods = [{"metadata": {"name": name}, "spec": generator.spec()} for name in chosen] + [pod("new")]
-        before = fingerprint(cluster)
-        result = await preview(cluster, pods=pods)
-        assert fingerprint(cluster) == before
-        assert result == {**(await cli_preview(cluster, pods, "kube32")), **warnings_of(result)}
-        assert await preview(cluster, pods=pods) == result
-
-
-def warnings_of(status: JsonObject) -> JsonObject:
-    return {"warnings": status["warnings"]} if "warnings" in status else {}
-
-
 @pytest.mark.parametrize("seed", seeds(range(10)))
 async def test_kestrel_profile_matches_cli(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
-        await cluster.clock.settle()
+        await cluster.advance(2)  # A preview lets pending pods go first.
         pods = [pod(f"new-{number}", f"{10 + number}Ki") for number in range(4)]
         before = fingerprint(cluster)
         for _ in range(2):
@@ -147,6 +120,7 @@ async def test_kestrel_server_previews_with_both_profiles() -> None:
             assert profile == "kestrel" or nodes_by_pod(result) == {"one": "a", "two": None}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", seeds(range(10, 16)))
 async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
@@ -161,10 +135,11 @@ async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
                 await generator.report(f"n{generator.rng.randrange(6)}")
             elif existing:
                 await cluster.client.delete(PODS, "default", generator.rng.choice(existing)["metadata"]["name"])
-            await cluster.clock.settle()
-            pods = [pod("x", f"{10 + number}Ki"), pod("old-0", "12Ki")]
+            await cluster.advance(2)  # A preview lets pending pods go first.
+            pods = [pod("x", f"{10 + number}Ki"), pod("y", "12Ki")]
             result = await preview(cluster, profile="kestrel", pods=pods)
-            assert result["placements"] == (await cli_preview(cluster, pods, "kestrel"))["placements"]
+            async with cluster.fork() as fork:  # It has no cache.
+                assert result == await preview(fork, profile="kestrel", pods=pods)
 
 
 async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -262,7 +237,7 @@ async def test_preview_with_pending_pod_causes_no_writes(cluster: Cluster) -> No
     revision = cluster.store.revision
     for _ in range(3):
         result = await preview(cluster, pods=[pod("x"), pod("y")])
-    assert any("default/hopeless" in warning for warning in result["warnings"])
+    assert nodes_by_pod(result) == {"x": "a", "y": "b"}
     assert cluster.store.revision == revision
 
 
@@ -297,7 +272,6 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
         "spec.objects[0]",
         "no match",
     ),
-    ({"objects": [deployment(0)]}, "spec.objects[0]", "creates no pods: spec.replicas is 0"),
     ({"objects": [deployment(2_000_000_000)]}, "spec.objects[0]", "a preview is limited to 5000"),
     ({"objects": [deployment(1) | {"spec": {}}]}, "spec.objects[0].spec.selector", "Required value"),
     (

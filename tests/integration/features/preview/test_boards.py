@@ -1,16 +1,14 @@
 """Test how previews model the resource reports and kubelet admission of boards."""
 
-from dataclasses import replace
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli.commands.verify import find_mismatches
 from kube32_sim.features.preview.boards import release_pods
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.kubelet.node_object import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import get_builtin_node_types
+from tests.integration.features.preview.helpers import simulate, to_manifests
 from tests.support import objects
 
 S3 = get_builtin_node_types()["esp32-s3"]
@@ -131,15 +129,6 @@ def test_pod_with_node_name_bypasses_scheduler_and_uses_resources() -> None:
     assert too_much.note == "b0 rejects the pod: OutOfmemory"
 
 
-def test_pending_pods_cause_warning() -> None:
-    waiting = [{**pod(f"w{number}"), "status": {"phase": "Pending"}} for number in range(5)]
-    placer = create_placer("kube32", ClusterState([board("b0")], waiting))
-    (warning,) = placer.warnings
-    names = ", ".join(f"default/w{number}" for number in range(5))
-    assert warning == f"pending pods are ignored but may be scheduled first: {names}"
-    assert create_placer("kube32", ClusterState([board("b0")], [])).warnings == ()
-
-
 def test_cluster_without_boards_causes_warning() -> None:
     node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}}}
     (warning,) = create_placer("kube32", ClusterState([node], [])).warnings
@@ -161,7 +150,7 @@ def test_replaced_pod_does_not_raise_capacity_of_ordinary_node() -> None:
 
 
 @pytest.mark.parametrize("revisions", [(0, 0), (5, 5)])
-async def test_verify_agrees_when_pod_and_node_have_equal_revisions(revisions: tuple[int, int]) -> None:
+async def test_simulation_agrees_when_pod_and_node_have_equal_revisions(revisions: tuple[int, int]) -> None:
     """Revisions are equal if a file omits them or if the report was adjusted for replaced pods."""
     node_revision, pod_revision = revisions
     nodes = [board("b0", node_revision, memory="100Ki"), board("b1", node_revision, memory="90Ki")]
@@ -169,24 +158,10 @@ async def test_verify_agrees_when_pod_and_node_have_equal_revisions(revisions: t
     candidate = CandidatePod(new_pod("new", memory="80Ki"))
     placement = create_placer("kube32", state).place(candidate, details=False)
     assert placement.node == "b0"
-    assert await find_mismatches([placement], state) == []
-
-
-async def test_verify_agrees_for_replaced_pods() -> None:
-    remaining, replaced = pod("a", "b0", 9, memory="40Ki"), pod("b", "b0", 8, memory="40Ki")
-    state = ClusterState([board("b0", memory="208Ki")], [remaining], replaced=[replaced])
-    placement = create_placer("kube32", state).place(CandidatePod(new_pod("c", memory="248Ki")), details=False)
-    assert placement.node == "b0"
-    assert await find_mismatches([placement], state) == []
-
-
-async def test_verify_reports_missing_namespace() -> None:
-    candidate = CandidatePod({**new_pod("c"), "metadata": {"name": "c", "namespace": "mine"}})
-    state = ClusterState([board("b0")], [], namespaces=["default"])
-    placement = create_placer("kube32", state).place(candidate, details=False)
-    assert await find_mismatches([placement], state) == ['mine/c: rejected: namespaces "mine" not found']
-    assert await find_mismatches([placement], replace(state, namespaces=["mine"])) == []
-    assert await find_mismatches([placement], replace(state, namespaces=None)) == []
+    (simulated,) = (
+        await simulate(state, to_manifests({"apiVersion": "v1", "kind": "Pod", **placement.pod.obj}))
+    ).placements
+    assert (simulated.node, simulated.score) == (placement.node, placement.score)
 
 
 def test_pod_with_unknown_node_name_is_not_placed() -> None:

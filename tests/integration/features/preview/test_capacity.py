@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.features.preview.capacity import MAX_PODS, CapacityEstimate, CapacityPlanner, Template, group_templates
+from kube32_sim.features.preview.capacity import MAX_PODS, CapacityEstimate, CapacityPlanner, Template
 from kube32_sim.features.preview.explain import would_run
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
 from tests.integration.features.preview.random_states import StateGenerator
 
@@ -19,7 +19,8 @@ def estimate_capacity(state: ClusterState, templates: list[Template], profile: s
 
 
 def template(pod: CandidatePod, count: int = 1) -> Template:
-    return group_templates([pod], {pod.name: count})[0]
+    obj = {**pod.obj, "spec": {**pod.obj["spec"], "preemptionPolicy": "Never"}}
+    return Template(f"pod/{pod.name}", CandidatePod(obj), count)
 
 
 def numbered(pod: CandidatePod, number: int) -> CandidatePod:
@@ -61,7 +62,7 @@ def test_capacity_of_mixed_workloads_counts_complete_rounds(profile: str) -> Non
     for seed in SEEDS:
         draw, state = random_state(seed, profile)
         pods = [CandidatePod(draw.pod(name, kestrel=profile == "kestrel")) for name in ("one", "two")]
-        mix = group_templates(pods, {"one": 4, "pod/two": 2})
+        mix = [template(pods[0], 4), template(pods[1], 2)]
         estimate = estimate_capacity(state, mix, profile)
         assert estimate.per_round == (2, 1)
         one_round = [mix[0].pod, mix[0].pod, mix[1].pod]
@@ -106,11 +107,3 @@ def test_estimate_reports_limiting_resource_and_node_count() -> None:
     assert [(usage.free_before, usage.free_after) for usage in estimate.usage if usage.resource == "memory"] == [
         (204800, 8192)
     ]
-
-
-def test_group_templates_rejects_unknown_workloads_and_daemonsets() -> None:
-    pod = CandidatePod(StateGenerator(3).pod("new", kestrel=False))
-    with pytest.raises(PreviewError, match=r"--count: other: no such workload; the manifests contain pod/new"):
-        group_templates([pod], {"other": 3})
-    with pytest.raises(PreviewError, match="DaemonSet/ds: a DaemonSet runs one pod per node"):
-        group_templates([CandidatePod(pod.obj, "DaemonSet/ds")], {})

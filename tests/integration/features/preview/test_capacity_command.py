@@ -11,6 +11,7 @@ import yaml
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
+from tests.integration.features.preview.helpers import machine
 from tests.support import objects
 from tests.support.servers import running_server
 
@@ -95,7 +96,9 @@ def test_explain_reports_maximum_request_for_pod_that_fits(capsys: pytest.Captur
     status = preview_json(capsys, "-f", "web.yaml", "--explain", "web-0")["status"]
     assert (status["fits"], status["node"]) == (True, "b")
     field = "spec.containers[0].resources.requests[memory]"
-    assert status["limits"] == [{"field": field, "resource": "memory", "now": "50Ki", "most": "100Ki"}]
+    assert status["limits"] == [
+        {"field": field, "resource": "memory", "now": "50Ki", "most": "50Ki"}
+    ]  # web-1 is there too
     assert preview("-f", "web.yaml", "--explain", "web-0") == 0
     assert capsys.readouterr().out.startswith("default/web-0 fits on b.\n")
 
@@ -225,8 +228,8 @@ def test_how_many_option_reports_each_workload(profile: str, capsys: pytest.Capt
     assert (result["kind"], result["spec"]) == ("CapacityPreview", {"profile": profile})
     capacity = result["status"]["capacity"]
     rows = [(row["name"], row["wanted"], row["fit"], row["perRound"], row["more"]) for row in capacity["templates"]]
-    assert rows == [("Deployment/web", 2, 2, 1, 2), ("Deployment/db", 2, 1, 1, 2)]  # rounds pack better
-    assert capacity["stop"]["template"] == "Deployment/web"
+    assert rows == [("Deployment/web", 2, 2, 1, 1), ("Deployment/db", 2, 1, 1, 1)]
+    assert capacity["stop"]["template"] == "Deployment/db"
 
 
 @pytest.mark.usefixtures("files")
@@ -239,7 +242,7 @@ def test_wide_output_includes_per_node_tables(capsys: pytest.CaptureFixture[str]
 
 
 def test_how_many_option_reports_unlimited_capacity(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    write(files / "nodes.yaml", node("a", "left"), node("b", "right"))
+    write(files / "nodes.yaml", machine("a"), machine("b"))
     write(files / "idle.yaml", pod("idle", "0"))
     arguments = ("-f", "idle.yaml", "--how-many", "--survive", "node", "--profile", "kestrel")
     status = preview_json(capsys, *arguments)["status"]
@@ -303,7 +306,7 @@ def test_survive_option_does_not_move_daemonset_pods(
     [
         ("--explain x --operations y", "--explain cannot be used with --operations"),
         ("--how-many --operations y", "--how-many cannot be used with --operations"),
-        ("-f x --survive node --verify", "--verify cannot be used with --survive"),
+        ("--drain a --survive node", "--survive cannot be used with --drain"),
         ("-f x --explain y --how-many", "--how-many cannot be used with --explain"),
         ("-f x --explain y --survive node", "--survive cannot be used with --explain"),
         ("-f x --count y=3", "--count requires --how-many"),
@@ -311,7 +314,6 @@ def test_survive_option_does_not_move_daemonset_pods(
         ("-f x --how-many --count y", 'invalid value "y" for --count: must be NAME=N, such as web=50'),
         ("-f x --how-many --count y=60000", 'invalid value "y=60000" for --count: the count must be at most 50000'),
         ("--how-many", "--how-many requires -f"),
-        ("--survive node", "--survive requires -f"),
         ("-f x --survive rack", 'invalid value "rack" for --survive'),
         ("-f x --explain /", "--explain requires a pod"),
         ("-f - --how-many --nodes -", "cannot both read from standard input"),

@@ -117,12 +117,11 @@ def test_invalid_operations_file_exits_with_1(
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ([], "one of -f, --explain or --operations is required"),
+        ([], "one of -f, --explain, --survive, --drain, --nodes-needed or --operations is required"),
         (["--operations", "x", "-f", "y"], "-f cannot be used with --operations"),
         (["--operations", "x", "--nodes", "y"], "--nodes cannot be used with --operations"),
         (["--operations", "x", "--server", "y"], "--server cannot be used with --operations"),
         (["--operations", "x", "--profile", "kube32"], "--profile kube32 cannot be used with --operations"),
-        (["--operations", "x", "--verify"], "--verify cannot be used with --operations"),
         (["--operations", "x", "-o", "wide"], "-o wide cannot be used with --operations"),
         (["-f", "x", "--nodes", "y", "--server", "z"], "not allowed with argument"),
         (["-f", "x", "-o", "xml"], 'invalid value "xml" for --output'),
@@ -184,27 +183,9 @@ def test_kestrel_profile_places_pods(capsys: pytest.CaptureFixture[str]) -> None
 
 
 @pytest.mark.usefixtures("files")
-def test_verify_reports_match(capsys: pytest.CaptureFixture[str]) -> None:
+def test_verify_is_ignored_with_a_notice(capsys: pytest.CaptureFixture[str]) -> None:
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify") == 1
-    assert "own scheduler (profile kube32), not a real cluster: all 3 pods match" in capsys.readouterr().err
-
-
-@pytest.mark.usefixtures("files")
-def test_verify_reports_match_with_kestrel_profile(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify", "--profile", "kestrel") == 1
-    assert "own scheduler (profile kestrel), not a real cluster: all 3 pods match" in capsys.readouterr().err
-
-
-@pytest.mark.usefixtures("files")
-def test_verify_mismatch_exits_with_1(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    async def differ(*_: object) -> list[str]:
-        return ["default/web-0: previewed on n1, scheduled on <none>"]
-
-    monkeypatch.setattr("kube32_sim.cli.commands.verify.find_mismatches", differ)
-    assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml", "--verify") == 1
-    err = capsys.readouterr().err
-    assert "differs: default/web-0: previewed on n1, scheduled on <none>\n" in err
-    assert "kube32-sim: 1 of 3 pods differ from the preview; checked against kube32-sim's own scheduler" in err
+    assert "--verify has been removed" in capsys.readouterr().err
 
 
 def test_missing_or_invalid_nodes_file_exits_with_1(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -290,6 +271,7 @@ def test_closed_standard_streams_exit_with_1(
 def test_incomplete_owner_references_are_accepted(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
     owned = {"name": "p", "ownerReferences": [{"kind": "ReplicaSet", "controller": True}]}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": owned, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+    pod["spec"]["nodeSelector"] = {"fits": "nowhere"}
     (files / "nodes.yaml").write_text(yaml.safe_dump_all([NODE, pod]))
     assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml") == 0, capsys.readouterr().err
 
@@ -313,7 +295,7 @@ def test_preview_against_server_creates_no_pods(files: Path) -> None:
     with running_server(files, "--board", "esp32-s3") as server:
         http = server.http()
         before = http.get("/api/v1/pods")["items"]
-        process = command("-f", "app.yaml", "--server", server.url, "--verify", directory=files)
+        process = command("-f", "app.yaml", "--server", server.url, directory=files)
         assert http.get("/api/v1/pods")["items"] == before
         http.close()
     assert process.returncode == 0, process.stderr

@@ -7,13 +7,11 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cli.commands.verify import find_mismatches
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.manifests import read_manifests
-from kube32_sim.features.preview.placements import ClusterState, PreviewError
-from kube32_sim.features.preview.placer import create_placer, place_all
+from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.state import read_cluster
-from kube32_sim.features.preview.workloads import expand_manifests
+from tests.integration.features.preview.helpers import simulate
 from tests.support.snapshots import load_files
 
 TERM = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "web"}}, "matchLabelKeys": ["version"]}
@@ -51,7 +49,7 @@ def get_selectors(pod: Any) -> list[Any]:
 
 @pytest.mark.parametrize("exported", [False, True])
 @pytest.mark.parametrize(("resource", "manifest"), [(PODS, POD), (Resource("batch", "v1", "jobs"), JOB)])
-async def test_preview_and_verify_produce_the_selectors_that_the_server_stores(
+async def test_preview_produces_the_selectors_that_the_server_stores(
     tmp_path: Path, resource: Resource, manifest: Any, exported: bool
 ) -> None:
     async with Cluster(clock="virtual") as cluster:
@@ -59,18 +57,16 @@ async def test_preview_and_verify_produce_the_selectors_that_the_server_stores(
         stored = await cluster.client.create(resource, "default", manifest)
         await cluster.advance(2)
         expected = [get_selectors(pod) for pod in (await cluster.client.list(PODS)).items]
-    candidates, state = expand_manifests(read_manifests([write(tmp_path, stored if exported else manifest)]), state)
-    placements = place_all(create_placer("kube32", state, candidates), candidates, details=False)
-    assert await find_mismatches(placements, state) == []
-    assert [get_selectors(pod.obj) for pod in candidates] == expected
+    prediction = await simulate(state, read_manifests([write(tmp_path, stored if exported else manifest)]))
+    assert [get_selectors(placement.pod.obj) for placement in prediction.placements] == expected
 
 
-def test_preview_rejects_a_new_pod_whose_selector_repeats_a_label_key(tmp_path: Path) -> None:
+async def test_preview_rejects_a_new_pod_whose_selector_repeats_a_label_key(tmp_path: Path) -> None:
     pod = json.loads(json.dumps(POD))
     selector = pod["spec"]["topologySpreadConstraints"][0]["labelSelector"]
     selector["matchExpressions"] = [{"key": "version", "operator": "In", "values": ["1"]}]
-    with pytest.raises(PreviewError, match="exists in both matchLabelKeys and labelSelector"):
-        expand_manifests(read_manifests([write(tmp_path, pod)]), ClusterState([], []))
+    (rejection,) = (await simulate(ClusterState([], []), read_manifests([write(tmp_path, pod)]))).rejections
+    assert "exists in both matchLabelKeys and labelSelector" in rejection
 
 
 async def test_snapshot_load_preserves_merged_selectors(tmp_path: Path) -> None:

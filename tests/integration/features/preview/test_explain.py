@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 
 import pytest
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.features.preview.explain import apply_changes, build_explanation, would_run
+from kube32_sim.features.preview import explain
+from kube32_sim.features.preview.explain import Explanation, apply_changes, would_run
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.pod_changes import CHANGE_KINDS
 from tests.integration.features.preview.random_states import StateGenerator
 
 PROFILES = ("kube32", "kestrel")
+
+
+def build_explanation(state: ClusterState, candidate: CandidatePod, profile: str) -> Explanation:
+    """Return the changes that the scheduler accepts, without trying them in a simulation."""
+
+    async def accept(*_: object) -> bool:
+        return True
+
+    return asyncio.run(explain.build_explanation(state, candidate, profile, accept))
 
 
 def can_place(state: ClusterState, candidate: CandidatePod, profile: str) -> bool:

@@ -438,16 +438,17 @@ def test_priority_class_resolves_priority_of_existing_pod():
     candidate["spec"]["priority"] = 5
     state = ClusterState([simple_node("n1", 4000)], [existing])
     assert "unknown PriorityClass 'low'; the node is excluded" in create_placer("kestrel", state).warnings[-1]
-    placer = create_placer("kestrel", replace(state, priority_classes=[{"metadata": {"name": "low"}, "value": 4}]), [])
+    placer = create_placer(
+        "kestrel", replace(state, objects={"PriorityClass": [{"metadata": {"name": "low"}, "value": 4}]}), []
+    )
     assert placer.place(CandidatePod(candidate), details=False).victims == (Victim("default/old", 4),)
 
 
-def test_unready_nodes_and_pending_pods_warn():
+def test_unready_nodes_warn():
     unready = simple_node("n1", 4000)
     unready["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     warnings = create_placer("kestrel", ClusterState([unready], [unbound_pod("w", "1")]), []).warnings
     assert "node n1 is not Ready: Kestrel checks only taints and may still place pods there" in warnings
-    assert "pending pods are ignored but may be scheduled first: default/w" in warnings
     unready["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
     assert create_placer("kestrel", ClusterState([unready], []), []).warnings == ()
 

@@ -9,10 +9,9 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli.commands.verify import find_mismatches
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
-from kube32_sim.features.preview.placer import create_placer, place_all
+from kube32_sim.features.preview.placer import create_placer
 from tests.integration.features.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator
@@ -53,20 +52,6 @@ def random_cluster(preset: str, seed: int, pod_count: int = 14) -> tuple[list[Js
         unique = {(taint["key"], taint["effect"]): taint for taint in node["spec"]["taints"]}
         node["spec"]["taints"] = list(unique.values())
     return nodes, [with_priority_class(pod_object(f"p{number}", writer.pod_spec())) for number in range(pod_count)]
-
-
-@pytest.mark.sample(2)
-@pytest.mark.parametrize("preset", TESTED_PRESETS)
-async def test_placements_match_preview(preset: str) -> None:
-    evicting = 0
-    for seed in range(6):
-        nodes, pods = random_cluster(preset, seed)
-        state = ClusterState(nodes, (), build_priority_classes(pods))
-        candidates = [CandidatePod(pod) for pod in pods]
-        placements = place_all(create_placer("kestrel", state, candidates), candidates, details=False)
-        assert await find_mismatches(placements, state, "kestrel") == [], (preset, seed)
-        evicting += any(placement.victims for placement in placements)
-    assert evicting or preset in ("static", "lonely")
 
 
 async def preview_pod(cluster: Cluster, pod: JsonObject) -> Placement:

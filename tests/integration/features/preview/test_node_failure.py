@@ -1,4 +1,4 @@
-"""Tests that compare node and zone failure analysis with brute force."""
+"""Tests that compare the scheduler-only search for node and zone failures with brute force."""
 
 from __future__ import annotations
 
@@ -7,14 +7,17 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.capacity import CapacityPlanner, group_templates
+from kube32_sim.features.preview.capacity import CapacityPlanner
 from kube32_sim.features.preview.explain import would_run
-from kube32_sim.features.preview.node_failure import analyze_failures, estimate_resilient_capacity, find_failure_domains
+from kube32_sim.features.preview.failure_search import NodeFailureAnalyzer, estimate_resilient_capacity
+from kube32_sim.features.preview.node_failure import find_failure_domains
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
+from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from tests.integration.features.preview.random_states import StateGenerator
+from tests.integration.features.preview.test_capacity import template
 
 PROFILES = ("kube32", "kestrel")
 
@@ -79,7 +82,7 @@ def random_state(seed: int, profile: str, max_pods: int) -> tuple[StateGenerator
 @pytest.mark.parametrize(("profile", "seed"), [("kube32", 245), ("kestrel", 414), ("kestrel", 437), ("kestrel", 567)])
 def test_survivability_is_not_monotonic_in_pod_count(profile: str, seed: int) -> None:
     draw, state = random_state(seed, profile, 8)
-    pod = group_templates([CandidatePod(draw.pod("new", kestrel=profile == "kestrel"))], {})[0]
+    pod = template(CandidatePod(draw.pod("new", kestrel=profile == "kestrel")))
     planner = CapacityPlanner(state, [pod], profile)
     planner.fill()
     result = estimate_resilient_capacity(planner, "node")
@@ -95,7 +98,7 @@ def test_resilient_capacity_matches_brute_force(profile: str, domain_type: str) 
     numbers = set()
     for seed in range(40):
         draw, state = random_state(seed, profile, 4)
-        pod = group_templates([CandidatePod(draw.pod("new", kestrel=profile == "kestrel"))], {})[0]
+        pod = template(CandidatePod(draw.pod("new", kestrel=profile == "kestrel")))
         planner = CapacityPlanner(state, [pod], profile)
         planner.fill()
         result = estimate_resilient_capacity(planner, domain_type)
@@ -119,38 +122,19 @@ def test_stranded_pods_match_brute_force(profile: str) -> None:
     stranding_failures = 0
     for seed in range(60):
         _, state = random_state(seed, profile, 14)
-        result = analyze_failures(state, [], profile, "node")
-        for loss in result.failures:
+        analyzer = NodeFailureAnalyzer(
+            create_simulation(state, profile, []), find_failure_domains(state, "node")[0], []
+        )
+        for loss in analyzer.simulate_failures():
             assert list(loss.stranded) == find_stranded(state, [], loss.nodes, profile), seed
             stranding_failures += bool(loss.stranded)
     assert stranding_failures > 10
 
 
-def test_unschedulable_new_pod_fails_survival_check() -> None:
-    draw = StateGenerator(5)
-    state = draw.state(kestrel=False, nodes=2, pods=0)
-    pod = draw.pod("huge", kestrel=False)
-    pod["spec"]["containers"][0]["resources"] = {"requests": {"memory": "1Gi"}}
-    result = analyze_failures(state, [CandidatePod(pod)], "kube32", "node")
-    assert result.unplaced == ("default/huge",)
-    assert not result.is_survivable
-
-
-def test_daemonset_pods_are_not_rescheduled() -> None:
-    draw = StateGenerator(6)
-    state = draw.state(kestrel=False, nodes=1, pods=1)
-    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "ds", "uid": "1", "controller": True}
-    assert not analyze_failures(state, [], "kube32", "node").is_survivable
-    state.pods[0]["metadata"]["ownerReferences"] = [owner]
-    result = analyze_failures(state, [], "kube32", "node")
-    assert result.is_survivable
-    assert result.failures[0].moved == 0
-
-
 def test_zone_analysis_requires_zone_labels() -> None:
     state = StateGenerator(7).state(kestrel=False, nodes=2, pods=0)
     del state.nodes[0]["metadata"]["labels"]["topology.kubernetes.io/zone"]
-    assert "excluded from zone failures" in analyze_failures(state, [], "kube32", "zone").warnings[0]
+    assert "excluded from zone failures" in find_failure_domains(state, "zone")[1][0]
     del state.nodes[1]["metadata"]["labels"]["topology.kubernetes.io/zone"]
     with pytest.raises(PreviewError, match=r"--survive zone: no node has the label topology\.kubernetes\.io/zone"):
-        analyze_failures(state, [], "kube32", "zone")
+        find_failure_domains(state, "zone")

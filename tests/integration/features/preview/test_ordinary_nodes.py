@@ -66,9 +66,8 @@ def test_only_board_nodes_report_free_resources(
 @pytest.mark.parametrize(
     ("name", "memory", "options", "expected"),
     [
-        ("new", "10Gi", ["--verify"], "2 Insufficient memory"),
-        ("new", "5Gi", ["--verify", "-o", "json"], '"node": "linux-0"'),
-        ("resident", "15Gi", ["--verify", "-o", "json"], '"node": "linux-0"'),
+        ("new", "10Gi", [], "2 Insufficient memory"),
+        ("new", "5Gi", ["-o", "json"], '"node": "linux-0"'),
         ("new", "10Gi", ["--explain", "new"], "2 Insufficient memory"),
         ("new", "2Gi", ["--how-many"], "pod/new    4\n"),
         ("new", "1Gi", ["--survive", "node"], "2 of 2 node failures would leave pods pending"),
@@ -88,10 +87,9 @@ def test_preview_of_a_file_subtracts_running_pods(
     )
     manifest = write(tmp_path / "pod.yaml", make_pod(name, memory))
     code = main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options])
-    out, err = capsys.readouterr()
+    out = capsys.readouterr().out
     assert expected in out
-    assert code == ("<none>" in out and "--verify" in options)
-    assert ("verified against" in err) == ("--verify" in options)
+    assert code == ("<none>" in out and not options)
 
 
 @PROFILES

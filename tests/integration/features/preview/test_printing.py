@@ -7,11 +7,16 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from kube32_sim.features.preview.placements import CandidatePod, NodeResult, Placement, Victim
-from kube32_sim.features.preview.printer import OUTPUTS, render
+from kube32_sim.features.preview import printer
+from kube32_sim.features.preview.placements import CandidatePod, NodeResult, Placement, Prediction, Victim
+from kube32_sim.features.preview.printer import OUTPUTS
 
 SCORED = ("memory", "esp32.io/gpio")
 TAINT = NodeResult("s3", "node(s) had untolerated taint(s)", detail="board=s3:NoSchedule")
+
+
+def render(placements, profile, output):
+    return printer.render(Prediction(placements), profile, output)
 
 
 def candidate(name: str, namespace: str = "default", owner: str = "") -> CandidatePod:

@@ -11,8 +11,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.preview.placements import PreviewError
+from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.state import read_cluster, read_file
-from kube32_sim.features.preview.workloads import expand_manifests
 from tests.support import objects
 
 
@@ -41,7 +41,7 @@ def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> No
     state = read_file(write_state(tmp_path, node(status={"allocatable": {"memory": "1Mb"}})))
     assert state.nodes[0]["status"]["allocatable"] == {"memory": "0"}
     with pytest.raises(PreviewError, match=r'document 1 .*status\.allocatable\.memory: quantity "1Mb"'):
-        expand_manifests([], state, "kestrel")
+        create_simulation(state, "kestrel", [])
 
 
 @pytest.mark.parametrize(
@@ -92,4 +92,4 @@ async def test_nodes_and_pods_are_read_at_same_revision(monkeypatch: pytest.Monk
         monkeypatch.setattr(HttpClient, "list", list_then_create_pod)
         state = await read_cluster(cluster.access)
     assert [item["metadata"]["name"] for item in state.pods] == ["before"]
-    assert set(state.namespaces or ()) >= {"default", "kube-system"}
+    assert ("", "kube-system") in state.index_objects("Namespace")

@@ -2,10 +2,11 @@
 
 import pytest
 
-from kube32_sim.features.preview.placements import CandidatePod, ClusterState
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.scheduler.kestrel.translation.objects import translate_pod, validate_new_pod
-from tests.integration.features.preview.preview_objects import expand, workload
+from tests.integration.features.preview.helpers import simulate
+from tests.integration.features.preview.preview_objects import workload
 from tests.integration.features.preview.translated import (
     REQUIRED,
     affinity,
@@ -125,7 +126,7 @@ UNSUPPORTED_CASES = [
 STATE = ClusterState([node_object("n", NODE_SPEC)], [])
 
 
-def test_stateful_set_volume_errors_point_to_source_fields():
+async def test_stateful_set_volume_errors_point_to_source_fields():
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     volumes = [{"name": "config", "configMap": {"name": "c"}}, {"name": "b", "emptyDir": {}}, VOLUME]
     stateful_set = workload(
@@ -134,9 +135,10 @@ def test_stateful_set_volume_errors_point_to_source_fields():
         volumeClaimTemplates=[{"metadata": {"name": name}, "spec": claim} for name in ("a", "b")],
         pod={"containers": [container()], "volumes": volumes, "schedulerName": "mine"},
     )
-    pods, _ = expand(stateful_set)
+    with pytest.raises(PreviewError) as caught:
+        await simulate(STATE, [stateful_set], "kestrel")
     reason = "ignores volumes, but this one may restrict the choice of node; remove it"
-    assert [line.rpartition("): ")[2] for line in preview_errors(STATE, *pods)] == [
+    assert [line.rpartition("): ")[2] for line in str(caught.value).splitlines()] == [
         "spec.template.spec.schedulerName: Kestrel cannot act as scheduler 'mine'; remove it",
         f"spec.volumeClaimTemplates[0]: Kestrel {reason}",
         f"spec.volumeClaimTemplates[1]: Kestrel {reason}",

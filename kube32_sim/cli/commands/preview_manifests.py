@@ -1,0 +1,125 @@
+"""Read the input of `kube32-sim preview`, and preview standalone pods or start a simulation."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.cli.commands.output import write_stdout
+from kube32_sim.cli.progress import show_progress_bar
+from kube32_sim.client.manifests import Manifest, read_manifests
+from kube32_sim.features.preview import placer
+from kube32_sim.features.preview.direct import admit_pods, place_pods
+from kube32_sim.features.preview.placements import ClusterState, Prediction, PreviewError
+from kube32_sim.features.preview.printer import render
+from kube32_sim.features.preview.profiles import detect_profile
+from kube32_sim.features.preview.state import assume_pod_limits, read_cluster, read_file
+from kube32_sim.options import ServeOptions
+from kube32_sim.options.nodes import LINUX
+
+DEFAULT_NAMESPACE = "default"
+STARTUP_SECONDS = 2.0  # simulated, until new nodes accept pods
+_NODE_COUNTS = re.compile(r"-?\d+|[^/]*=[^/]*")
+
+
+async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Manifest]]:
+    """Return the cluster's state and the manifests, and fill in `parsed.profile` and `parsed.namespace`."""
+    config = None
+    if parsed.scheduler_config is not None:
+        parsed.profile = "kubernetes"
+        config = ServeOptions(scheduler_config=parsed.scheduler_config).scheduler_config
+    if parsed.nodes:
+        parsed.namespace = parsed.namespace or DEFAULT_NAMESPACE
+        manifests = read_manifests(parsed.filename, parsed.namespace)
+        state = await _create_empty_cluster(parsed, manifests) if _is_count(parsed.nodes) else read_file(parsed.nodes)
+    else:
+        from kube32_sim.client.kubeconfig import find_access  # slow to import
+
+        access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
+        parsed.namespace = parsed.namespace or access.namespace or DEFAULT_NAMESPACE
+        manifests = read_manifests(parsed.filename, parsed.namespace)
+        state = await read_cluster(access, manifests)
+    parsed.profile = parsed.profile or state.server_scheduler
+    if not parsed.profile:
+        parsed.profile, reason = detect_profile(state.nodes)
+        print_stderr(f"Using --profile {parsed.profile} because {reason}")
+    if parsed.nodes and parsed.profile == "kubernetes":
+        state = assume_pod_limits(state)
+    if parsed.board_file is not None:
+        from kube32_sim.features.preview.node_changes import add_board_types  # imports the kubelet
+
+        state = add_board_types(state, parsed.board_file)
+    return replace(state, scheduler_config=config), manifests
+
+
+def _is_count(nodes: str) -> bool:
+    return _NODE_COUNTS.fullmatch(nodes) is not None and not os.path.isfile(nodes)
+
+
+async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[Manifest]) -> ClusterState:
+    """Return the state of the cluster that `serve` starts with the same `--nodes` and `--profile`."""
+    from kube32_sim.cluster.cluster import Cluster  # slow to import
+
+    only_linux = set(re.findall(r"([^=,]+)=", parsed.nodes)) == {LINUX}
+    profile = parsed.profile or ("kubernetes" if only_linux else "kube32")
+    cluster = Cluster(
+        nodes=parsed.nodes,
+        profile="kubernetes" if profile == "kubernetes" or (only_linux and profile == "kestrel") else "kube32",
+        scheduler_profile=profile,
+        board_file=parsed.board_file,
+        clock="virtual",
+    )
+    async with cluster:
+        await cluster.advance(STARTUP_SECONDS)
+        state = await read_cluster(cluster.access, manifests)
+    if not parsed.profile:
+        print_stderr(f"Using --profile {profile} because {detect_profile(state.nodes)[1]}")
+    return state
+
+
+def preview_directly(
+    parsed: argparse.Namespace, state: ClusterState, manifests: Sequence[Manifest]
+) -> Prediction | None:
+    """Return the prediction for standalone pods, or None if the manifests need a simulation."""
+    pods = admit_pods(manifests, state, parsed.profile)
+    if pods is None:
+        return None
+    check_output_size(parsed, len(pods), len(state.nodes))
+    pod_placer = placer.create_placer(parsed.profile, state, pods)
+    with show_progress_bar(len(pods), "pods") as progress:
+        return place_pods(pod_placer, pods, state, details=wants_details(parsed), limit=parsed.limit, progress=progress)
+
+
+def wants_details(parsed: argparse.Namespace) -> bool:
+    return parsed.output not in (None, "table")
+
+
+def check_output_size(parsed: argparse.Namespace, pods: int, nodes: int) -> None:
+    nodes = min(nodes, parsed.limit or nodes)
+    if wants_details(parsed) and pods * nodes > placer.MAX_NODE_RESULTS:
+        raise PreviewError(
+            f"-o {parsed.output} is limited to {placer.MAX_NODE_RESULTS} per-node results: "
+            f"{pods} pods on {nodes} nodes would produce {pods * nodes}; use -o table or --limit"
+        )
+
+
+def print_warnings(warnings: Iterable[str]) -> None:
+    for warning in dict.fromkeys(warnings):
+        print_stderr(f"Warning: {warning}")
+
+
+def print_prediction(parsed: argparse.Namespace, prediction: Prediction) -> int:
+    """Print a prediction and return the exit status. Raise PreviewError if an object would be rejected."""
+    print_warnings(prediction.warnings)
+    if prediction.placements or prediction.outcomes or not prediction.rejections:
+        write_stdout(render(prediction, parsed.profile, parsed.output or "table"))
+    problems = prediction.list_problems()
+    if problems:
+        print_stderr(f"kube32-sim: {'; '.join(problems)}")
+    if prediction.rejections:
+        raise PreviewError("\n".join(prediction.rejections))
+    return 1 if problems else 0

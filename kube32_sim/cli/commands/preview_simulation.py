@@ -1,0 +1,170 @@
+"""Run the previews that need a simulation: workloads, --explain, --how-many, --survive, --drain and --nodes-needed."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from dataclasses import replace
+
+from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.cli.commands.output import write_stdout
+from kube32_sim.cli.commands.preview_manifests import check_output_size, print_prediction, print_warnings, wants_details
+from kube32_sim.cli.progress import show_progress_bar
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.cluster.sandbox import PreviewSandbox
+from kube32_sim.features.preview import capacity_printer, changes_printer
+from kube32_sim.features.preview.boards import release_pods
+from kube32_sim.features.preview.drain import drain_nodes, select_nodes
+from kube32_sim.features.preview.engine import check_manifests, count_requested_pods, predict
+from kube32_sim.features.preview.explain import Explanation, build_explanation
+from kube32_sim.features.preview.node_count import count_needed_nodes
+from kube32_sim.features.preview.node_failure import analyze_failures
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement, Prediction, PreviewError
+from kube32_sim.features.preview.scaling import ScalingAnalysis
+from kube32_sim.features.preview.simulator import MAX_PODS, Simulator, open_simulator
+from kube32_sim.features.preview.trials import SuggestionTrials
+from kube32_sim.scheduler.cache import get_pod_key
+
+Answer = tuple[str, Sequence[str]]  # the output and the warnings
+_EXPECTED_TRIALS = 20  # of a search for the number of nodes, for the progress bar
+
+
+async def simulate(
+    parsed: argparse.Namespace, state: ClusterState, manifests: Sequence[Manifest], *, has_question: bool
+) -> int:
+    """Print the result and return the exit status, which is 0 for a question that could be answered."""
+    check_manifests(manifests, len(state.nodes), MAX_PODS)
+    total = sum(count_requested_pods(manifest, len(state.nodes)) for manifest in manifests)
+    details = wants_details(parsed) and not has_question
+    if details:
+        check_output_size(parsed, total, len(state.nodes))
+    async with open_simulator(state, parsed.profile, PreviewSandbox, manifests) as simulator:
+        if parsed.how_many:
+            return _print_answer(await _count_pods(parsed, simulator, manifests))
+        with show_progress_bar(total, "pods") as simulator.on_pod_created:
+            prediction = await predict(simulator, manifests, details=details, limit=parsed.limit)
+        simulator.on_pod_created = int
+        if not has_question:
+            return print_prediction(parsed, prediction)
+        if prediction.rejections:
+            raise PreviewError("\n".join(prediction.rejections))
+        text, warnings = await _answer(parsed, simulator, prediction)
+        return _print_answer((text, [*prediction.warnings, *warnings]))
+
+
+def _print_answer(answer: Answer) -> int:
+    text, warnings = answer
+    print_warnings(warnings)
+    write_stdout(text)
+    return 0
+
+
+async def _answer(parsed: argparse.Namespace, simulator: Simulator, prediction: Prediction) -> Answer:
+    """Answer a question about the cluster as it is after the manifests have been applied."""
+    output = parsed.output or "table"
+    if parsed.explain is not None:
+        explanation = await _explain(parsed, simulator, prediction)
+        return changes_printer.render(explanation, output), explanation.warnings
+    failing = [get_pod_key(item.pod.obj) for item in prediction.placements if not item.node or item.note]
+    if parsed.nodes_needed:
+        pending = set(simulator.scheduler.cache.waiting)
+        with show_progress_bar(_EXPECTED_TRIALS, "trials") as progress:
+            needed = await count_needed_nodes(simulator, progress)
+        # No node helps a pod that is not even created.
+        needed = replace(needed, unplaced=[*needed.unplaced, *(name for name in failing if name not in pending)])
+        text = capacity_printer.render_nodes_needed(parsed.profile, needed, output)
+        return text, [*prediction.failures, *needed.warnings]
+    if parsed.drain is not None:
+        nodes = select_nodes(simulator, parsed.drain)
+        with show_progress_bar(len(nodes), "nodes") as progress:
+            drain = await drain_nodes(simulator, nodes, progress)
+        return capacity_printer.render_drain(parsed.profile, drain, output), [
+            *prediction.list_problems(),
+            *drain.warnings,
+        ]
+    with show_progress_bar(len(simulator.state.nodes), "nodes") as progress:
+        analysis = await analyze_failures(simulator, parsed.survive, progress)
+    analysis = replace(analysis, unplaced=tuple(failing))
+    warnings = [*replace(prediction, placements=(), unstarted=0).list_problems(), *analysis.warnings]
+    if pending := set(simulator.scheduler.cache.waiting).difference(failing):
+        warnings.append(f"pods that are pending even without a failure: {format_names(sorted(pending))}")
+    return capacity_printer.render(parsed.profile, None, analysis, output), warnings
+
+
+async def _count_pods(parsed: argparse.Namespace, simulator: Simulator, manifests: Sequence[Manifest]) -> Answer:
+    survival = None
+    with show_progress_bar(MAX_PODS, "pods") as progress:
+        analysis = ScalingAnalysis(simulator, progress)
+        await analysis.prepare(manifests, dict(parsed.count))
+        simulator.on_pod_created = progress
+        estimate, planner = await analysis.estimate(mix=bool(parsed.count))
+        if parsed.survive:
+            survival = await analysis.estimate_survival(planner, parsed.survive)
+    warnings = [*analysis.warnings, *estimate.warnings, *(survival.warnings if survival else ())]
+    return capacity_printer.render(parsed.profile, estimate, survival, parsed.output or "table"), warnings
+
+
+async def _explain(parsed: argparse.Namespace, simulator: Simulator, prediction: Prediction) -> Explanation:
+    if parsed.filename:
+        placement = _find_placement(parsed.explain, prediction.placements, parsed.namespace)
+        candidate = placement.pod
+    else:
+        placement = None
+        candidate = _find_pending_pod(parsed.explain, simulator.state, parsed.namespace)
+    key = get_pod_key(candidate.obj)
+    state = simulator.capture_state()
+    own = [pod for pod in state.pods if get_pod_key(pod) == key]
+    state = replace(state, pods=[pod for pod in state.pods if get_pod_key(pod) != key])
+    if placement is not None and not own:  # It would not be created, or it is a hook that has been deleted.
+        return Explanation(placement, parsed.profile)
+
+    state = release_pods(state, own)  # A board's report includes the pod if it is running.
+    trials = SuggestionTrials(simulator, state, candidate.obj)
+    explanation = await build_explanation(state, candidate, parsed.profile, trials.confirm)
+    if placement is not None and (placement.node or explanation.fits):
+        # The simulation has seen more than the scheduler, such as the pod's victims or a missing ConfigMap.
+        explanation = replace(explanation, placement=placement)
+    return explanation
+
+
+def _parse_pod_name(text: str, namespace: str) -> tuple[str, str]:
+    """Parse `NAME`, `NAMESPACE/NAME` or `pod/NAME` into a namespace and a name."""
+    words = text.split("/")
+    if words[0] in ("pod", "pods", "po") and len(words) > 1:
+        words = words[1:]
+    if len(words) > 2 or not all(words):
+        raise PreviewError(f"--explain: {text!r} is not a valid pod name; use NAME or NAMESPACE/NAME")
+    return (words[0], words[1]) if len(words) == 2 else (namespace, words[0])
+
+
+def _find_placement(text: str, placements: Sequence[Placement], default_namespace: str) -> Placement:
+    namespace, name = _parse_pod_name(text, default_namespace)
+    has_namespace = "/" in text.removeprefix("pod/").removeprefix("pods/").removeprefix("po/")
+    named = [placement for placement in placements if placement.pod.name == name]
+    matches = [placement for placement in named if placement.pod.namespace == namespace or not has_namespace]
+    if len(matches) == 1:
+        return matches[0]
+    if matches:
+        qualified = ", ".join(get_pod_key(placement.pod.obj) for placement in matches)
+        raise PreviewError(f"--explain: multiple pods are named {name}: {qualified}")
+    names = [get_pod_key(placement.pod.obj) for placement in placements]
+    raise PreviewError(f"--explain: no pod {text} in the manifests (new pods: {format_names(names) or 'none'})")
+
+
+def _find_pending_pod(text: str, state: ClusterState, default_namespace: str) -> CandidatePod:
+    """Find a Pending pod of the cluster, and return it without its status."""
+    key = "/".join(_parse_pod_name(text, default_namespace))
+    pods = {get_pod_key(pod): pod for pod in state.pods}
+    pod = pods.get(key)
+    if pod is None:
+        pending = [name for name, other in pods.items() if not other["spec"].get("nodeName") and not is_finished(other)]
+        raise PreviewError(
+            f"--explain: no pod {key} in the cluster "
+            f"(Pending pods: {format_names(pending) or 'none'}); to explain a pod from a manifest, add -f FILE"
+        )
+    if is_finished(pod):
+        raise PreviewError(f"--explain: pod {key} has finished, so it will not be scheduled")
+    if node := pod["spec"].get("nodeName"):
+        raise PreviewError(f"--explain: pod {key} is already bound to node {node}")
+    return CandidatePod({name: value for name, value in pod.items() if name != "status"}, source=f"pod {key}")

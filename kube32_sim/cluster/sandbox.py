@@ -1,0 +1,281 @@
+"""Assemble the temporary control plane of a preview from the components of an ordinary cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from typing import Any
+
+from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.users import build_node_user
+from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339_micro
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
+from kube32_sim.apis.builtin import build_builtin_table, enable_leniency, remove_kube32_types
+from kube32_sim.apis.core.service_account_tokens import SigningKey
+from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
+from kube32_sim.apiserver.authentication.credentials import Credentials
+from kube32_sim.apiserver.bootstrap import bootstrap
+from kube32_sim.apiserver.loopback import LocalClient
+from kube32_sim.apiserver.registry.custom_types import CRDController
+from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
+from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client.runtime.controller import Controller
+from kube32_sim.client.runtime.runner import ControllerRunner
+from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor
+from kube32_sim.cluster.controller_manager import ControllerManager
+from kube32_sim.cluster.dependencies import ClusterDependencies
+from kube32_sim.cluster.profile import KUBERNETES, Profile, resolve_profile
+from kube32_sim.cluster.registry_factory import build_registry
+from kube32_sim.features.preview.sandbox import RunScope, SandboxSpec
+from kube32_sim.features.why.journal import Journal
+from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, build_heartbeat_patch
+from kube32_sim.kubelet.process import PROGRAM as KUBELET
+from kube32_sim.kubelet.process import KubeletGroup
+from kube32_sim.kubelet.resume import LEASES, resolve_node_type
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.usage import simulate_pod_usage
+from kube32_sim.options import ServeOptions
+from kube32_sim.storage.logs import LogStore
+from kube32_sim.storage.memory import MemoryStore
+from kube32_sim.storage.watch import WatchBroadcaster
+
+# These controllers affect no pod, act only because time passes, or would delete objects that a partial export lacks
+# the context for.
+_OMITTED_CONTROLLERS = frozenset(
+    (
+        *("cronjob", "endpoints", "event-ttl", "ingress", "metrics-apiservice", "namespace", "pod-garbage-collector"),
+        *(
+            "service-lb",
+            "serviceaccount-token",
+            "ttl-after-finished",
+            "device-discovery",
+            "csrcleaner",
+            "firmware-rollout",
+        ),
+    )
+)
+_NODE_CONTROLLERS = ("node-lifecycle", "node-taint")
+_INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of these only from their watches.
+
+
+class PreviewSandbox:
+    """Implementation of `features.preview.sandbox.Sandbox`.
+
+    `parent` holds the options of the server that is previewed, if that server is in this process.
+    """
+
+    def __init__(self, spec: SandboxSpec, parent: ServeOptions | None = None) -> None:
+        self._spec = spec
+        self._options = _derive_options(spec, parent)
+        self._profile = resolve_profile(self._options)
+        clock = VirtualClock(spec.start_time)
+        table = build_builtin_table()
+        if not self._profile.api.kube32_group:
+            remove_kube32_types(table)
+        if self._profile.api.lenient:
+            enable_leniency(table)
+        store = MemoryStore(table, clock)
+        self._key = SigningKey()
+        deps = ClusterDependencies(
+            clock=clock,
+            store=store,
+            # Another seed than a simulator's default, whose UIDs the loaded objects may have.
+            ids=IdGenerator(0).fork("preview"),
+            table=table,
+            credentials=Credentials(users_by_token=None, token="", key=self._key, context=None, ca=None),
+            journal=Journal(clock),
+        )
+        broadcaster = WatchBroadcaster(store, clock.task_counter)
+        binds_on_create = not spec.scheduler.algorithm.event_driven
+        self.registry = build_registry(
+            options=self._options,
+            profile=self._profile,
+            deps=deps,
+            authorizer=ALWAYS_ALLOW,
+            broadcasters={broadcaster},
+            pod_binding=PodBindingHook(store, spec.scheduler, lambda pod: None) if binds_on_create else None,
+            has_scheduler=True,
+            extra_hooks=[spec.pod_hook],
+            instead_of_webhooks=spec.on_webhook,
+        )
+        self.client = LocalClient(self.registry, broadcaster)
+        self._controllers: ControllerManager | None = None
+        self._kubelets: KubeletGroup | None = None
+
+    async def serve_custom_types(self) -> None:
+        controller = CRDController(self.registry, lambda group_resource, removed: None)
+        self.registry.add_post_write_hook(CRD_RESOURCE, controller.after_write)
+        await controller.start()
+
+    async def bootstrap(self) -> None:
+        await bootstrap(
+            self.client,
+            self.registry.store,
+            network=self._options.service_network,
+            port=0,
+            extra_namespaces=self._profile.api.extra_namespaces,
+            service=False,
+        )
+
+    def start(self, scope: RunScope) -> None:
+        registry = self.registry
+        self._controllers = _ScopedControllerManager(
+            scope,
+            binds_daemon_pods=self._spec.binds_daemon_pods,
+            options=self._options,
+            scheduler=self._spec.scheduler,
+            table=registry.table,
+            store=registry.store,
+            client=self.client,
+            recorder=scope.events,
+            clock=registry.clock,
+            ca="",
+            key=self._key,
+        )
+        self._controllers.start()
+        runtime = _FreezingRuntime(registry.clock, scope.is_frozen)
+        runtime.follow_store(registry.store)
+        self._kubelets = KubeletGroup(
+            lambda name: self.client.with_identity(KUBELET, build_node_user(name), shared_results=True),
+            registry.clock,
+            registry.ids,
+            nodes=(),
+            heartbeat_config=self._options.heartbeat,
+            rules=self._profile.kubelet,
+            runtime=runtime,
+        )
+
+    async def start_kubelet(self, node: str) -> None:
+        store = self.registry.store
+        stored = store.get((NODES.group, NODES.plural), node)
+        if stored is None or self._kubelets is None or self._kubelets.get(node) is not None:
+            return
+        node_type = resolve_node_type(store, stored.get_object())
+        if node_type is None:
+            return
+        # Without a Lease, the kubelet would register again and overwrite the node's labels and capacity.
+        if store.get(LEASES, f"{LEASE_NAMESPACE}/{node}") is None:
+            metadata = {"name": node, "namespace": LEASE_NAMESPACE, "uid": self.registry.ids.generate_uid()}
+            spec = {"holderIdentity": node, "renewTime": format_rfc3339_micro(self.registry.clock.now())}
+            await store.create(LEASES, f"{LEASE_NAMESPACE}/{node}", {"metadata": metadata, "spec": spec})
+        # With an outdated heartbeat, a board would report at once, and change its scores amid a batch of pods.
+        if node_type.reports_free_resources:
+            current = stored.copy()
+            heartbeat = build_heartbeat_patch(node_type, {}, current, self.registry.clock.now())
+            current["status"]["conditions"] = heartbeat["conditions"]
+            await store.update(stored.group_resource, node, lambda old: current)
+        await self._kubelets.resume([(node, node_type)])
+
+    async def stop(self) -> None:
+        if self._kubelets is not None:
+            await self._kubelets.stop()
+        if self._controllers is not None:
+            await self._controllers.stop()
+        self._kubelets = None
+        self._controllers = None
+
+    async def close(self) -> None:
+        await self.stop()
+        await self.registry.dynamic_admission.stop()
+
+
+def _derive_options(spec: SandboxSpec, parent: ServeOptions | None) -> ServeOptions:
+    options = ServeOptions(
+        port=0, nodes=0, clock="virtual", profile=spec.profile, scheduler_profile=spec.scheduler.algorithm.name
+    )
+    if not spec.is_simulator and spec.profile == KUBERNETES.name:
+        return replace(options, storage_provisioners=("*",))
+    if parent is None or resolve_profile(parent).name != spec.profile:
+        return options
+    return replace(
+        options,
+        strict=parent.strict,
+        default_toleration_seconds=parent.default_toleration_seconds,
+        storage_provisioners=parent.storage_provisioners,
+        enable_admission_plugins=parent.enable_admission_plugins,
+        disable_admission_plugins=parent.disable_admission_plugins,
+    )
+
+
+class _FreezingRuntime(ContainerRuntime):
+    """A runtime that runs no scripts, because a preview cannot know what they would do in their real images."""
+
+    def __init__(self, clock: Clock, is_frozen: Callable[[JsonObject], bool]) -> None:
+        super().__init__(clock, LogStore(), strict=True)
+        self._is_frozen = is_frozen
+
+    def is_frozen(self, pod: JsonObject) -> bool:
+        return self._is_frozen(pod)
+
+
+class _ScopedControllerManager(ControllerManager):
+    """A controller manager that works only within a `RunScope`."""
+
+    def __init__(self, scope: RunScope, *, binds_daemon_pods: bool, **arguments: Any) -> None:
+        self._scope = scope
+        self._binds_daemon_pods = binds_daemon_pods
+        super().__init__(**arguments)
+
+    def _select_rows(self, profile: Profile) -> Iterable[ControllerDescriptor]:
+        for row in profile.controllers.values():
+            if row.name == "horizontalpodautoscaling":
+                yield replace(row, create=_create_autoscaler)
+            elif row.name == "daemonset" and profile.replica_sets and not self._binds_daemon_pods:
+                yield replace(row, create=_create_daemon_set_controller)
+            elif row.name not in _OMITTED_CONTROLLERS and (row.name != "node-lifecycle" or self._scope.failed_nodes):
+                yield row
+
+    def _create_runner(self, row: ControllerDescriptor) -> ControllerRunner:
+        scope = self._scope
+        store = self._context.store
+
+        def list_initial(resource: Resource) -> Iterable[Any]:
+            group_resource = (resource.group, resource.plural)
+            if resource == NODES and row.name in _NODE_CONTROLLERS:  # They must know how many nodes are healthy.
+                return store.list(group_resource)
+            return scope.list_active(group_resource)
+
+        def list_observed(resource: Resource) -> Iterable[Any]:
+            if resource == PODS:
+                return scope.list_indexed_pods()
+            is_indexed = resource.plural in _INDEXED_RESOURCES and row.name not in _NODE_CONTROLLERS
+            return store.list((resource.group, resource.plural)) if is_indexed else ()
+
+        key_filters: dict[str, Callable[[str], bool]] = {
+            "node-lifecycle": lambda name: name in scope.failed_nodes,
+            "node-taint": lambda name: name not in scope.frozen_nodes or name in scope.failed_nodes,
+            "garbage-collector": lambda uid: not self._has_unknown_owner(uid),
+        }
+        runner = super()._create_runner(row)
+        runner.restrict(
+            list_initial=list_initial,
+            list_observed=list_observed,
+            accepts_key=key_filters.get(row.name),
+            errors=scope.errors.setdefault(row.name, {}),
+        )
+        return runner
+
+    def _has_unknown_owner(self, uid: str) -> bool:
+        stored = self._context.store.get_by_uid(uid)
+        return stored is not None and not stored.deleting and any(map(self._scope.is_unknown_owner, stored.owners))
+
+
+def _create_daemon_set_controller(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.daemonset.controller import DaemonSetController  # Most previews need none.
+
+    return DaemonSetController()
+
+
+def _create_autoscaler(context: ControllerContext) -> Controller:
+    from kube32_controllers.upstream.autoscaler.controller import AutoscalerController  # Most previews need none.
+
+    return AutoscalerController(context.table, _read_declared_usage, lambda node: True)
+
+
+def _read_declared_usage(pod: JsonObject) -> dict[str, dict[str, int]]:
+    """Return a pod's usage only if annotations declare it. Without metrics, an autoscaler just enforces its bounds."""
+    is_declared = not get_annotations(pod).keys().isdisjoint((CPU_USAGE, MEMORY_USAGE))
+    return simulate_pod_usage(pod) if is_declared else {}

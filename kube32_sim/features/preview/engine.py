@@ -1,0 +1,298 @@
+"""Apply manifests to a simulation, let it settle and report the difference."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from kube32_sim.apimachinery.meta import get_conditions, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.offload import offload
+from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apis.core.pod.state import is_active
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.apply import Applier, list_hook_events, plan_release
+from kube32_sim.features.preview.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key
+from kube32_sim.features.preview.placements import Placement, Prediction, PreviewError, WorkloadOutcome
+from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_simulation
+from kube32_sim.features.preview.recording import Workload, list_workload_pods
+from kube32_sim.features.preview.report import PlacementReporter
+from kube32_sim.features.preview.simulator import PODS, UNSETTLED_MESSAGE, Simulator
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+from kube32_sim.storage.objects import StoredObject
+
+AUTOSCALERS = ("autoscaling", "horizontalpodautoscalers")
+_UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
+_CRON_JOB_WARNING = "CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate"
+
+
+@dataclass(frozen=True, slots=True)
+class _ExistingWorkload:
+    """A workload that the manifests update, and the pods that it had before."""
+
+    manifest: Manifest
+    owner: StoredObject
+    pods: Sequence[StoredObject]
+
+
+def is_workload(manifest: Manifest) -> bool:
+    return get_kind_key(manifest.api_version, manifest.kind) in ("Pod", *WORKLOAD_KINDS)
+
+
+def count_requested_pods(manifest: Manifest, nodes: int) -> int:
+    """Estimate the number of pods that a manifest needs. The manifest has not been validated."""
+    if manifest.kind == "DaemonSet":
+        return nodes
+    fields = ("spec.replicas", "spec.parallelism") if is_workload(manifest) else ()
+    counts = [value for name in fields if isinstance(value := get_nested(manifest.obj, name), int)]
+    if isinstance(completions := get_nested(manifest.obj, "spec.completions"), int) and counts:
+        counts.append(completions)
+    return max(0, min(counts, default=int(is_workload(manifest))))
+
+
+def check_manifests(manifests: Sequence[Manifest], nodes: int, max_pods: int) -> None:
+    """Raise PreviewError if a workload is given twice or the manifests need more than `max_pods` pods."""
+    sources: dict[tuple[str, str, str], str] = {}
+    for manifest in manifests:
+        if is_workload(manifest) and manifest.obj["metadata"].get("name") and not list_hook_events(manifest):
+            key = (manifest.kind, manifest.namespace, manifest.name)
+            if key in sources:
+                raise PreviewError(f"{manifest.display_name}: duplicate of the object in {sources[key]}")
+            sources[key] = manifest.source
+    counts = [count_requested_pods(manifest, nodes) for manifest in manifests]
+    if sum(counts) > max_pods:
+        title = manifests[counts.index(max(counts))].display_name
+        raise PreviewError(
+            f"{title}: would create {max(counts)} pods ({sum(counts)} in all manifests), "
+            f"but a preview is limited to {max_pods}"
+        )
+
+
+async def predict(
+    simulator: Simulator, manifests: Sequence[Manifest], *, details: bool = False, limit: int = 0
+) -> Prediction:
+    """Apply manifests to a simulation, which keeps the result, and describe what happened.
+
+    With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
+
+    Raises:
+        PreviewError: The scheduling algorithm does not support a node or pod.
+    """
+    warnings = list(_iter_initial_warnings(simulator))
+    applier = Applier(simulator)
+    existing = _find_existing_workloads(simulator, applier, manifests)
+    is_upgrade = any(applier.find_existing(item) for item in manifests if item.kind not in ("Namespace", CRD_KIND))
+    release = plan_release(manifests, is_upgrade=is_upgrade)
+    simulator.reserved_names.update(_iter_fixed_pod_names(manifests))
+    blocked_before = dict(simulator.experiment.log.failed_creates)
+    earlier_errors = simulator.list_controller_errors()
+    experiment = simulator.start_experiment(details=details, limit=limit)
+
+    failures = await _run_hooks(simulator, applier, release.before)
+    if not failures:
+        await simulator.catch_up()
+        await applier.apply(release.main)
+        # A controller that was already being denied may not retry for a while.
+        experiment.log.failed_creates |= blocked_before
+        await simulator.settle()
+        failures = await _run_hooks(simulator, applier, release.after)
+    if not experiment.is_settled:
+        failures.append(UNSETTLED_MESSAGE)
+
+    workloads = {_identify(obj): manifest for manifest, obj in applier.applied if is_workload(manifest)}
+    reporter = PlacementReporter(simulator, workloads, ignored_failures=blocked_before)
+    placements = reporter.list_placements()
+    accepted = [item for item in existing if item.manifest in workloads.values()]
+    warnings += await _check_scheduler_support(simulator, placements)
+    warnings += applier.warnings
+    warnings += _iter_manifest_warnings(simulator, applier.applied, placements, accepted)
+    warnings += reporter.warnings
+    warnings += experiment.list_warnings()
+    # An error can hide pods that would be needed. If pods are missing anyway, their messages explain it.
+    if all(placement.node for placement in placements):
+        errors = simulator.list_controller_errors()
+        names = [f"{manifest.namespace}/{manifest.name}" for manifest in workloads.values()]
+        failures += (text for text in errors if text not in earlier_errors or any(name in text for name in names))
+    failures += _iter_missing_controllers(simulator, workloads.values())
+    return Prediction(
+        placements,
+        outcomes=[_summarize_update(simulator, item, placements) for item in accepted],
+        warnings=list(dict.fromkeys(warnings)),
+        rejections=applier.rejections,
+        failures=failures,
+        unstarted=reporter.unstarted,
+    )
+
+
+def _identify(obj: JsonObject) -> Workload:
+    return obj["metadata"]["namespace"], f"{obj['kind']}/{obj['metadata']['name']}"
+
+
+def _find_existing_workloads(
+    simulator: Simulator, applier: Applier, manifests: Iterable[Manifest]
+) -> list[_ExistingWorkload]:
+    existing = []
+    for manifest in manifests:
+        if is_workload(manifest) and not list_hook_events(manifest) and (owner := applier.find_existing(manifest)):
+            pods = [pod for pod in list_workload_pods(simulator.store, owner) if is_active(pod.get_object())]
+            existing.append(_ExistingWorkload(manifest, owner, pods))
+    return existing
+
+
+def _iter_fixed_pod_names(manifests: Iterable[Manifest]) -> Iterator[tuple[str, str]]:
+    for manifest in manifests:
+        if manifest.kind == "Pod":
+            yield manifest.namespace, manifest.name
+        elif manifest.kind == "StatefulSet":
+            start = get_nested(manifest.obj, "spec.ordinals.start")
+            first = start if isinstance(start, int) else 0
+            for ordinal in range(first, first + count_requested_pods(manifest, 0)):
+                yield manifest.namespace, f"{manifest.name}-{ordinal}"
+
+
+async def _run_hooks(simulator: Simulator, applier: Applier, hooks: Iterable[Manifest]) -> list[str]:
+    """Run hooks one at a time. Return a message for the first that fails, which ends the release."""
+    for hook in hooks:
+        await applier.delete_existing(hook)
+        rejections = len(applier.rejections)
+        await applier.apply([hook])
+        has_succeeded = len(applier.rejections) == rejections
+        if has_succeeded and hook.kind in ("Job", "Pod") and is_workload(hook):
+            obj = applier.applied[-1][1]
+            simulator.hooks.add(_identify(obj))
+            await simulator.settle()
+            stored = simulator.store.get_by_uid(obj["metadata"]["uid"])
+            has_succeeded = stored is not None and _has_run(stored.get_object())
+        if not has_succeeded:
+            return [f"the hook {hook.kind}/{hook.name} would not complete, so the release would stop there"]
+    return []
+
+
+def _has_run(hook: JsonObject) -> bool:
+    is_complete = any((item["type"], item["status"]) == ("Complete", "True") for item in get_conditions(hook))
+    return is_complete or get_nested(hook, "status.phase") in ("Succeeded", "Running")
+
+
+def _summarize_update(simulator: Simulator, old: _ExistingWorkload, placements: Iterable[Placement]) -> WorkloadOutcome:
+    manifest = old.manifest
+    name = f"{manifest.kind}/{manifest.name}"
+    log = simulator.experiment.log
+    # The pods that a Deployment adds with its old template count as existing ones.
+    added = [uid for uid, pod in log.created.items() if pod.is_outdated and pod.workload == (manifest.namespace, name)]
+    uids = {*(pod.uid for pod in old.pods), *added}
+    current = simulator.store.get_by_uid(old.owner.uid) or old.owner
+    placed = {item.pod.name for item in placements if item.node and item.pod.workload == (manifest.namespace, name)}
+    remaining = [pod for pod in list_workload_pods(simulator.store, current) if pod.uid in uids and not pod.deleting]
+    return WorkloadOutcome(
+        name,
+        manifest.namespace,
+        kept=[pod.get_object() for pod in remaining if pod.get_field_value("spec.nodeName") and pod.name not in placed],
+        deleted=[pod for uid, pod in log.deleted.items() if uid in uids],
+        placed=len(placed),
+        stuck=_is_stuck(manifest.kind, current.get_object(), upstream=simulator.is_upstream),
+    )
+
+
+def _is_stuck(kind: str, workload: JsonObject, *, upstream: bool) -> bool:
+    """Return whether a settled workload still has pods that its strategy should have replaced."""
+    spec = workload["spec"]
+    status = workload.get("status") or {}
+    if upstream and (spec.get("paused") or get_nested(spec, "updateStrategy.type") == "OnDelete"):
+        return False
+    if kind == "DaemonSet":
+        outdated = status.get("currentNumberScheduled", 0) - status.get("updatedNumberScheduled", 0)
+        return bool(outdated > 0 and get_nested(spec, "updateStrategy.type") != "OnDelete")
+    if kind in ("Deployment", "StatefulSet"):
+        outdated = status.get("replicas", 0) - status.get("updatedReplicas", 0)
+        return bool(outdated > (get_nested(spec, "updateStrategy.rollingUpdate.partition") or 0))
+    return False
+
+
+async def _check_scheduler_support(simulator: Simulator, placements: Sequence[Placement]) -> Sequence[str]:
+    """Return warnings about what the scheduler ignores. Raise PreviewError for what Kestrel does not support."""
+    state = simulator.state
+    if simulator.profile == DEFAULT_PROFILE:
+        return list(collect_kube32_warnings(state.nodes))
+    if simulator.profile != KestrelAlgorithm.name:
+        return ()
+    # The DaemonSet controller may bind its pods itself.
+    pods = [
+        item.pod
+        for item in placements
+        if "DaemonSet/" not in item.pod.owner or not item.pod.obj["spec"].get("nodeName")
+    ]
+    simulation = await offload(create_simulation, state, simulator.profile, pods)
+    warnings = list(simulation.warnings)
+    if any(placement.victims for placement in placements):
+        warnings.append("pods would be preempted, and Kestrel ignores PodDisruptionBudgets")
+    for node in sorted({placement.node for placement in placements}):
+        limit = simulation.pod_limits.get(node)
+        if limit is not None and len(simulator.scheduler.cache.bindings.get_pods_on_node(node)) > limit:
+            warnings.append(f"node {node} would exceed its pod limit of {limit}, which Kestrel does not enforce")
+    return warnings
+
+
+def _iter_initial_warnings(simulator: Simulator) -> Iterator[str]:
+    yield from simulator.state.warnings
+    yield from simulator.loaded.warnings
+    first = [key for key, _ in simulator.loaded.active[PODS].items() if _was_scheduled(simulator, key)]
+    first += [record.latest.key for record in simulator.experiment.log.created.values() if not record.is_deleted]
+    if first:
+        yield f"pending or missing pods of existing workloads are scheduled first: {format_names(first)}"
+
+
+def _was_scheduled(simulator: Simulator, key: str) -> bool:
+    stored = simulator.store.get(PODS, key)
+    return stored is not None and stored.uid in simulator.experiment.log.decisions
+
+
+def _iter_manifest_warnings(
+    simulator: Simulator,
+    applied: Sequence[tuple[Manifest, JsonObject]],
+    placements: Sequence[Placement],
+    existing: Iterable[_ExistingWorkload],
+) -> Iterator[str]:
+    pod_counts = Counter(placement.pod.source for placement in placements)
+    updated = [item.manifest for item in existing]
+    for manifest, obj in applied:
+        if manifest.kind == "CronJob":
+            yield f"{manifest.display_name}: {_CRON_JOB_WARNING}"
+        elif manifest.kind in _UPSTREAM_ONLY_KINDS and not simulator.is_upstream:
+            yield f"{manifest.display_name}: kube32 has no controller for this kind; use --profile kubernetes"
+        elif is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
+            yield f"{manifest.display_name}: creates no pods{_explain_no_pods(obj)}"
+    workloads = {_identify(obj) for manifest, obj in applied if is_workload(manifest)}
+    workloads |= {placement.pod.workload for placement in placements}
+    yield from _iter_autoscaler_warnings(simulator, workloads)
+    for record in simulator.experiment.log.created.values():
+        if record.is_outdated:
+            yield f"{record.workload[1]} scales up with its old template before the rollout starts"
+    owners = (item.pod.owner for item in placements if item.pod.workload not in simulator.hooks)
+    kinds = list(dict.fromkeys(owner.partition("/")[0] for owner in owners if owner))
+    if len(kinds) > 1:
+        yield f"controllers may create pods in any order; this preview assumes the order {', '.join(kinds)}"
+
+
+def _explain_no_pods(workload: JsonObject) -> str:
+    spec = workload["spec"]
+    for field, value in (("replicas", 0), ("parallelism", 0), ("completions", 0), ("paused", True), ("suspend", True)):
+        if spec.get(field) == value:
+            return f": spec.{field} is {str(value).lower()}"
+    return ": no node matches its nodeSelector and tolerations" if workload["kind"] == "DaemonSet" else ""
+
+
+def _iter_autoscaler_warnings(simulator: Simulator, workloads: set[Workload]) -> Iterator[str]:
+    for stored in simulator.store.list(AUTOSCALERS):
+        autoscaler = stored.get_object()
+        spec = autoscaler["spec"]
+        target = f"{spec['scaleTargetRef']['kind']}/{spec['scaleTargetRef']['name']}"
+        replicas = get_nested(autoscaler, "status.desiredReplicas") or 0
+        if (stored.namespace, target) in workloads and spec["maxReplicas"] > max(replicas, spec.get("minReplicas", 1)):
+            yield f"HorizontalPodAutoscaler {stored.key} may scale {target} up to {spec['maxReplicas']} pods under load"
+
+
+def _iter_missing_controllers(simulator: Simulator, workloads: Iterable[Manifest]) -> Iterator[str]:
+    for manifest in workloads if not simulator.is_upstream else ():
+        if manifest.kind in _UPSTREAM_ONLY_KINDS and count_requested_pods(manifest, 0):
+            yield f"the pods of {manifest.kind}/{manifest.name} would not be created"

@@ -1,0 +1,133 @@
+"""Test the answers that need experiments: --survive, --drain, --nodes-needed, --how-many and --explain."""
+
+import pytest
+
+from tests.integration.features.preview.helpers import HOSTNAME, WEB, machine, named_pod, requesting, web
+from tests.support import objects
+
+MACHINES = [machine("a"), machine("b")]
+AGENT = {**web(1, containers=requesting("1")), "kind": "DaemonSet", "metadata": {"name": "agent"}}
+del AGENT["spec"]["replicas"]
+
+
+def budget(**spec):
+    selector = {"matchLabels": {"app": "web"}}
+    return {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"name": "web"},
+        "spec": {"selector": selector, **spec},
+    }
+
+
+def quota(**hard):
+    return objects.manifest("ResourceQuota", "q", spec={"hard": hard})
+
+
+@pytest.mark.parametrize(
+    ("app", "survives"),
+    [
+        (web(2, containers=requesting("2")), True),
+        (web(2, containers=requesting("3")), False),
+        (web(2, tolerations=[{"operator": "Exists"}]), False),
+        # The failed node still counts as a domain, so the other may not get two pods more than it.
+        (web(2, topologySpreadConstraints=[{**WEB, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]), False),
+        (objects.pod_manifest(), False),
+        (AGENT, True),
+    ],
+)
+def test_survive_fails_nodes_as_they_really_fail(preview_files, app, survives):
+    assert preview_files(MACHINES, [app], "--survive", "node")[1]["survival"]["survives"] == survives
+
+
+def test_stateful_set_survives_only_with_a_warning_about_fencing(preview_files):
+    _, status, err = preview_files(MACHINES, [{**web(1), "kind": "StatefulSet"}], "--survive", "node")
+    assert (status["survival"]["survives"], "out-of-service" in err) == (True, True)
+
+
+def test_pod_of_an_unknown_controller_is_assumed_to_be_replaced(preview_files):
+    pod = objects.pod_manifest(nodeName="a")
+    owner = {"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "1", "controller": True}
+    pod["metadata"]["ownerReferences"] = [owner]
+    _, status, err = preview_files([*MACHINES, pod], [], "--survive", "node")
+    assert (status["survival"]["survives"], "replaced by Database/db" in err) == (True, True)
+
+
+@pytest.mark.parametrize(
+    ("manifests", "blocker", "stranded"),
+    [
+        ([web(4), budget(maxUnavailable=1)], None, 0),
+        ([web(2), budget(minAvailable=2)], "PodDisruptionBudget default/web", 0),
+        ([web(2, containers=requesting("3"))], None, 1),
+        ([web(4, containers=requesting("2")), budget(maxUnavailable=1)], "PodDisruptionBudget default/web", 1),
+        ([objects.pod_manifest()], "no controller", 0),
+        ([AGENT], None, 0),
+    ],
+)
+def test_drain_reports_what_blocks_it(preview_files, manifests, blocker, stranded):
+    drain = preview_files(MACHINES, manifests, "--drain", "a")[1]["drain"]
+    assert (drain["completes"], len(drain["stranded"])) == (blocker is None, stranded)
+    assert all(blocker in item["message"] for item in drain["blocked"])
+
+
+def test_drain_accepts_a_selector(preview_files):
+    assert preview_files(MACHINES, [], "--drain", f"{HOSTNAME} in (a, b)")[1]["drain"]["nodes"] == ["a", "b"]
+    code, _, err = preview_files(MACHINES, [], "--drain", "c")
+    assert (code, 'no node has the name or labels "c"' in err) == (1, True)
+
+
+@pytest.mark.parametrize(
+    ("manifests", "total", "fits"),
+    [
+        ([web(2)], 0, True),
+        ([web(10, containers=requesting("2"))], 3, True),
+        ([AGENT, {**web(3, containers=requesting("2")), "kind": "StatefulSet"}], 1, True),
+        ([web(1, containers=requesting("5"))], 0, False),
+        ([quota(pods="1"), web(2)], 0, False),
+    ],
+)
+def test_nodes_needed_counts_daemon_set_pods(preview_files, manifests, total, fits):
+    needed = preview_files(MACHINES, manifests, "--nodes-needed")[1]["nodesNeeded"]
+    assert (needed["total"], needed["fits"]) == (total, fits)
+
+
+def test_nodes_needed_selects_the_node_that_pods_can_use(preview_files):
+    fast = machine("fast")
+    fast["metadata"]["labels"]["disk"] = "ssd"
+    app = web(3, containers=requesting("3"), nodeSelector={"disk": "ssd"})
+    needed = preview_files([*MACHINES, fast], [app], "--nodes-needed")[1]["nodesNeeded"]
+    assert needed["nodes"] == [{"like": "fast", "count": 2, "daemonSetPods": 0}]
+
+
+def test_how_many_is_limited_by_a_storage_quota(preview_files):
+    stateful = {**web(1), "kind": "StatefulSet"}
+    stateful["spec"]["volumeClaimTemplates"] = [objects.claim_manifest("data")]
+    storage_class = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "ebs.csi.aws.com"}
+    storage_class["metadata"] = {
+        "name": "standard",
+        "annotations": {"storageclass.kubernetes.io/is-default-class": "true"},
+    }
+    capacity = preview_files([*MACHINES, storage_class, quota(persistentvolumeclaims="3")], [stateful], "--how-many")[
+        1
+    ]["capacity"]
+    assert (capacity["rounds"], "exceeded quota" in capacity["stop"]["first"]) == (3, True)
+
+
+def test_how_many_shares_a_quota_between_workloads(preview_files):
+    manifests = [web(2), objects.pod_manifest()]
+    assert preview_files([*MACHINES, quota(pods="7")], manifests, "--how-many")[1]["capacity"]["rounds"] == 2
+
+
+def test_explain_omits_a_reduction_that_admission_rejects(preview_files):
+    resident = named_pod("resident", nodeName="a", containers=requesting("3"))
+    minimum = objects.manifest("LimitRange", "l", spec={"limits": [{"type": "Container", "min": {"cpu": "2"}}]})
+    for existing, is_suggested in (([], True), ([minimum], False)):
+        pod = objects.pod_manifest(containers=requesting("2"))
+        changes = preview_files([machine("a"), resident, *existing], [pod], "--explain", "p")[1]["changes"]
+        assert any(change["kind"] == "request" for change in changes) == is_suggested
+
+
+def test_explain_does_not_suggest_giving_up_nearly_all_of_a_request(preview_files):
+    pod = objects.pod_manifest(containers=requesting("64"))
+    status = preview_files(MACHINES, [pod], "--explain", "p")[1]
+    assert (status["fits"], status["changes"]) == (False, [])

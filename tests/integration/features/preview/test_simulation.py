@@ -1,0 +1,181 @@
+"""Test what a preview predicts about admission, hooks and other workloads, and what it admits not to know."""
+
+import asyncio
+import json
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.cli import main
+from kube32_sim.client import DEPLOYMENTS, JOBS, Resource
+from kube32_sim.features.preview import simulator
+from kube32_sim.features.preview.apply import LAST_APPLIED
+from tests.integration.features.preview.helpers import machine, named_pod, nodes_of, preview, requesting, web
+from tests.support import objects
+from tests.support.objects import with_kind
+
+ADMISSION = "admissionregistration.k8s.io/v1"
+POD_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+MACHINES = [machine("a"), machine("b")]
+
+
+def named(api_version, kind, name, **fields):
+    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def job(name, cpu, hook=""):
+    obj = with_kind(
+        "Job", objects.job(name, objects.pod_template(name, restartPolicy="Never", containers=requesting(cpu)))
+    )
+    if hook:
+        obj["metadata"]["annotations"] = {"helm.sh/hook": hook}
+    return obj
+
+
+def names_of(status):
+    return [placement["pod"] for placement in status["placements"]]
+
+
+def test_admission_policy_of_the_cluster_denies_pods(preview_files):
+    spec = {
+        "matchConstraints": {"resourceRules": [POD_RULE]},
+        "validations": [{"expression": "false", "message": "no"}],
+    }
+    policy = named(ADMISSION, "ValidatingAdmissionPolicy", "p", spec=spec)
+    binding = named(
+        ADMISSION, "ValidatingAdmissionPolicyBinding", "p", spec={"policyName": "p", "validationActions": ["Deny"]}
+    )
+    code, status, _ = preview_files([*MACHINES, policy, binding], [web(2)])
+    assert (code, nodes_of(status)) == (1, [None, None])
+    assert "denied request: no" in status["placements"][0]["message"]
+    assert preview_files([*MACHINES, policy, binding], [objects.pod_manifest()])[0] == 1
+
+
+@pytest.mark.parametrize("manifest", [web(1), objects.pod_manifest()])
+async def test_matching_webhook_is_named_and_never_called(manifest):
+    connections = []
+    server = await asyncio.start_server(lambda reader, writer: connections.append(writer.close()), "127.0.0.1", 0)
+    url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/"
+    hook = {"name": "inject.example.com", "clientConfig": {"url": url}, "rules": [POD_RULE]}
+    hook |= {"sideEffects": "None", "admissionReviewVersions": ["v1"]}
+    resource = Resource("admissionregistration.k8s.io", "v1", "mutatingwebhookconfigurations")
+    async with server, Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await cluster.client.create(resource, "", {"metadata": {"name": "inject"}, "webhooks": [hook]})
+        await cluster.settle()
+        status = await preview(cluster, objects=[manifest])
+    assert (nodes_of(status), connections) == (["linux-0"], [])
+    (warning,) = status["warnings"]
+    assert '"inject.example.com" was not called' in warning
+    assert f"{manifest['kind']}/{manifest['metadata']['name']}" in warning
+
+
+def test_custom_resource_with_a_pod_template_is_named(preview_files):
+    rollout = {**web(3), "apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
+    code, _, err = preview_files(MACHINES, [rollout])
+    assert (code, "(Rollout web): its controller is not simulated" in err) == (0, True)
+
+
+def test_missing_config_map_fails_only_if_config_maps_are_known(preview_files):
+    app = web(1, containers=[objects.container(envFrom=[{"configMapRef": {"name": "settings"}}])])
+    code, _, err = preview_files(MACHINES, [app])
+    assert (code, 'ConfigMap "settings" was not found' in err) == (0, True)
+    code, status, _ = preview_files([*MACHINES, objects.manifest("ConfigMap", "other")], [app])
+    assert (code, 'configmap "settings" not found' in status["placements"][0]["note"]) == (1, True)
+
+
+def test_pending_pod_of_another_workload_takes_its_room_first(preview_files):
+    pending = named_pod("earlier", containers=requesting("3"))
+    code, status, err = preview_files([machine("a"), pending], [objects.pod_manifest(containers=requesting("3"))])
+    assert (code, nodes_of(status), "default/earlier" in err) == (1, [None], True)
+
+
+async def test_running_job_keeps_its_resources():
+    async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
+        await cluster.client.create(JOBS, "default", job("train", "3"))
+        await cluster.settle()
+        status = await preview(cluster, objects=[web(2, containers=requesting("600m"))])
+    assert nodes_of(status) == ["linux-0", None]
+
+
+def test_new_job_keeps_its_resources(preview_files):
+    code, status, _ = preview_files([machine("a")], [job("one", "3"), job("two", "3")])
+    assert (code, nodes_of(status)) == (1, ["a", None])
+
+
+def test_hooks_run_in_their_phases(preview_files):
+    hooks = [job(event, "3", event) for event in ("post-install", "test", "pre-upgrade", "pre-install", "pre-delete")]
+    code, status, _ = preview_files([machine("a")], [*hooks, web(1)])
+    assert (code, names_of(status)) == (0, ["pre-install-0", "web-0", "post-install-0"])
+
+
+def test_hook_that_cannot_run_ends_the_release(preview_files):
+    code, status, err = preview_files([machine("a")], [job("big", "5", "pre-install"), web(1)])
+    assert (code, names_of(status), "the hook Job/big would not complete" in err) == (1, ["big-0"], True)
+
+
+def test_pod_that_its_kubelet_rejects_is_not_replaced_forever(preview_files):
+    code, status, _ = preview_files(MACHINES, [web(1, nodeName="a", containers=requesting("5"))])
+    assert (code, "OutOfcpu" in status["placements"][0]["note"]) == (1, True)
+
+
+def test_simulation_that_does_not_settle_says_so(preview_files, monkeypatch):
+    monkeypatch.setattr(simulator, "SETTLE_LIMIT", 100.0)
+    crashing = web(1)
+    crashing["spec"]["template"]["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "5"}
+    code, _, err = preview_files(MACHINES, [crashing])
+    assert (code, "did not settle" in err) == (1, True)
+
+
+@pytest.mark.parametrize(("was_applied", "nodes"), [(True, ["linux-0"]), (False, [])])
+async def test_field_is_removed_only_if_it_was_applied_before(was_applied, nodes):
+    old = web(1, nodeSelector={"kubernetes.io/os": "linux"})
+    if was_applied:
+        old["metadata"]["annotations"] = {LAST_APPLIED: json.dumps(old)}
+    async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
+        await cluster.client.create(DEPLOYMENTS, "default", old)
+        await cluster.advance(5)
+        assert nodes_of(await preview(cluster, objects=[web(1)])) == nodes
+
+
+@pytest.mark.parametrize(
+    ("options", "node"),
+    [(["6"], "esp32-node-0"), (["linux=1"], "linux-0"), (["1", "--profile", "kubernetes"], "linux-0")],
+)
+def test_nodes_option_accepts_counts(tmp_path, capsys, options, node):
+    (tmp_path / "app.json").write_text(json.dumps(web(1)))
+    assert main.run(["preview", "-f", str(tmp_path / "app.json"), "--nodes", *options]) == 0
+    assert capsys.readouterr().out.splitlines()[1].split()[1].startswith(node)
+
+
+def test_list_of_operations_points_to_the_operations_option(tmp_path, capsys):
+    (tmp_path / "ops.json").write_text('[["pending"]]')
+    assert main.run(["preview", "-f", str(tmp_path / "ops.json"), "--nodes", "1"]) == 1
+    assert "--operations" in capsys.readouterr().err
+
+
+def test_scheduler_config_changes_the_placement(preview_files, tmp_path):
+    fit = {"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "MostAllocated"}}}
+    plugins = {"score": {"disabled": [{"name": "*"}], "enabled": [{"name": "NodeResourcesFit"}]}}
+    config = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+    (tmp_path / "config.json").write_text(
+        json.dumps({**config, "profiles": [{"plugins": plugins, "pluginConfig": [fit]}]})
+    )
+    app = web(2, containers=requesting("1"))
+    assert nodes_of(preview_files(MACHINES, [app])[1]) == ["a", "b"]
+    assert nodes_of(preview_files(MACHINES, [app], "--scheduler-config", str(tmp_path / "config.json"))[1]) == [
+        "a",
+        "a",
+    ]
+
+
+def test_controller_that_is_denied_another_object_fails_the_preview(preview_files):
+    quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"count/replicasets.apps": "0"}})
+    code, _, err = preview_files([*MACHINES, quota], [web(1)])
+    assert (code, "exceeded quota" in err) == (1, True)
+
+
+def test_node_under_pressure_keeps_its_taint(preview_files):
+    node = machine("a", taints=[{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}])
+    node["status"]["conditions"] = [{"type": "Ready", "status": "True"}, {"type": "DiskPressure", "status": "True"}]
+    tolerant = objects.pod_manifest(tolerations=[{"operator": "Exists"}])
+    assert nodes_of(preview_files([node], [tolerant, web(1)])[1]) == ["a", None]

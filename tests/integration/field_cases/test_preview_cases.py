@@ -1,0 +1,100 @@
+"""Test previews that once reported success for a change that fails on a real cluster, or the reverse."""
+
+import json
+from collections.abc import Iterator
+
+import pytest
+import yaml
+
+from kube32_sim import Cluster
+from kube32_sim.cli import main
+from kube32_sim.cluster.sync.handle import BlockingCluster
+from tests.integration.field_cases.test_field_cases import apply_case, find_case
+from tests.support.objects import container, pod_manifest
+
+
+@pytest.fixture
+def cluster() -> Iterator[BlockingCluster]:
+    with Cluster(profile="kubernetes", clock="virtual") as started:
+        started.advance(5)
+        yield started
+
+
+@pytest.fixture
+def preview(cluster, tmp_path, capsys):
+    """Return a function that previews manifest text and returns the exit code, the JSON status and stderr."""
+
+    def run(text, *options):
+        (tmp_path / "app.yaml").write_text(text)
+        source = [] if "--nodes" in options else ["--server", cluster.url]
+        manifests = ["-f", str(tmp_path / "app.yaml")] if text else []
+        code = main.run(["preview", *manifests, *source, "-o", "json", *options])
+        out, err = capsys.readouterr()
+        return code, json.loads(out)["status"] if out else None, err
+
+    return run
+
+
+def list_placed(status):
+    return {placement["pod"]: placement["node"] is not None for placement in status["placements"]}
+
+
+def test_survive_does_not_move_a_pod_away_from_its_volume(cluster, preview):
+    before = preview(find_case(15).read_text(), "--survive", "node")[1]["survival"]
+    apply_case(cluster, 15)
+    assert before["worst"]["stranded"] == ["default/db-0"]
+    assert preview("", "--survive", "node")[1]["survival"] == before
+
+
+@pytest.mark.parametrize("name", ["cluster.jsonl.gz", "cluster.yaml"])
+def test_snapshot_includes_the_overhead_of_a_runtime_class(cluster, preview, tmp_path, capsys, name):
+    runtime_class, app = yaml.safe_load_all(find_case(16).read_text())
+    cluster.apply(runtime_class)
+    assert main.run(["snapshot", "save", str(tmp_path / name), "--server", cluster.url]) == 0
+    capsys.readouterr()
+    code, status, err = preview(json.dumps(app), "--nodes", str(tmp_path / name))
+    assert (code, sum(list_placed(status).values()), "Warning" in err) == (1, 2, False)
+
+
+def test_runtime_class_that_the_export_lacks_is_named(cluster, preview, tmp_path):
+    _, app = yaml.safe_load_all(find_case(16).read_text())
+    nodes = [{"apiVersion": "v1", "kind": "Node", **node} for node in cluster.list("nodes")]
+    (tmp_path / "nodes.yaml").write_text(yaml.safe_dump_all(nodes))
+    err = preview(json.dumps(app), "--nodes", str(tmp_path / "nodes.yaml"))[2]
+    assert 'RuntimeClass "sandbox" was not found' in err
+    assert "snapshot save" in err
+
+
+def test_explain_suggests_nothing_that_a_daemon_set_would_undo(cluster, preview):
+    apply_case(cluster, 17)
+    big = pod_manifest(containers=[container(resources={"requests": {"cpu": "3200m"}})])
+    changes = preview(json.dumps(big), "--explain", "p")[1]["changes"]
+    assert [change["text"] for change in changes] == ["request 400m less cpu"]
+
+
+def test_hooks_are_not_placed_next_to_the_release(preview):
+    code, status, _ = preview(find_case(18).read_text())
+    assert (code, list_placed(status)) == (0, {"migrate-0": True, "api-0": True, "api-1": True})
+
+
+def test_autoscaler_minimum_is_applied(preview):
+    code, status, _ = preview(find_case(19).read_text())
+    assert (code, list(list_placed(status).values())) == (1, [True, True, False, False, False])
+
+
+def test_stateful_set_with_a_pending_pod_stays_stuck(cluster, preview):
+    apply_case(cluster, 26)
+    code, status, _ = preview(find_case(26).read_text().replace('"50"', '"1"'))
+    assert (code, status["workloads"][0]["stuck"]) == (1, True)
+
+
+def test_update_of_an_immutable_field_is_rejected(cluster, preview):
+    apply_case(cluster, 27)
+    code, _, err = preview(find_case(27).read_text().replace("10Gi", "20Gi"))
+    assert (code, "updates to statefulset spec for fields other than" in err) == (1, True)
+
+
+def test_storage_quota_prevents_a_pod(preview):
+    code, status, _ = preview(find_case(28).read_text())
+    assert (code, list_placed(status)) == (1, {"db-0": True, "db-1": True, "db-2": False})
+    assert "exceeded quota: storage" in status["placements"][2]["message"]
