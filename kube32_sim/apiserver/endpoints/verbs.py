@@ -161,7 +161,8 @@ class ResourceHandler:
             return self._json
         if accepted.form == "table":
             include = parse_include_policy((context.query.get("includeObject") or ("",))[0])
-            return TableFormat(self._codec, self._registry.clock, include, accepted.version, upper_case=context.strict)
+            upper_case = context.strict and context.resource_type.group != "kube32.io"  # unknown for kube32's own kinds
+            return TableFormat(self._codec, self._registry.clock, include, accepted.version, upper_case=upper_case)
         negotiation.check_transform(accepted, context.resource_type, is_list=is_list)
         return MetadataFormat(accepted.version)
 

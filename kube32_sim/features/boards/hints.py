@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
@@ -16,26 +16,27 @@ NODES = ("", "nodes")
 HARDWARE_PREFIXES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
 
 
-def explain_oversized_pod(store: Store, spec: JsonObject, profile: str | None) -> str:
+def explain_oversized_pod(nodes: Store | Sequence[JsonObject], spec: JsonObject, profile: str | None) -> str:
     """Return a hint if a pod needs more of a resource than any board has when it is empty, and otherwise "".
 
-    There is no hint unless the cluster has nodes and all of them are boards. `profile` is the cluster's profile.
+    There is no hint unless the cluster has nodes and all of them are boards. `nodes` are the cluster's nodes, or
+    the store that holds them. `profile` is the cluster's profile.
     """
     requests = index_amounts_by_name(compute_pod_request(spec).amounts)
     # The scheduler ignores a limit next to a request, but the board then allocates the whole limit.
     limit = sum(parse_amount(resources.get("memory", 0)) for resources in _list_resources(spec, "limits"))
     needed = requests | {"memory": max(requests["memory"], limit)}
     largest = {name: 0 for name, amount in needed.items() if amount > 0}
-    nodes = store.list_unordered(NODES)
-    if not nodes:
-        return ""
-    for stored in nodes:
-        amounts = stored.summarize(_read_empty_board)
+    has_boards = False
+    for amounts in _iter_empty_boards(nodes):
+        has_boards = True
         if amounts is None:
             return ""
         largest = {name: max(most, amounts[name]) for name, most in largest.items() if amounts[name] < needed[name]}
         if not largest:  # Most pods fit on the first node.
             return ""
+    if not has_boards:
+        return ""
 
     name, most = next(iter(largest.items()))
     field = "request" if requests[name] > most else "limit"
@@ -49,15 +50,21 @@ def explain_oversized_pod(store: Store, spec: JsonObject, profile: str | None) -
     )
 
 
-def collect_hints(store: Store, pods: Iterable[JsonObject], profile: str | None) -> list[str]:
+def collect_hints(nodes: Store | Sequence[JsonObject], pods: Iterable[JsonObject], profile: str | None) -> list[str]:
     """Return the distinct hints of `explain_oversized_pod` for those pods that are neither ready nor complete."""
     stuck = (pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded")
     # Replicas have equal resources, and each hint costs a pass over the nodes.
     specs = {
         repr([container.get("resources") for container in pod["spec"]["containers"]]): pod["spec"] for pod in stuck
     }
-    hints = (explain_oversized_pod(store, spec, profile) for spec in specs.values())
+    hints = (explain_oversized_pod(nodes, spec, profile) for spec in specs.values())
     return list(dict.fromkeys(filter(None, hints)))
+
+
+def _iter_empty_boards(nodes: Store | Sequence[JsonObject]) -> Iterator[dict[str, int] | None]:
+    if isinstance(nodes, Sequence):
+        return map(_read_empty_board, nodes)
+    return (stored.summarize(_read_empty_board) for stored in nodes.list_unordered(NODES))
 
 
 def _read_empty_board(node: JsonObject) -> dict[str, int] | None:

@@ -69,7 +69,7 @@ async def test_foreground_deletion_waits_for_pods(env: ClusterEnv) -> None:
     assert [item["metadata"]["name"] for item in await pods_of(env)] == [held]
     current = await get(env)
     assert current["metadata"]["finalizers"] == ["foregroundDeletion"]
-    assert "replicas" not in current["status"]
+    assert current["status"]["replicas"] == 0
     await env.client.patch(PODS, "default", held, {"metadata": {"finalizers": None}})
     await env.wait(5)
     assert await pods_of(env) == []
