@@ -100,7 +100,7 @@ class PodData:
             )
         except ApiError:
             return None
-        token = response["status"]["token"]
+        token = str(response["status"]["token"])
         self._tokens[audience, seconds] = (token, now + _TOKEN_RENEWAL_FRACTION * seconds)
         return token
 
