@@ -85,7 +85,8 @@ class ConfigError(ValueError):
 def decode(value: Any, schema: Any, path: str = "") -> Any:
     """Return a copy of `value` without its null fields. Raise ConfigError unless it matches `schema`."""
     expected = schema if isinstance(schema, type) else type(schema)
-    if type(value) is not expected:
+    actual: type = type(value)
+    if actual is not expected:
         raise ConfigError(path, f"must be {_TYPE_NAMES[expected]}")
     if isinstance(schema, list):
         return [decode(item, schema[0], f"{path}[{index}]") for index, item in enumerate(value)]

@@ -29,7 +29,7 @@ class Request(NamedTuple):
 
     Attributes:
         claim: The claim's `namespace/name`.
-        count: The number of devices, or None for all that match.
+        amount: The number of devices, or None for all that match.
         selectors: The CEL expressions of the class and the request, each with its location for error messages.
         match_attributes: The index and attribute of each of the claim's constraints that applies.
     """
@@ -38,10 +38,14 @@ class Request(NamedTuple):
     name: str
     class_name: str
     device_class: JsonObject
-    count: int | None
+    amount: int | None
     admin_access: bool
     selectors: tuple[tuple[str, str], ...]
     match_attributes: tuple[tuple[int, str], ...]
+
+    def describe(self) -> str:
+        """Name the request in an error. Upstream omits the parent of an alternative there."""
+        return f"claim {self.claim}, request {self.name.rpartition('/')[2]}"
 
     def is_named_in(self, names: Sequence[str] | None) -> bool:
         """Return whether the `requests` of a constraint or configuration include this one. Empty means all."""
@@ -77,7 +81,7 @@ def _read_request(claim: JsonObject, entry: JsonObject, classes: Mapping[str, Js
         name=entry["name"],
         class_name=entry["deviceClassName"],
         device_class=device_class,
-        count=None if entry.get("allocationMode") == "All" else entry.get("count") or 1,
+        amount=None if entry.get("allocationMode") == "All" else entry.get("count") or 1,
         admin_access=bool(entry.get("adminAccess")),
         selectors=tuple(selectors),
         match_attributes=(),
@@ -111,7 +115,7 @@ class DeviceSearch:
         minimums: dict[str, int] = {}
         for alternatives in self._requests:
             claim = alternatives[0].claim
-            counts = [request.count or len(self._select_all(request)) for request in alternatives]
+            counts = [request.amount or len(self._select_all(request)) for request in alternatives]
             minimums[claim] = minimums.get(claim, 0) + min(counts)
         for claim, minimum in minimums.items():
             if minimum > MAX_DEVICES_PER_CLAIM:
@@ -136,8 +140,8 @@ class DeviceSearch:
 
     def _iter_choices(self, request: Request, assigned: Assignments) -> Iterator[Assignments]:
         """Yield `assigned` with each set of devices that satisfies a request."""
-        if request.count is not None:
-            yield from self._iter_combinations(request, request.count, 0, assigned)
+        if request.amount is not None:
+            yield from self._iter_combinations(request, request.amount, 0, assigned)
             return
         devices = self._select_all(request)
         for device in devices:
@@ -145,7 +149,7 @@ class DeviceSearch:
                 return
             if not _satisfies_constraints(request, device, assigned):
                 problem = f"cannot add device {'/'.join(device.id)} because a claim constraint would not be satisfied"
-                raise AllocationError(f"claim {request.claim}, request {request.name}: {problem}")
+                raise AllocationError(f"{request.describe()}: {problem}")
             assigned += (Assignment(request, device),)
         if devices:
             yield assigned
@@ -176,9 +180,7 @@ class DeviceSearch:
         for pool in self._pools:
             if pool.incomplete or pool.duplicate:
                 problem = f"resource pool {pool.name} is currently {'being updated' if pool.incomplete else 'invalid'}"
-                raise AllocationError(
-                    f"claim {request.claim}, request {request.name}: asks for all devices, but {problem}"
-                )
+                raise AllocationError(f"{request.describe()}: asks for all devices, but {problem}")
         return [device for _, device in self._devices if _is_selected(request, device)]
 
     def _is_free(self, request: Request, device: Device, assigned: Assignments) -> bool:

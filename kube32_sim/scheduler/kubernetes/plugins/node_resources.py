@@ -122,7 +122,8 @@ def _score_balance(snapshot: Snapshot, rows: Rows, resources: tuple[str, ...], *
         missing = [snapshot.map_nodes(_get_allocatable_amount, resource)[rows] == 0 for resource in resources]
         present = np.ma.masked_array(fractions, missing)
         # kube-scheduler has its own formula for two resources, and the rounding errors affect the score.
-        deviation = np.ma.where(present.count(axis=0) == 2, present.ptp(axis=0) / 2, present.std(axis=0)).filled(0)
+        halved_range = present.ptp(axis=0).filled(0) / 2
+        deviation = np.where(present.count(axis=0) == 2, halved_range, present.std(axis=0).filled(0))
     return np.asarray((1 - deviation) * MAX_SCORE, np.int64)
 
 
