@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -40,6 +40,7 @@ from kube32_sim.kubelet.usage import simulate_pod_usage
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.memory import MemoryStore
+from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import WatchBroadcaster
 
 # These controllers affect no pod, act only because time passes, or would delete objects that a partial export lacks
@@ -64,11 +65,15 @@ _INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of thes
 class PreviewSandbox:
     """Implementation of `features.preview.sandbox.Sandbox`.
 
-    `parent` holds the options of the server that is previewed, if that server is in this process.
+    `parent` holds the options of the server that is previewed, if that server is in this process. `blobs` are
+    its modules and files, which strict kubelets read.
     """
 
-    def __init__(self, spec: SandboxSpec, parent: ServeOptions | None = None) -> None:
+    def __init__(
+        self, spec: SandboxSpec, parent: ServeOptions | None = None, blobs: Sequence[StoredObject] = ()
+    ) -> None:
         self._spec = spec
+        self._blobs = blobs
         self._options = _derive_options(spec, parent)
         self._profile = resolve_profile(self._options)
         clock = VirtualClock(spec.start_time)
@@ -111,6 +116,10 @@ class PreviewSandbox:
         await controller.start()
 
     async def bootstrap(self) -> None:
+        store = self.registry.store
+        for blob in self._blobs if self._options.strict else ():
+            if store.get(blob.group_resource, blob.key) is None:
+                await store.create(blob.group_resource, blob.key, blob.copy())
         await bootstrap(
             self.client,
             self.registry.store,

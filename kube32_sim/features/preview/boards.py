@@ -69,7 +69,7 @@ def copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revisio
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
     from kube32_sim.kubelet.admission import compute_board_usage
 
-    freed = compute_board_usage(pods, _find_node_type(node))
+    freed = compute_board_usage(pods, find_node_type(node))
     before = zip(KUBE32.fitted, read_node(node).free, strict=True)
     increased = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
     status = node["status"]
@@ -92,8 +92,8 @@ class KubeletAdmission:
     def __init__(
         self, get_node: Callable[[str], JsonObject | None], pods_on: Callable[[str], Iterable[JsonObject]]
     ) -> None:
-        self._get_node = get_node
-        self._pods_on = pods_on
+        self.get_node = get_node
+        self.pods_on = pods_on
         self._ledgers: dict[str, ResourceLedger | None] = {}
         self._grants: dict[tuple[str, str], list[ResourceGrant]] = {}  # by node and pod; replicas may share a name
 
@@ -112,12 +112,12 @@ class KubeletAdmission:
         """
         if name not in self._ledgers:
             self._ledgers[name] = None
-            if (node := self._get_node(name)) is not None and (node_type := _find_node_type(node)) is not None:
+            if (node := self.get_node(name)) is not None and (node_type := find_node_type(node)) is not None:
                 from kube32_sim.kubelet.admission import create_ledger, get_grant_restore_sort_key
 
                 ledger = self._ledgers[name] = create_ledger(node_type)
                 deferred = []  # pods whose grant depends on the other pods
-                for pod in self._pods_on(name):
+                for pod in self.pods_on(name):
                     if is_finished(pod):
                         continue
                     if _is_running(pod) and not (grant := ledger.restore(pod)).units:
@@ -159,7 +159,7 @@ class KubeletAdmission:
         """
         if (ledger := self._get_ledger(node)) is None:
             return ""
-        result = ledger.check(pod, self._get_node(node))
+        result = ledger.check(pod, self.get_node(node))
         if not isinstance(result, tuple):
             return f"{node} rejects the pod: {result.summary}"
         if not dry_run:
@@ -171,7 +171,7 @@ def _is_running(pod: JsonObject) -> bool:
     return not is_pending_or_waiting(pod.get("status") or {})
 
 
-def _find_node_type(node: JsonObject) -> NodeType | None:
+def find_node_type(node: JsonObject) -> NodeType | None:
     """Return a node's type, or None if it is unknown.
 
     For a real board, the memory, PSRAM and SD card sizes come from the node's status instead of the type's defaults.

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.board_warnings import collect_board_warnings
 from kube32_sim.features.preview.kinds import DYNAMIC_ADMISSION_KINDS, SCHEDULING_KINDS
 from kube32_sim.features.preview.objects import POD, decode_strictly, select_pod_strategy, strip_server_fields
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Prediction, PreviewError, get_object_key
@@ -138,4 +139,7 @@ def place_pods(
     if simulation.is_upstream and simulation.algorithm.decide(simulation.get_spec(pods[0].obj)).victims:
         return None
     placements = place_all(placer, pods, details=details, limit=limit, progress=progress)
-    return Prediction(placements, warnings=[*state.warnings, *placer.warnings], unstarted=placer.rejected)
+    admission = simulation.admission
+    warnings = [*state.warnings, *placer.warnings]
+    warnings += collect_board_warnings(state, placements, admission.get_node, admission.pods_on)
+    return Prediction(placements, warnings=warnings, unstarted=placer.rejected)

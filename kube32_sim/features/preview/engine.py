@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.apply import Applier, list_hook_events, plan_release
+from kube32_sim.features.preview.board_warnings import collect_board_warnings
 from kube32_sim.features.preview.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key
 from kube32_sim.features.preview.placements import Placement, Prediction, PreviewError, WorkloadOutcome
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_simulation
@@ -107,6 +108,7 @@ async def predict(
     warnings += await _check_scheduler_support(simulator, placements)
     warnings += applier.warnings
     warnings += _iter_manifest_warnings(simulator, applier.applied, placements, accepted)
+    warnings += _collect_board_warnings(simulator, placements)
     warnings += reporter.warnings
     warnings += experiment.list_warnings()
     # An error can hide pods that would be needed. If pods are missing anyway, their messages explain it.
@@ -123,6 +125,18 @@ async def predict(
         failures=failures,
         unstarted=reporter.unstarted,
     )
+
+
+def _collect_board_warnings(simulator: Simulator, placements: Sequence[Placement]) -> list[str]:
+    store = simulator.store
+
+    def pods_on(node: str) -> Iterator[JsonObject]:
+        return (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", node))
+
+    def get_node(name: str) -> JsonObject | None:
+        return simulator.registry.lookup.get(("", "nodes"), "", name)
+
+    return collect_board_warnings(simulator.state, placements, get_node, pods_on)
 
 
 def _identify(obj: JsonObject) -> Workload:

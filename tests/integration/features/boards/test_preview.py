@@ -1,0 +1,37 @@
+"""What previews say about oversized pods, the runtime's overhead and pushed modules."""
+
+import pytest
+
+from tests.integration.kube32_api.helpers import WORKER, wasm_pod
+from tests.support import objects
+
+PREVIEWS = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
+ON_WORKER = {"nodeSelector": {"kubernetes.io/hostname": WORKER}}
+
+
+async def preview(api, kind, pod, replicas=1):
+    template = {"metadata": {"labels": {"app": "d"}}, "spec": pod["spec"]}
+    obj = pod if kind == "Pod" else objects.deployment("d", replicas, template=template)
+    response = await api("POST", PREVIEWS, {"spec": {"objects": [objects.with_kind(kind, obj)]}})
+    assert response.status == 201, response
+    return response.json()["status"]
+
+
+@pytest.mark.parametrize("kind", ["Pod", "Deployment"])
+@pytest.mark.parametrize(
+    ("memory", "expected"), [("128Mi", ["more than any board has"]), ("100Ki", ["20Ki more"]), ("80Ki", [])]
+)
+async def test_preview_warns_about_size_and_overhead(api, kind, memory, expected):
+    status = await preview(api, kind, wasm_pod(requests={"memory": memory}, spec=ON_WORKER))
+    warnings = status.get("warnings", [])
+    assert len(warnings) == len(expected), warnings
+    assert all(text in warning for text, warning in zip(expected, warnings, strict=True))
+
+
+@pytest.mark.parametrize("cluster", [True], indirect=True)
+async def test_strict_preview_sees_pushed_modules(api):
+    pod = wasm_pod(container={"image": "wasm://sd/app"}, spec=ON_WORKER)
+    assert "ErrImagePull" in str(await preview(api, "Deployment", pod))
+    module = b"\0asm\1\0\0\0\7\x0c\1\x08k32_tick\0\0"
+    await api("PUT", f"/api/v1/nodes/{WORKER}/proxy/storage/images/app.wasm", module)
+    assert "Err" not in str(await preview(api, "Deployment", pod))
