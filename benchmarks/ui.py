@@ -1,4 +1,4 @@
-"""Benchmark the web UI with 500 nodes: load time, update latency and idle CPU.
+"""Benchmark the web UI with 500 and 5,000 nodes: load time, update and input latency, and idle CPU.
 
 Requires chromium and chromedriver on PATH (`apt-get install chromium chromium-driver`). The browser has no GPU, so its
 CPU time includes rendering.
@@ -22,18 +22,40 @@ from benchmarks.processes import Process
 if TYPE_CHECKING:
     from tests.support.browser import Browser
 
-BOARDS = 500
+BOARD_COUNTS = (500, 5000)
 CHANGES = 20
 IDLE_SECONDS = 30.0
 SETTLE_SECONDS = 15.0  # lets the burst of activity at startup spread out
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 PAINT_OBSERVER_SCRIPT = """
     const [name] = arguments;
-    const card = document.getElementById(`board-${name}`).closest(".board");
+    const cell = document.querySelector(`#map [data-name="${name}"]`);
     window.seen = new Promise((resolve) => new MutationObserver((_, observer) => {
         observer.disconnect();
         requestAnimationFrame(() => setTimeout(() => resolve(performance.timeOrigin + performance.now())));
-    }).observe(card, { subtree: true, childList: true, characterData: true, attributes: true }));"""
+    }).observe(cell, { attributeFilter: ["data-shade"] }));"""
+INTERACTION_SCRIPT = """
+    const painted = () => new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)));
+    const enter = (id, value) => {
+        document.getElementById(id).value = value;
+        document.getElementById(id).dispatchEvent(new Event("input"));
+    };
+    const actions = {
+        "select": () => document.querySelector("#map a:last-child").click(),
+        "close": () => document.getElementById("close-details").click(),
+        "filter": () => enter("filter", "node-1"),
+        "clear": () => enter("filter", ""),
+        "recolor": () => enter("color", "usage"),
+    };
+    const milliseconds = {};
+    for (const [name, action] of Object.entries(actions)) {
+        await painted();
+        const started = performance.now();
+        action();
+        await painted();
+        milliseconds[name] = performance.now() - started;
+    }
+    return milliseconds;"""
 
 
 def classify_processes(pid: int) -> dict[int, str]:
@@ -74,7 +96,7 @@ def measure_load_time(browser: Browser, url: str) -> float:
     """Return the seconds until the page is live and shows nodes."""
     started = time.perf_counter()
     browser.get(url)
-    browser.wait("document.body.dataset.connection === 'live' && document.querySelectorAll('.board').length >= 2")
+    browser.wait("document.body.dataset.connection === 'live' && document.querySelector('#map a')")
     return time.perf_counter() - started
 
 
@@ -104,9 +126,15 @@ async def measure_idle_cpu(bench: Bench, server: Process, kinds: dict[int, str])
 
 async def measure_ui(bench: Bench) -> list[Measurement]:
     """Run all web UI measurements."""
+    counts = (20,) if bench.quick else BOARD_COUNTS
+    return [measurement for count in counts for measurement in await measure_page(bench, count)]
+
+
+async def measure_page(bench: Bench, count: int) -> list[Measurement]:
+    """Measure the page of a cluster with `count` boards."""
     from tests.support.browser import start_browser
 
-    count = 20 if bench.quick else BOARDS
+    suffix = f"-{count}" if count > BOARD_COUNTS[0] else ""
     async with bench.run_server("--board", "esp32-s3", "--nodes", str(count)) as server:
         await bench.settle(SETTLE_SECONDS)
         alone, _ = await measure_idle_cpu(bench, server, {})
@@ -118,12 +146,19 @@ async def measure_ui(bench: Bench) -> list[Measurement]:
                 bench, server, classify_processes(browser.service.process.pid)
             )
             latencies = await measure_updates(bench, server, browser)
+            inputs = await asyncio.to_thread(browser.run, INTERACTION_SCRIPT)
     details = ", ".join(f"{kind} {cores:.3f}" for kind, cores in browser_cpu.items())
     note = f"server {server_cpu:.3f} (alone {alone:.3f}), {details}"
     title = f"page of {count} boards"
     spread = f"median of {len(latencies)}; max {max(latencies):.0f} ms"
+    by_input = ", ".join(f"{name} {milliseconds:.0f}" for name, milliseconds in inputs.items())
+    latency = statistics.median(latencies)
+    idle = server_cpu + sum(browser_cpu.values())
+    # The server's own heartbeats grow with the cluster, so the idle target applies only to the smaller one.
+    idle_target = None if suffix else 0.1
     return [
-        Measurement("ui-open", f"{title}, load time", min(load_times), "s"),
-        Measurement("ui-change", f"{title}, update latency", statistics.median(latencies), "ms", 200.0, note=spread),
-        Measurement("ui-rest", f"{title}, idle", server_cpu + sum(browser_cpu.values()), "cores", 0.1, note=note),
+        Measurement(f"ui-open{suffix}", f"{title}, load time", min(load_times), "s"),
+        Measurement(f"ui-change{suffix}", f"{title}, update latency", latency, "ms", 200.0, note=spread),
+        Measurement(f"ui-input{suffix}", f"{title}, slowest input", max(inputs.values()), "ms", note=by_input),
+        Measurement(f"ui-rest{suffix}", f"{title}, idle", idle, "cores", idle_target, note=note),
     ]

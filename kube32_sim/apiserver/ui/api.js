@@ -23,10 +23,10 @@ export class Api {
     else sessionStorage.removeItem(TOKEN_KEY);
   }
 
-  async open(method, path, { query = {}, body, type = "application/json", signal } = {}) {
+  async open(method, path, { query = {}, body, type = "application/json", accept = "application/json", signal } = {}) {
     const url = new URL(path, BASE);
     url.search = new URLSearchParams({ ...query, pretty: "0" }); // browsers get indented JSON by default
-    const headers = { Accept: "application/json", "Sim-Kube32-Client": "ui" }; // exempt from --strict
+    const headers = { Accept: accept, "Sim-Kube32-Client": "ui" }; // exempt from --strict
     if (this.token) headers.Authorization = `Bearer ${this.token}`;
     if (body !== undefined) headers["Content-Type"] = type;
     const response = await fetch(url, { method, headers, body, signal, cache: "no-store", credentials: "omit" });

@@ -1,14 +1,15 @@
-// Display the cluster's time and advance a virtual or ticking clock.
+// Display the cluster's time and profile, which the Clock object reports, and advance a virtual or ticking clock.
 
 import { $, setText } from "./dom.js";
+import { showError } from "./widgets.js";
 
 const PATH = "apis/sim.kube32.io/v1alpha1/clocks/cluster";
+const PROFILE_LABEL = "sim.kube32.io/profile";
 const POLL_INTERVAL_MS = 1000; // other clients can also advance a virtual clock
 
 export class Clock {
-  constructor(api, showError) {
+  constructor(api) {
     this.api = api;
-    this.showError = showError;
     this.mode = "";
     this.speed = 1; // simulated seconds per real second
     this.clusterTime = 0; // cluster time at the last sync, in Unix milliseconds
@@ -37,7 +38,9 @@ export class Clock {
     if (this.polling) return;
     this.polling = true;
     try {
-      this.applyStatus((await this.api.request("GET", PATH)).status);
+      const { metadata, status } = await this.api.request("GET", PATH);
+      this.applyStatus(status);
+      setText($("server-profile"), metadata.labels?.[PROFILE_LABEL] ?? "–");
     } catch {
       // The watches already report connection errors.
     } finally {
@@ -82,7 +85,7 @@ export class Clock {
       setText($("advanced"), `Advanced by ${duration}`);
     } catch (error) {
       setText($("advanced"), "");
-      this.showError(error.message);
+      showError(error.message);
     }
   }
 }

@@ -31,12 +31,16 @@ export function sync(parent, keys, create, update) {
     element.remove();
     existing.delete(key);
   }
+  const focused = document.activeElement;
   let cursor = parent.firstElementChild;
   for (const key of keys) {
     let element = existing.get(key);
     if (!element) existing.set(key, (element = create(key)));
     update?.(element, key);
-    if (element === cursor) cursor = cursor.nextElementSibling;
+    // Step over an element that has moved toward the end, instead of moving all the others in front of it.
+    if (element === cursor || element === cursor?.nextElementSibling) cursor = element.nextElementSibling;
     else parent.insertBefore(element, cursor);
   }
+  // Moving an element takes the focus from it.
+  if (focused !== document.activeElement && focused.isConnected) focused.focus({ preventScroll: true });
 }

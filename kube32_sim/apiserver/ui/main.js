@@ -1,26 +1,33 @@
 // Entry point. Watches update the state, and changes are rendered in the next animation frame.
 
 import { Api } from "./api.js";
-import { Boards } from "./boards.js";
 import { Clock } from "./clock.js";
-import { $, h, setText, set } from "./dom.js";
+import { Details } from "./details.js";
+import { $, setText, set } from "./dom.js";
+import { Hints } from "./hints.js";
+import { PageLocation, markSelected } from "./location.js";
+import { Nodes } from "./nodes.js";
 import { Panels } from "./panels.js";
 import { Preview } from "./preview.js";
 import { State } from "./state.js";
 import { setUpTheme } from "./theme.js";
 import { ExclusiveWatch } from "./exclusive-watch.js";
 import { Watch } from "./watch.js";
+import { Workloads } from "./workloads.js";
 
 const PAUSE_DELAY_MS = 2000; // hidden pages close their watches, because browsers limit connections per server
-const ERROR_DISPLAY_MS = 12_000;
 
 setUpTheme();
 const api = new Api();
-const clock = new Clock(api, showError);
-const dirty = { all: false, waiting: false, events: false, nodes: new Set() };
+const clock = new Clock(api);
+const dirty = { all: false, settings: false, waiting: false, events: false, nodes: new Set() };
 const state = new State(onChange);
-const boards = new Boards(state, api, showError);
+const page = new PageLocation(onNavigate);
+const nodes = new Nodes(state, api, page);
+const detailView = new Details(state, api, page);
+const workloads = new Workloads(api);
 const panels = new Panels(state, clock);
+const hints = new Hints(api);
 new Preview(api);
 
 // Rendering
@@ -32,23 +39,32 @@ function onChange(kind, name) {
   else dirty[kind] = true;
   frame ||= requestAnimationFrame(draw);
   clock.refreshIfVirtual();
+  workloads.poller.invalidate();
+  // A detail view that was opened from the URL may have loaded before the nodes and pods were listed.
+  if (kind === "all") detailView.poller.invalidate();
+}
+
+function onNavigate() {
+  nodes.drawControls();
+  detailView.navigate();
+  dirty.settings = true;
+  frame ||= requestAnimationFrame(draw);
 }
 
 function draw() {
   frame = 0;
-  if (dirty.all || ($("only").value !== "all" && dirty.nodes.size)) boards.draw();
-  else for (const name of dirty.nodes) boards.update(name);
-  if (dirty.all || dirty.waiting) panels.drawPending();
+  const everyNode = dirty.all || dirty.settings;
+  if (dirty.all) nodes.sort();
+  if (everyNode || dirty.nodes.size) nodes.draw((name) => everyNode || dirty.nodes.has(name));
+  if (everyNode) markSelected($("nodes"), page.settings.selected);
+  if (dirty.all || dirty.waiting) {
+    panels.drawPending();
+    hints.update([...state.waiting.values()]);
+  }
   if (dirty.all || dirty.events) panels.drawEvents();
   if (dirty.all || dirty.waiting || dirty.nodes.size) panels.drawTotals();
-  dirty.all = dirty.waiting = dirty.events = false;
+  dirty.all = dirty.settings = dirty.waiting = dirty.events = false;
   dirty.nodes.clear();
-}
-
-function showError(text) {
-  const problem = h("p", {}, text);
-  $("problems").append(problem);
-  setTimeout(() => problem.remove(), ERROR_DISPLAY_MS);
 }
 
 // Watches
@@ -101,6 +117,7 @@ function formatRetryDelay(lost) {
 
 function startWatches() {
   for (const watcher of watches) watcher.start();
+  workloads.poller.refresh();
 }
 
 let paused = false;
@@ -139,6 +156,7 @@ $("forget").addEventListener("click", () => {
 /** List all objects again, because a different user may see different objects. */
 function relist() {
   for (const watcher of watches) watcher.version = "";
+  detailView.poller.refresh();
   startWatches();
 }
 
@@ -146,5 +164,7 @@ setInterval(() => {
   if (document.hidden) return;
   clock.tick();
   panels.tick();
+  for (const { poller } of [workloads, hints, detailView]) poller.tick();
 }, 1000);
+onNavigate();
 startWatches();

@@ -13,7 +13,8 @@ export function nodeRecord(node) {
   return {
     name: metadata.name,
     revision: Number(metadata.resourceVersion),
-    board: labels["kube32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
+    board: labels["kube32.io/board"] ?? labels["esp32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
+    linux: labels["kubernetes.io/os"] === "linux",
     words: Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" "),
     ready: conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown",
     conditions,
@@ -44,28 +45,45 @@ export function podRecord(pod) {
   const finished = phase === "Succeeded" || phase === "Failed";
   const scheduled = (status.conditions ?? []).find((entry) => entry.type === "PodScheduled");
   return {
+    kind: "Pod",
     key: `${metadata.namespace}/${metadata.name}`,
     name: metadata.name,
     namespace: metadata.namespace,
     revision: Number(metadata.resourceVersion),
     created: metadata.creationTimestamp,
     node: spec.nodeName ?? "",
+    owner: workloadOf(metadata),
+    containers: [spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap((list) => list ?? []).map(({ name }) => name),
     shown: statusText(metadata, status, phase),
     tone: tone(metadata, status, phase, ready === containers),
     ready: `${ready}/${containers}`,
     finished,
     unsettled: phase === "Pending" || statuses.some((entry) => entry.state?.waiting),
     unscheduled: !spec.nodeName && !finished,
+    unschedulable: scheduled?.reason === "Unschedulable",
     message: waitingText(spec, scheduled, status),
     request: podRequests(spec),
     boardRequest: boardRequests(spec),
   };
 }
 
+/** Return a reference to a pod's controller, or null. A Deployment stands in for its ReplicaSet. */
+function workloadOf({ namespace, labels = {}, ownerReferences = [] }) {
+  const owner = ownerReferences.find((reference) => reference.controller);
+  if (!owner) return null;
+  const suffix = `-${labels["pod-template-hash"]}`;
+  if (owner.kind === "ReplicaSet" && owner.name.endsWith(suffix)) {
+    return { kind: "Deployment", namespace, name: owner.name.slice(0, -suffix.length) };
+  }
+  return { kind: owner.kind, namespace, name: owner.name };
+}
+
 /** Return a short status, similar to kubectl's STATUS column. */
 function statusText(metadata, status, phase) {
   if (metadata.deletionTimestamp) return "Terminating";
   if (status.reason) return status.reason;
+  const failingInit = (status.initContainerStatuses ?? []).find(isFailing);
+  if (failingInit) return `Init:${(failingInit.state.waiting ?? failingInit.state.terminated).reason ?? "Error"}`;
   for (const { state = {} } of status.containerStatuses ?? []) {
     if (state.waiting?.reason) return state.waiting.reason;
     if (state.terminated) return state.terminated.reason ?? `Exit ${state.terminated.exitCode}`;
@@ -75,11 +93,16 @@ function statusText(metadata, status, phase) {
 
 function tone(metadata, status, phase, allReady) {
   if (metadata.deletionTimestamp) return "terminating";
-  if (phase === "Failed" || (status.containerStatuses ?? []).some((entry) => /BackOff|Error/.test(entry.state?.waiting?.reason))) {
-    return "bad";
-  }
   if (phase === "Succeeded") return "done";
-  return phase === "Running" && allReady ? "good" : "waiting";
+  const statuses = [...(status.containerStatuses ?? []), ...(status.initContainerStatuses ?? [])];
+  if (phase === "Failed" || statuses.some(isFailing)) return "bad";
+  // The node controller and readiness gates can make a pod unready although its containers are ready.
+  const unready = (status.conditions ?? []).some((entry) => entry.type === "Ready" && entry.status === "False");
+  return phase === "Running" && allReady && !unready ? "good" : "waiting";
+}
+
+function isFailing({ state = {} }) {
+  return /BackOff|Err|Invalid/.test(state.waiting?.reason) || Boolean(state.terminated?.exitCode);
 }
 
 function waitingText(spec, scheduled, status) {
@@ -93,15 +116,16 @@ function waitingText(spec, scheduled, status) {
 }
 
 export function eventRecord(event) {
-  const about = event.involvedObject ?? {};
+  const { kind = "", namespace = "", name = "" } = event.involvedObject ?? {};
+  const warning = event.type === "Warning";
+  const count = event.series?.count ?? event.count ?? 1;
   return {
     uid: event.metadata.uid,
     time: event.lastTimestamp ?? event.eventTime ?? event.firstTimestamp ?? event.metadata.creationTimestamp,
-    warning: event.type === "Warning",
-    reason: event.reason ?? "",
-    about: `${(about.kind ?? "").toLowerCase()}/${about.name ?? ""}`,
-    message: event.message ?? "",
-    count: event.series?.count ?? event.count ?? 1,
+    warning,
+    title: (warning ? "Warning: " : "") + (event.reason ?? ""),
+    about: { kind, namespace, name },
+    message: (event.message ?? "") + (count > 1 ? ` (${count} times)` : ""),
     revision: Number(event.metadata.resourceVersion),
   };
 }

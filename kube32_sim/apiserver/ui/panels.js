@@ -2,8 +2,13 @@
 
 import { formatAge } from "./quantities.js";
 import { $, h, setText, set, sync } from "./dom.js";
+import { pluralize } from "./health.js";
+import { KINDS } from "./kinds.js";
+import { objectLink } from "./location.js";
+import { RovingFocus } from "./roving.js";
 
 const MAX_SHOWN = 50;
+const MAX_NODE_TYPES = 4;
 const ANNOUNCE_INTERVAL_MS = 3000; // avoids flooding screen readers
 
 export class Panels {
@@ -12,16 +17,17 @@ export class Panels {
     this.clock = clock;
     this.announced = "";
     this.announceTimer = 0;
+    this.pendingFocus = new RovingFocus($("waiting"));
+    this.eventFocus = new RovingFocus($("events"));
   }
 
   drawPending() {
     const pods = [...this.state.waiting.values()].sort((a, b) => a.created.localeCompare(b.created));
     const shown = pods.slice(0, MAX_SHOWN);
-    sync($("waiting"), shown.map((pod) => pod.key), createPendingItem, (item, key) => {
-      const [name, message] = item.children;
-      setText(name, key);
-      setText(message, this.state.waiting.get(key).message);
+    sync($("waiting"), shown.map((pod) => pod.key), (key) => createPendingItem(this.state.waiting.get(key)), (item, key) => {
+      setText(item.lastElementChild, this.state.waiting.get(key).message);
     });
+    this.pendingFocus.refresh();
     const synced = this.state.synced.has("pods");
     setText($("waiting-count"), synced ? String(pods.length) : "");
     $("no-waiting").hidden = pods.length > 0 || !synced;
@@ -31,17 +37,17 @@ export class Panels {
 
   drawEvents() {
     const events = [...this.state.events.values()].slice(-MAX_SHOWN).reverse();
-    sync($("events"), events.map((event) => event.uid), createEventItem, (item, uid) => {
+    sync($("events"), events.map((event) => event.uid), (uid) => createEventItem(this.state.events.get(uid)), (item, uid) => {
       const event = this.state.events.get(uid);
       const [head, message] = item.children;
-      const [reason, about, age] = head.children;
+      const [reason, , age] = head.children;
       set(item, "data-warning", String(event.warning));
-      setText(reason, (event.warning ? "Warning: " : "") + event.reason);
-      setText(about, event.about);
-      setText(message, event.message + (event.count > 1 ? ` (${event.count} times)` : ""));
+      setText(reason, event.title);
+      setText(message, event.message);
       set(age, "datetime", event.time ?? "");
       setText(age, this.age(event.time));
     });
+    this.eventFocus.refresh();
     $("no-events").hidden = events.length > 0 || !this.state.synced.has("events");
   }
 
@@ -66,6 +72,7 @@ export class Panels {
     total("pods", podsSynced, `${running} of ${pods.length}`, false);
     total("waiting", podsSynced, String(this.state.waiting.size), this.state.waiting.size > 0);
     total("failing", podsSynced, String(failing), failing > 0);
+    setText($("node-types"), describeNodeTypes(nodes));
     if (!nodesSynced || !podsSynced) return;
     this.announce(`${boards} nodes ready, ${running} of ${pods.length} pods running, ${this.state.waiting.size} pending`);
   }
@@ -88,10 +95,30 @@ function total(name, synced, text, alarm) {
   set(element.parentElement, "data-alarm", String(synced && alarm));
 }
 
-function createPendingItem() {
-  return h("li", {}, h("strong"), h("p"));
+/** Describe the nodes as in "3 ESP32 boards (2 cardputer, 1 generic)". */
+function describeNodeTypes(nodes) {
+  const describe = (group, noun) => {
+    const types = [...Map.groupBy(group, (node) => node.board || "of unknown type")].sort(([, a], [, b]) => b.length - a.length);
+    if (types.length === 1) return `${pluralize(group.length, noun)} (${types[0][0]})`;
+    const listed = types.slice(0, MAX_NODE_TYPES).map(([type, members]) => `${members.length} ${type}`);
+    if (types.length > MAX_NODE_TYPES) listed.push(pluralize(types.length - MAX_NODE_TYPES, "more type"));
+    return `${pluralize(group.length, noun)} (${listed.join(", ")})`;
+  };
+  const groups = Map.groupBy(nodes, (node) => {
+    if (node.reportsFree) return "ESP32 board";
+    return node.linux ? "Linux node" : "other node";
+  });
+  return [...groups].map(([noun, group]) => describe(group, noun)).join(", ");
 }
 
-function createEventItem() {
-  return h("li", {}, h("div", { class: "line" }, h("strong"), h("span", { class: "about" }), h("time")), h("p"));
+function createPendingItem(pod) {
+  return h("li", {}, h("strong", {}, objectLink(pod, { tabindex: "-1", "data-tab": "why" }, pod.key)), h("p"));
+}
+
+function createEventItem({ about }) {
+  const text = `${about.kind.toLowerCase()}/${about.name}`;
+  const subject = KINDS.has(about.kind)
+    ? objectLink(about, { class: "about", title: text, tabindex: "-1", "data-tab": "events" }, text)
+    : h("span", { class: "about" }, text);
+  return h("li", {}, h("div", { class: "line" }, h("strong"), subject, h("time")), h("p"));
 }

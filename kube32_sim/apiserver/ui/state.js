@@ -1,5 +1,6 @@
 // Cache of nodes, pods and events, with change notification.
 
+import { nodeHealth } from "./health.js";
 import { freeResources, nodeRecord, podRecord, eventRecord } from "./objects.js";
 
 const MAX_EVENTS = 200;
@@ -32,7 +33,7 @@ export class State {
 
   listNodes(items) {
     this.nodes = new Map(items.map((item) => [item.metadata.name, nodeRecord(item)]));
-    for (const node of this.nodes.values()) this.updateFree(node);
+    for (const node of this.nodes.values()) this.updateDerived(node);
     this.synced.add("nodes");
     this.onChange("all");
   }
@@ -47,13 +48,16 @@ export class State {
     }
     const node = nodeRecord(object);
     this.nodes.set(name, node);
-    this.updateFree(node);
+    this.updateDerived(node);
     if (!old) this.onChange("all");
     else if (!equalIgnoringRevision(old, node)) this.onChange("node", name);
   }
 
-  updateFree(node) {
-    node.free = freeResources(node, this.podsOnNode(node.name).values());
+  /** Update the fields of a node that depend on its pods. */
+  updateDerived(node) {
+    const pods = [...this.podsOnNode(node.name).values()];
+    node.free = freeResources(node, pods);
+    node.health = nodeHealth(node, pods);
   }
 
   // Pods
@@ -63,7 +67,7 @@ export class State {
     this.onNode = new Map();
     this.waiting = new Map();
     for (const item of items) this.add(podRecord(item));
-    for (const node of this.nodes.values()) this.updateFree(node);
+    for (const node of this.nodes.values()) this.updateDerived(node);
     this.synced.add("pods");
     this.onChange("all");
   }
@@ -76,7 +80,7 @@ export class State {
     for (const name of new Set([old?.node, pod.node])) {
       const node = name && this.nodes.get(name);
       if (!node) continue;
-      this.updateFree(node);
+      this.updateDerived(node);
       this.onChange("node", name);
     }
     if (old?.unscheduled || pod.unscheduled) this.onChange("waiting");

@@ -2,18 +2,44 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
-from tests.support import objects
+from tests.support import objects, programs
 from tests.support.browser import Browser
 from tests.support.fake_api import JsonObject
+from tests.support.http import Http
+
+XSS = '<img src=x onerror="window.hurt=1"><script>window.hurt=2</script>"\'`${1}</li>&amp;'
 
 
-def open_page(browser: Browser, url: str, state: str = "live") -> Browser:
-    browser.get(f"{url}/ui/")
+def open_page(browser: Browser, url: str, state: str = "live", *, query: str = "") -> Browser:
+    browser.get(f"{url}/ui/?{query}" if query else f"{url}/ui/")
     browser.wait(f"document.body.dataset.connection === '{state}'")
     browser.run("await new Promise(requestAnimationFrame)")  # The page draws listed objects in the next frame.
     return browser
+
+
+def wait_for_text(browser: Browser, selector: str, text: str) -> None:
+    browser.wait(f"document.querySelector({json.dumps(selector)}).innerText.includes({json.dumps(text)})")
+
+
+def open_tab(browser: Browser, tab: str, text: str) -> None:
+    """Open a tab of the detail view and wait until it shows `text`."""
+    browser.click(f"#tab-{tab}")
+    wait_for_text(browser, "#details-body", text)
+
+
+def find_violations(browser: Browser) -> dict[str, list[str]]:
+    """Run axe-core on the page and return the offending elements by rule."""
+    programs.node()  # installs axe-core if needed
+    browser.run((programs.NODE_PROJECT / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8"))
+    violations = browser.run("return (await axe.run(document, { resultTypes: ['violations'] })).violations")
+    return {violation["id"]: [element["html"][:200] for element in violation["nodes"]] for violation in violations}
+
+
+def advance(api: Http, duration: str) -> None:
+    api.post("/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": duration}})
 
 
 def node(name: str, revision: int = 1, **fields: Any) -> JsonObject:

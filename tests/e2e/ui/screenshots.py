@@ -1,22 +1,25 @@
-"""Regenerate the screenshots in docs/how-to/ui.md with `python -m tests.e2e.ui.screenshots`."""
+"""Regenerate the screenshots in README.md and docs/how-to/ui.md with `python -m tests.e2e.ui.screenshots`."""
 
 from __future__ import annotations
 
 import sys
 import tempfile
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import yaml
 
+from tests.e2e.ui.helpers import advance, open_page, wait_for_text
 from tests.support.browser import Browser, start_browser
 from tests.support.http import Http
+from tests.support.objects import container, pod_template
 from tests.support.servers import CLONE, running_server
 
 PICTURES = CLONE / "docs" / "pictures"
-SIZE = (1240, 860)
+SIZE = (1240, 980)
 OPTIONS = ("--nodes", "4", "--clock", "virtual", "--seed", "1")
-CLOCK = "/apis/sim.kube32.io/v1alpha1/clocks/cluster"
+LARGE_OPTIONS = ("--profile", "kubernetes", "--nodes", "500", "--clock", "virtual", "--seed", "1")
 PREVIEW_MANIFEST = """\
 apiVersion: v1
 kind: Pod
@@ -35,9 +38,23 @@ def populate(api: Http) -> None:
     for name in ("blinky", "sensor", "oversized-pod"):
         for document in yaml.safe_load_all((CLONE / f"manifests/{name}.yaml").read_text(encoding="utf-8")):
             api.post(_path(document), document)
-    api.post(f"{CLOCK}/advance", {"spec": {"duration": "30s"}})
+    advance(api, "30s")
     api("PATCH", "/api/v1/nodes/esp32-node-03", {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
-    api.post(f"{CLOCK}/advance", {"spec": {"duration": "60s"}})
+    advance(api, "60s")
+
+
+def populate_large(api: Http) -> str:
+    """Create a Deployment, two failed nodes and a cordoned one. Return the name of a failed node."""
+    template = pod_template("web", containers=[container(image="nginx", resources={"requests": {"cpu": "1"}})])
+    spec = {"replicas": 180, "selector": {"matchLabels": {"app": "web"}}, "template": template}
+    api.post("/apis/apps/v1/namespaces/default/deployments", {"metadata": {"name": "web"}, "spec": spec})
+    advance(api, "20s")
+    names = [pod["spec"]["nodeName"] for pod in api.get("/api/v1/pods?limit=3")["items"]]
+    for name, fault in zip(names, ("stopped", "partitioned"), strict=False):
+        api("PATCH", f"/api/v1/nodes/{name}", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
+    api("PATCH", f"/api/v1/nodes/{names[2]}", {"spec": {"unschedulable": True}})
+    advance(api, "60s")
+    return str(names[0])
 
 
 def _path(document: dict[str, Any]) -> str:
@@ -49,6 +66,7 @@ def take_screenshot(browser: Browser, url: str, theme: str) -> bytes:
     browser.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     browser.get(f"{url}/ui/")
     browser.wait("document.body.dataset.connection === 'live' && document.querySelectorAll('#waiting li').length === 1")
+    browser.wait("document.querySelector('#workloads li')")
     browser.run("document.querySelector('#manifest').value = arguments[0]", PREVIEW_MANIFEST)
     browser.click("#preview-form button")
     browser.wait("document.querySelector('#preview-status').innerText !== 'Loading…'")
@@ -63,12 +81,17 @@ def main(folder: Path) -> None:
     folder.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as temporary:
         directory = Path(temporary)
-        with running_server(directory, *OPTIONS) as server, start_browser(directory / "profile", *SIZE) as browser:
-            api = server.http()
-            populate(api)
-            for theme in ("light", "dark"):
-                (folder / f"ui-{theme}.png").write_bytes(take_screenshot(browser, server.url, theme))
-            api.close()
+        with start_browser(directory / "profile", *SIZE) as browser:
+            with running_server(directory, *OPTIONS) as server, closing(server.http()) as api:
+                populate(api)
+                (folder / "ui-light.png").write_bytes(take_screenshot(browser, server.url, "light"))
+            (directory / "large").mkdir()
+            with running_server(directory / "large", *LARGE_OPTIONS) as server, closing(server.http()) as api:
+                failed = populate_large(api)
+                browser.emulate(prefers_color_scheme="dark")
+                open_page(browser, server.url, query=f"selected=node/{failed}")
+                wait_for_text(browser, "#details-body", "Power off")
+                (folder / "ui-dark.png").write_bytes(browser.get_screenshot_as_png())
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ import pytest
 from selenium.webdriver import Keys
 
 from kube32_sim.apiserver import ui
-from tests.e2e.ui.helpers import node, open_page
+from tests.e2e.ui.helpers import find_violations, node, open_page
 from tests.support import programs
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
@@ -18,21 +18,18 @@ from tests.support.http import Http
 
 COLORS = (ui.STATIC_DIR / "colors.css").read_text(encoding="utf-8")
 TEXT_COLORS = ("text", "soft", "accent", "good", "waiting", "bad")
-SHAPE_COLORS = ("edge", "bar", "bar-full", "good", "waiting", "bad", "done", "focus")  # meaningful non-text elements
+# meaningful non-text elements
+SHAPE_COLORS = ("edge", "bar", "bar-full", "good", "waiting", "bad", "done", "focus", "map-bad", "map-degraded")
 
 
 @pytest.mark.parametrize("theme", ["light", "dark"])
 def test_axe_reports_no_violations(page: Browser, api: Http, theme: str) -> None:
-    programs.node()  # installs axe-core if needed
     oversized = {"name": "c", "image": "i", "resources": {"requests": {"memory": "100Gi"}}}
     body = {"metadata": {"name": "vast"}, "spec": {"containers": [oversized]}}
     api.post("/api/v1/namespaces/default/pods", body)
     page.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     page.wait("document.querySelector('#waiting').innerText.includes('vast')")
-    page.run((programs.NODE_PROJECT / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8"))
-    violations = page.run("return (await axe.run(document, { resultTypes: ['violations'] })).violations")
-    by_rule = {violation["id"]: [element["html"][:200] for element in violation["nodes"]] for violation in violations}
-    assert by_rule == {}
+    assert find_violations(page) == {}
 
 
 def theme_colors() -> dict[str, tuple[str, str]]:
@@ -68,8 +65,9 @@ def test_colors_meet_wcag_contrast_ratios(theme: int) -> None:
     assert contrast(colors["raised"], colors["text"]) >= 4.5, "a button under the mouse"
 
 
-def test_page_css_has_no_literal_colors() -> None:
-    others = (ui.STATIC_DIR / "page.css").read_text(encoding="utf-8")
+@pytest.mark.parametrize("name", ["page.css", "map.css", "details.css"])
+def test_style_sheet_has_no_literal_colors(name: str) -> None:
+    others = (ui.STATIC_DIR / name).read_text(encoding="utf-8")
     assert not re.search(r"#[0-9a-fA-F]{3,8}\b(?![^;{]*\{)|rgb\(|hsl\(", others)
 
 
@@ -84,17 +82,22 @@ def tab_stops(page: Browser, limit: int = 60) -> list[str]:
     return seen
 
 
-def test_tab_reaches_all_controls_and_only_first_board(page: Browser) -> None:
-    stops = tab_stops(page)
+def test_tab_reaches_all_controls_and_only_first_board(page: Browser, api: Http) -> None:
+    about = {"kind": "Node", "name": "esp32-s3-0"}
+    for name in ("first", "second"):
+        api.post("/api/v1/namespaces/default/events", {"metadata": {"name": name}, "involvedObject": about})
+    page.wait("document.querySelectorAll('#events a').length >= 2")
+    *stops, event = tab_stops(page)
+    assert re.fullmatch(r"(node|pod|deployment)/.+", event), "all Events together are one tab stop"
     assert stops == [
         "Skip to nodes", "Skip to preview", "+1 s", "+10 s", "+1 m", "+330 s", "Advance by", "Advance",
-        "Theme: system", "Filter nodes by name, label or pod", "Nodes to show", "esp32-s3-0", "Power off esp32-s3-0",
-        "Disconnect esp32-s3-0", "Manifest (YAML or JSON)", "Profile", "Preview",
+        "Theme: system", "Filter nodes by name, label or pod", "Nodes to show", "View", "esp32-s3-0",
+        "Power off esp32-s3-0", "Disconnect esp32-s3-0", "Manifest (YAML or JSON)", "Profile", "Preview",
     ]  # fmt: skip
 
 
 def test_arrow_keys_move_focus_between_boards(page: Browser) -> None:
-    page.run("document.querySelector('#boards .board').focus()")
+    page.run("document.querySelector('#boards a').focus()")
     seen = []
     for key in (Keys.RIGHT, Keys.RIGHT, Keys.LEFT, Keys.END, Keys.HOME, Keys.LEFT):
         page.press(key)
@@ -105,7 +108,7 @@ def test_arrow_keys_move_focus_between_boards(page: Browser) -> None:
     assert page.focused() == "Power off esp32-s3-1"
     page.press(Keys.SHIFT, Keys.TAB)
     page.press(Keys.SHIFT, Keys.TAB)
-    assert page.focused() == "Nodes to show"
+    assert page.focused() == "View"
 
 
 def test_focused_element_has_visible_outline(page: Browser) -> None:
@@ -119,7 +122,7 @@ def test_focus_is_preserved_when_board_is_added(browser: Browser, fake: FakeApi)
     fake.objects["nodes"] = [node("b"), node("c")]
     open_page(browser, fake.url)
     browser.wait("document.querySelectorAll('#boards h3').length === 2")
-    browser.run("document.querySelectorAll('#boards .board')[1].focus()")
+    browser.run("document.querySelectorAll('#boards a')[1].focus()")
     fake.send("nodes", "ADDED", node("a", 11))
     browser.wait("document.querySelectorAll('#boards h3').length === 3")
     assert browser.focused() == "c"

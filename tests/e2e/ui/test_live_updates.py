@@ -9,14 +9,12 @@ import pytest
 from selenium.webdriver import Keys
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.e2e.ui.helpers import node, open_page
+from tests.e2e.ui.helpers import XSS, node, open_page
 from tests.support import objects
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.servers import ADMIN_TOKEN, admin_token_file, killable_server, running_server
 from tests.support.waiting import until
-
-XSS = '<img src=x onerror="window.hurt=1"><script>window.hurt=2</script>"\'`${1}</li>&amp;'
 
 
 def pod(name: str, revision: int = 1, *, on: str = "", message: str = "") -> JsonObject:

@@ -68,7 +68,7 @@ def test_card_shows_taints_and_cordon_until_removed(page: Browser, api: Http) ->
 
 def test_buttons_inject_and_heal_node_fault(page: Browser, api: Http) -> None:
     page.click("[aria-label='Power off esp32-s3-1']")
-    page.wait(f"{card('esp32-s3-1')}.innerText.includes('powered off')")
+    page.wait(f"{card('esp32-s3-1')}.innerText.includes('Powered off, not yet detected')")
     annotations = api.get("/api/v1/nodes/esp32-s3-1")["metadata"]["annotations"]
     assert annotations["sim.kube32.io/fault"] == "stopped"
     page.click("[data-advance='1m']")
@@ -151,7 +151,7 @@ def test_heartbeats_do_not_redraw_cards(page: Browser, api: Http) -> None:
     api.post("/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": "30s"}})
     assert api.get(NODE)["metadata"]["resourceVersion"] != before
     api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}})
-    page.wait(f"{card('esp32-s3-0')}.innerText.includes('disconnected')")
+    page.wait(f"{card('esp32-s3-0')}.innerText.includes('Disconnected')")
     touched = page.run(f"return {card('esp32-s3-1')}.dataset.state") and page.run("return window.seen.length")
     assert touched < 10, "only the one card was touched"
     api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": None}}})

@@ -1,0 +1,177 @@
+// The detail view of the selected node, pod or workload.
+
+import { ApiError } from "./api.js";
+import { comparePods } from "./boards.js";
+import { $, h, setText, set } from "./dom.js";
+import { formatRef, objectPath, parseRef } from "./kinds.js";
+import { podRecord } from "./objects.js";
+import { Poller } from "./poller.js";
+import { rolloutProgress } from "./rollouts.js";
+import { renderStatus } from "./status-tab.js";
+import { emptyNote, renderEvents, renderLogs, renderYaml } from "./tabs.js";
+import { renderWhy } from "./why-tab.js";
+
+const POLL_INTERVAL_MS = 1500;
+
+/**
+ * Each tab's `render({api, state, ref, object, pods, signal})` returns its elements. `pods` are the records of the pods
+ * that belong to the object. `object` is null if it was deleted, which only the tabs that show history accept.
+ */
+const TABS = new Map([
+  ["status", { title: "Status", render: renderStatus }],
+  ["events", { title: "Events", render: renderEvents, showsHistory: true }],
+  ["logs", { title: "Logs", render: renderLogs }],
+  ["yaml", { title: "YAML", render: renderYaml }],
+  ["why", { title: "Why", render: renderWhy, showsHistory: true }],
+]);
+
+export class Details {
+  constructor(state, api, page) {
+    this.state = state;
+    this.api = api;
+    this.page = page;
+    this.ref = null;
+    this.selected = "";
+    this.tab = "";
+    this.opener = null;
+    this.body = $("details-body");
+    this.poller = new Poller((signal) => this.load(signal), POLL_INTERVAL_MS);
+    for (const [tab, { title }] of TABS) {
+      const attributes = { type: "button", role: "tab", id: `tab-${tab}`, "aria-controls": this.body.id };
+      $("tabs").append(h("button", { ...attributes, onclick: () => page.update({ tab }) }, title));
+    }
+    $("tabs").addEventListener("keydown", (event) => this.onTabKey(event));
+    $("log-controls").addEventListener("change", () => this.poller.refresh());
+    $("close-details").addEventListener("click", () => this.close());
+    document.addEventListener("keydown", (event) => {
+      // In the filter, Escape clears the text.
+      if (event.key === "Escape" && this.ref && event.target !== $("filter")) this.close();
+    });
+  }
+
+  close() {
+    this.page.update({ selected: "", tab: "status" });
+  }
+
+  onTabKey(event) {
+    const names = [...TABS.keys()];
+    const index = names.indexOf(this.tab);
+    const targets = { ArrowRight: (index + 1) % names.length, ArrowLeft: index - 1, Home: 0, End: -1 };
+    if (!(event.key in targets) || event.altKey || event.ctrlKey || event.metaKey) return;
+    event.preventDefault();
+    this.page.update({ tab: names.at(targets[event.key]) });
+    $(`tab-${this.tab}`).focus();
+  }
+
+  /** Show the object and tab that the URL names. */
+  navigate() {
+    const { selected, tab: requestedTab } = this.page.settings;
+    const tab = TABS.has(requestedTab) ? requestedTab : "status";
+    if (selected === this.selected && tab === this.tab) return;
+    if (selected !== this.selected) this.select(selected);
+    this.tab = tab;
+    for (const name of TABS.keys()) {
+      set($(`tab-${name}`), "aria-selected", String(name === tab));
+      set($(`tab-${name}`), "tabindex", name === tab ? "0" : "-1");
+    }
+    set(this.body, "aria-labelledby", `tab-${tab}`);
+    $("log-controls").hidden = true;
+    this.body.replaceChildren(emptyNote("Loading…"));
+    this.poller.refresh();
+  }
+
+  select(selected) {
+    const focusWasInside = $("details").contains(document.activeElement);
+    if (!focusWasInside) this.opener = document.activeElement;
+    this.selected = selected;
+    this.ref = parseRef(selected);
+    $("details").hidden = !this.ref;
+    $("overview").hidden = Boolean(this.ref);
+    document.title = this.ref ? `${this.ref.name} · kube32-sim` : "kube32-sim";
+    if (!this.ref) {
+      if (focusWasInside) (this.opener?.matches("main *") ? this.opener : $("boards-title")).focus();
+      return;
+    }
+    setText($("details-kind"), this.ref.namespace ? `${this.ref.kind} in ${this.ref.namespace}` : this.ref.kind);
+    setText($("details-title"), this.ref.name);
+    setText($("details-state"), "");
+    $("log-previous").checked = false;
+    $("details-title").focus();
+  }
+
+  async load(signal) {
+    const { api, state, ref } = this;
+    if (!ref) return;
+    const tab = TABS.get(this.tab);
+    let content;
+    try {
+      const object = await this.getObject(signal);
+      if (signal.aborted) return;
+      this.drawState(object);
+      if (object || tab.showsHistory) {
+        content = await tab.render({ api, state, ref, object, pods: this.listPods(object), signal });
+      } else {
+        content = [emptyNote(`This ${ref.kind} does not exist. If it was deleted, see Events and Why.`)];
+      }
+    } catch (error) {
+      content = [h("p", { class: "error" }, error.message)];
+    }
+    if (!signal.aborted) this.drawBody(content);
+  }
+
+  async getObject(signal) {
+    try {
+      return await this.api.request("GET", objectPath(this.ref), { signal });
+    } catch (error) {
+      if (error instanceof ApiError && error.code === 404) return null;
+      throw error;
+    }
+  }
+
+  listPods(object) {
+    const { kind, name } = this.ref;
+    if (!object) return [];
+    if (kind === "Pod") return [podRecord(object)];
+    if (kind === "Node") return [...this.state.podsOnNode(name).values()].sort(comparePods);
+    return [...this.state.pods.values()].filter((pod) => pod.owner && formatRef(pod.owner) === this.selected).sort(comparePods);
+  }
+
+  drawState(object) {
+    const { tone, text } = this.summarize(object);
+    set($("details-state"), "data-tone", tone);
+    setText($("details-state"), text);
+  }
+
+  summarize(object) {
+    if (!object) return { tone: "done", text: "Not found" };
+    if (this.ref.kind === "Node") {
+      const health = this.state.nodes.get(this.ref.name)?.health;
+      return { tone: health?.state ?? "done", text: health?.text ?? "" };
+    }
+    if (this.ref.kind !== "Pod") return rolloutProgress(this.ref.kind, object);
+    const pod = podRecord(object);
+    const node = this.state.nodes.get(pod.node);
+    // Nothing updates the status of a pod whose kubelet is silent.
+    if (node?.ready === "Unknown" && !pod.finished) return { tone: "waiting", text: `Last reported ${pod.shown}; its node is unreachable` };
+    return { tone: pod.tone, text: `${pod.shown}, ${pod.ready} ready` };
+  }
+
+  /** Replace the body's elements that have changed, keeping the user's focus, text selection and scroll position. */
+  drawBody(content) {
+    const { body } = this;
+    if (!getSelection().isCollapsed && body.contains(getSelection().anchorNode)) return;
+    const followsLog = this.tab === "logs" && body.scrollTop + body.clientHeight >= body.scrollHeight - 1;
+    const focused = body.contains(document.activeElement) ? document.activeElement : null;
+    const before = [...body.children];
+    content.forEach((element, index) => {
+      if (!before[index]) body.append(element);
+      else if (!before[index].isEqualNode(element)) before[index].replaceWith(element);
+    });
+    for (const element of before.slice(content.length)) element.remove();
+    if (focused && !focused.isConnected) {
+      const successor = [...body.querySelectorAll("a, button:enabled")].find((element) => element.isEqualNode(focused));
+      (successor ?? body).focus({ preventScroll: true });
+    }
+    if (followsLog) body.scrollTop = body.scrollHeight;
+  }
+}

@@ -1,0 +1,50 @@
+// Summaries of a node's state and usage, shared by the cards, the map and the detail view.
+
+import { RESOURCES, formatAmount } from "./quantities.js";
+
+const READY = { True: "Ready", False: "Not ready", Unknown: "Unreachable" };
+const OUTAGES = new Map([["stopped", "Powered off"], ["partitioned", "Disconnected"]]);
+
+export function pluralize(count, noun) {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+/** Return {state, text}. The state is "bad" (not ready), "degraded" (ready, but with a problem) or "good". */
+export function nodeHealth(node, pods) {
+  const ready = node.ready === "True";
+  const problems = [];
+  if (node.fault) problems.push(OUTAGES.get(node.fault)?.toLowerCase() ?? node.fault);
+  if (node.cordoned) problems.push("cordoned");
+  if (ready) {
+    problems.push(...abnormalConditions(node).map(({ type }) => type));
+    const failing = [...pods].filter((pod) => pod.tone === "bad").length;
+    if (failing) problems.push(`${pluralize(failing, "pod")} failing`);
+  }
+  // The Ready condition stays True until the node controller notices the missing heartbeats.
+  const undetected = ready && OUTAGES.has(node.fault);
+  const words = undetected
+    ? [OUTAGES.get(node.fault), "not yet detected", ...problems.slice(1)]
+    : [READY[node.ready] ?? node.ready, ...problems];
+  const readyState = problems.length ? "degraded" : "good";
+  return { state: ready ? readyState : "bad", text: words.join(", ") };
+}
+
+export function abnormalConditions(node) {
+  return node.conditions.filter(({ type, value }) => {
+    if (type === "Ready") return value !== "True";
+    const implied = value === "Unknown" && node.ready === "Unknown";
+    return value !== "False" && !implied;
+  });
+}
+
+/** Return {title, percent, text} for each resource that the node has. The percentage is the share that is not free. */
+export function nodeUsage(node) {
+  return RESOURCES.flatMap((resource, index) => {
+    const title = node.reportsFree ? resource.title : resource.ordinary;
+    const capacity = node.capacity[index];
+    if (!title || !capacity) return [];
+    const free = node.free[index] ?? 0;
+    const percent = Math.min(100, Math.max(0, Math.round((100 * (capacity - free)) / capacity)));
+    return [{ title, percent, text: `${formatAmount(free, resource)} free of ${formatAmount(capacity, resource)}` }];
+  });
+}

@@ -1,0 +1,39 @@
+// The server's hints about pending pods, such as a request that exceeds every board.
+
+import { $, sync } from "./dom.js";
+import { displayName } from "./kinds.js";
+import { Poller } from "./poller.js";
+import { callout, explain } from "./why-tab.js";
+
+const MAX_EXPLAINED = 3; // an Explanation evaluates every node
+
+export class Hints {
+  constructor(api) {
+    this.api = api;
+    this.pods = [];
+    this.signature = "";
+    this.poller = new Poller((signal) => this.load(signal), Infinity);
+  }
+
+  /** Choose the pending pods to ask about: those with the largest memory requests, and one for each distinct request. */
+  update(pending) {
+    const byRequest = Map.groupBy(pending.filter((pod) => pod.unschedulable), (pod) => pod.request.join());
+    this.pods = [...byRequest.values()].map(([pod]) => pod).sort((a, b) => b.request[0] - a.request[0]).slice(0, MAX_EXPLAINED);
+    const signature = JSON.stringify(this.pods.map((pod) => [pod.key, pod.message]));
+    if (signature !== this.signature) this.poller.invalidate();
+    this.signature = signature;
+  }
+
+  async load(signal) {
+    const texts = [];
+    for (const pod of this.pods) {
+      try {
+        const { hints = [] } = await explain(this.api, pod, signal);
+        texts.push(...hints.map((hint) => `${displayName(pod)}: ${hint}`));
+      } catch {
+        // The pod is gone, or the user may not create Explanations. The pod's Why tab shows the error.
+      }
+    }
+    sync($("hints"), texts, callout);
+  }
+}

@@ -1,0 +1,123 @@
+// The compact map, for large clusters: one cell per node, problems first, scaled to fit the window.
+
+import { $, h, setText, set, sync } from "./dom.js";
+import { nodeUsage, pluralize } from "./health.js";
+import { objectLink } from "./location.js";
+import { RovingFocus } from "./roving.js";
+
+const MAX_LISTED_PROBLEMS = 6;
+const STATE_ORDER = ["bad", "degraded", "good"];
+const USAGE_STEPS = [25, 50, 75, 90]; // percent
+const PROBLEM_SHADES = [["bad", "Not ready"], ["degraded", "Degraded"]];
+const LEGENDS = {
+  state: new Map([...PROBLEM_SHADES, ["busy", "Ready, with pods"], ["idle", "Ready, no pods"]]),
+  usage: new Map([
+    ...PROBLEM_SHADES,
+    ["usage-0", "Under 25% used"], ["usage-1", "25–49%"], ["usage-2", "50–74%"], ["usage-3", "75–89%"], ["usage-4", "90% or more"],
+  ]),
+};
+
+// Cell sizes in pixels, including the gap. Tiles are large enough for a name.
+const TILE = { width: 132, height: 42, gap: 4 };
+const MAX_SQUARE = 44;
+const MIN_SQUARE = 7;
+const MIN_HEIGHT = 240;
+const SPACE_BELOW = 44; // for the caption
+
+export class NodeMap {
+  constructor(state) {
+    this.state = state;
+    this.color = "state";
+    this.grid = $("map");
+    this.gridFocus = new RovingFocus(this.grid);
+    this.problemFocus = new RovingFocus($("node-problems"));
+    for (const type of ["pointerover", "focusin"]) {
+      this.grid.addEventListener(type, (event) => {
+        this.pointed = event.target.closest("a") ?? this.pointed;
+        this.drawCaption();
+      });
+    }
+    new ResizeObserver(() => requestAnimationFrame(() => this.fit())).observe($("map-head"));
+    addEventListener("resize", () => this.fit());
+  }
+
+  /** Show the named nodes, colored by "state" or "usage". Existing cells are updated only if `isDirty(name)`. */
+  draw(names, isDirty, color) {
+    this.color = color;
+    const nodes = names.map((name) => this.state.nodes.get(name));
+    const ordered = STATE_ORDER.flatMap((state) => nodes.filter((node) => node.health.state === state));
+    const countBefore = this.grid.childElementCount;
+    const counts = new Map();
+    sync(this.grid, ordered.map((node) => node.name), createCell, (cell, name) => {
+      if (isDirty(name) || !cell.shade) this.updateCell(cell, this.state.nodes.get(name));
+      counts.set(cell.shade, (counts.get(cell.shade) ?? 0) + 1);
+    });
+    this.drawProblems(ordered.filter((node) => node.health.state !== "good"));
+    this.drawLegend(counts);
+    this.drawCaption();
+    this.gridFocus.refresh();
+    if (names.length !== countBefore) this.fit();
+  }
+
+  updateCell(cell, node) {
+    const pods = [...this.state.podsOnNode(node.name).values()].filter((pod) => !pod.finished);
+    const [fullest] = nodeUsage(node).sort((a, b) => b.percent - a.percent);
+    const usage = fullest ? `${fullest.title} ${fullest.percent}%` : "";
+    const podCount = pluralize(pods.length, "pod");
+    const healthy = node.health.state === "good";
+    if (!healthy) cell.shade = node.health.state;
+    else if (this.color === "usage") cell.shade = `usage-${USAGE_STEPS.filter((step) => fullest?.percent >= step).length}`;
+    else cell.shade = pods.length ? "busy" : "idle";
+    set(cell, "data-shade", cell.shade);
+    const facts = [node.health.text, node.board, podCount, usage && `${usage} used`];
+    set(cell, "aria-label", `${node.name}: ${facts.filter(Boolean).join(", ")}`);
+    // Tiles show these attributes through CSS, so that a square costs only one element.
+    set(cell, "data-summary", healthy ? [podCount, usage].filter(Boolean).join(" · ") : node.health.text);
+  }
+
+  drawProblems(nodes) {
+    const listed = nodes.slice(0, MAX_LISTED_PROBLEMS).map((node) => node.name);
+    const create = (name) => h("li", {}, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name), h("span", { class: "badge" }));
+    sync($("node-problems"), listed, create, (item, name) => {
+      const { health } = this.state.nodes.get(name);
+      set(item, "data-state", health.state);
+      setText(item.lastElementChild, health.text);
+    });
+    this.problemFocus.refresh();
+    $("more-problems").hidden = nodes.length === listed.length;
+    setText($("more-problems"), `and ${nodes.length - listed.length} more, at the start of the map`);
+  }
+
+  drawLegend(counts) {
+    const labels = LEGENDS[this.color];
+    const create = (shade) => h("li", {},
+      h("span", { class: "swatch", "data-shade": shade, "aria-hidden": "true" }), labels.get(shade), h("strong"));
+    sync($("legend"), [...labels.keys()], create, (item, shade) => setText(item.lastElementChild, String(counts.get(shade) ?? 0)));
+  }
+
+  drawCaption() {
+    setText($("map-caption"), this.pointed?.isConnected ? this.pointed.ariaLabel : "Select a node to see its details.");
+  }
+
+  /** Choose the largest cells with which the whole map fits in the window. */
+  fit() {
+    const count = this.grid.childElementCount;
+    if (!count) return;
+    const { width, top } = this.grid.getBoundingClientRect();
+    const height = Math.max(MIN_HEIGHT, innerHeight - (top + scrollY) - SPACE_BELOW);
+    const columns = (cell) => Math.max(1, Math.floor(width / cell.width));
+    const fits = (cell) => Math.ceil(count / columns(cell)) * cell.height <= height;
+    let cell = TILE;
+    for (let size = MAX_SQUARE; size >= MIN_SQUARE && !fits(cell); size--) {
+      cell = { width: size, height: size, gap: Math.ceil(size / 12) };
+    }
+    set(this.grid, "data-cells", cell === TILE ? "tiles" : "squares");
+    this.grid.style.setProperty("--columns", columns(cell));
+    this.grid.style.setProperty("--height", `${cell.height - cell.gap}px`);
+    this.grid.style.setProperty("--gap", `${cell.gap}px`);
+  }
+}
+
+function createCell(name) {
+  return objectLink({ kind: "Node", name }, { tabindex: "-1", "data-name": name });
+}

@@ -1,0 +1,59 @@
+// The Events, Logs and YAML tabs of the detail view. See `Details` for the fields of each function's argument.
+
+import { $, h, sync } from "./dom.js";
+import { objectPath } from "./kinds.js";
+import { eventRecord } from "./objects.js";
+import { formatTime } from "./status-tab.js";
+
+const MAX_EVENTS = 100;
+const MAX_LOG_LINES = 1000;
+const MAX_LOG_PODS = 200;
+const MANAGED_FIELDS = /^ {2}managedFields:\n(?: {2}[- ] .*\n)*/m;
+const TERMINAL_COLORS = /\u001b\[[\d;]*m/g;
+
+export function emptyNote(text) {
+  return h("p", { class: "empty" }, text);
+}
+
+export async function renderEvents({ api, ref, object, signal }) {
+  const path = ref.namespace ? `api/v1/namespaces/${encodeURIComponent(ref.namespace)}/events` : "api/v1/events";
+  const fieldSelector = `involvedObject.kind=${ref.kind},involvedObject.name=${ref.name.replace(/[\\,=]/g, "\\$&")}`;
+  const { items } = await api.request("GET", path, { query: { fieldSelector }, signal });
+  // Omit the Events of an earlier object with the same name. Kubelets put a node's name in place of its UID.
+  const uids = [undefined, "", ref.name, object?.metadata.uid];
+  const events = items.filter((event) => !object || uids.includes(event.involvedObject.uid)).map(eventRecord);
+  if (!events.length) return [emptyNote("No events.")];
+  events.sort((a, b) => b.revision - a.revision);
+  const rows = events.slice(0, MAX_EVENTS).map((event) => h("li", { "data-warning": String(event.warning) },
+    h("div", { class: "line" }, h("strong", {}, event.title), h("time", {}, formatTime(event.time))),
+    h("p", {}, event.message)));
+  const older = events.length > MAX_EVENTS ? [emptyNote(`and ${events.length - MAX_EVENTS} older events`)] : [];
+  return [h("ul", { class: "rows" }, ...rows), ...older];
+}
+
+/** Show the log of the container that is chosen in the menu. A node or workload offers the containers of its pods. */
+export async function renderLogs({ api, ref, pods, signal }) {
+  const sources = new Map();
+  for (const pod of pods.slice(0, MAX_LOG_PODS)) {
+    for (const container of pod.containers) sources.set(`${pod.key}/${container}`, { pod, container });
+  }
+  const menu = $("log-source");
+  const chosen = menu.value;
+  sync(menu, [...sources.keys()], (key) => h("option", { value: key }, ref.kind === "Pod" ? sources.get(key).container : key));
+  if (sources.has(chosen)) menu.value = chosen;
+  $("log-controls").hidden = !sources.size;
+  if (!sources.size) return [emptyNote(`This ${ref.kind} has no pods, and therefore no logs.`)];
+  const { pod, container } = sources.get(menu.value);
+  const query = { container, tailLines: MAX_LOG_LINES, previous: $("log-previous").checked };
+  const response = await api.open("GET", `${objectPath(pod)}/log`, { query, signal });
+  const text = (await response.text()).replace(TERMINAL_COLORS, "");
+  if (!text) return [emptyNote("The log is empty.")];
+  const truncated = text.split("\n").length > MAX_LOG_LINES;
+  return [...(truncated ? [emptyNote(`Showing the last ${MAX_LOG_LINES} lines.`)] : []), h("pre", {}, text)];
+}
+
+/** Show the object as `kubectl get -o yaml` does, without its managed fields. */
+export async function renderYaml({ api, ref, signal }) {
+  const response = await api.open("GET", objectPath(ref), { accept: "application/yaml", signal });
+  return [h("pre", {}, (await response.text()).replace(MANAGED_FIELDS, ""))];
+}

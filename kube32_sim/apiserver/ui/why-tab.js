@@ -1,0 +1,67 @@
+// The Why tab of the detail view, which shows what `kube32-sim why` prints.
+
+import { h } from "./dom.js";
+import { pluralize } from "./health.js";
+import { KINDS, formatRef } from "./kinds.js";
+import { objectLink } from "./location.js";
+import { formatTime } from "./status-tab.js";
+
+const PATH = "apis/sim.kube32.io/v1alpha1/explanations";
+const MAX_NAMED_NODES = 3; // per reason
+
+/** Return the status of an object's Explanation. */
+export async function explain(api, { kind, namespace, name }, signal) {
+  const spec = kind === "Pod" ? { pod: { namespace, name } } : { object: { kind, namespace, name } };
+  const body = JSON.stringify({ apiVersion: "sim.kube32.io/v1alpha1", kind: "Explanation", spec });
+  return (await api.request("POST", PATH, { body, signal })).status;
+}
+
+export function callout(text) {
+  return h("p", { class: "callout" }, text);
+}
+
+/** Return the tab's elements. See `Details` for the fields of the argument. */
+export async function renderWhy({ api, ref, signal }) {
+  const status = await explain(api, ref, signal);
+  const { summary, hints = [], problems = [], causes = [], containers = [], notes = [] } = status;
+  const history = h("ol", { class: "rows causes" }, ...causes.map((cause) => causeItem(cause, ref)));
+  return [
+    h("p", {}, summary),
+    ...hints.map(callout),
+    ...section("Problems", problems),
+    ...section("Result per node", describeNodes(status)),
+    ...(causes.length ? [h("h3", {}, "History"), history] : []),
+    ...section("Containers", containers.map(({ name, message }) => `${name}: ${message}.`)),
+    ...notes.map((note) => h("p", { class: "hint" }, `Note: ${note}.`)),
+  ];
+}
+
+function section(title, lines) {
+  if (!lines.length) return [];
+  return [h("h3", {}, title), h("ul", { class: "rows" }, ...lines.map((line) => h("li", {}, h("p", {}, line))))];
+}
+
+function describeNodes({ nodes = [], nodesLeftOut }) {
+  const lines = [...Map.groupBy(nodes, (node) => node.reason)].map(([reason, group]) => {
+    const subject = group.length > MAX_NAMED_NODES ? pluralize(group.length, "node") : group.map((node) => node.name).join(", ");
+    return `${subject}: ${reason}`;
+  });
+  return nodesLeftOut ? [...lines, `and ${pluralize(nodesLeftOut, "more node")}`] : lines;
+}
+
+function causeItem({ time, reason, message = "", actor, about, because = [], source = "Recorded" }, ref) {
+  const facts = [`by ${actor}`];
+  if (because.length) facts.push(`because of ${because.map((index) => index + 1).join(" and ")}`);
+  if (source !== "Recorded") facts.push(source === "Event" ? "inferred from an event" : "inferred from the object");
+  return h("li", {},
+    h("div", { class: "line" }, h("strong", {}, reason), h("time", {}, formatTime(time))),
+    h("p", {}, message),
+    h("p", { class: "about" }, ...describeSubject(about, ref), facts.join(", ")));
+}
+
+/** Name the object that a cause affected, unless it is the selected one. */
+function describeSubject(about, ref) {
+  if (!about?.kind || formatRef(about) === formatRef(ref)) return [];
+  const text = `${about.kind.toLowerCase()}/${about.name}`;
+  return [KINDS.has(about.kind) ? objectLink(about, { "data-tab": "why" }, text) : text, ", "];
+}

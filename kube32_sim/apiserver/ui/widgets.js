@@ -1,0 +1,86 @@
+// Parts that appear both on the overview and in the detail view.
+
+import { $, h, setText, set, sync } from "./dom.js";
+import { nodeUsage } from "./health.js";
+import { displayName } from "./kinds.js";
+import { objectLink } from "./location.js";
+import { FAULT } from "./objects.js";
+
+const ERROR_DISPLAY_MS = 12_000;
+const FULL_PERCENT = 90;
+const FAULT_ACTIONS = [
+  { fault: "stopped", text: "Power off", title: "Stop the node and its pods" },
+  { fault: "partitioned", text: "Disconnect", title: "Disconnect the node from the network; its pods keep running" },
+  { fault: null, text: "Restore", title: "Clear the injected fault" },
+];
+
+export function showError(text) {
+  const problem = h("p", {}, text);
+  $("problems").append(problem);
+  setTimeout(() => problem.remove(), ERROR_DISPLAY_MS);
+}
+
+export function createMeter(label, role = "meter") {
+  const attributes = { role, class: "meter", "aria-label": label, "aria-valuemin": "0", "aria-valuemax": "100" };
+  return h("div", attributes, h("div", { class: "used" }));
+}
+
+export function drawMeter(meter, percent, text) {
+  set(meter, "aria-valuenow", String(percent));
+  set(meter, "aria-valuetext", text);
+  meter.firstElementChild.style.width = `${percent}%`;
+}
+
+/** Draw one bar for each of a node's resources. */
+export function drawBars(container, node) {
+  const usage = new Map(nodeUsage(node).map((entry) => [entry.title, entry]));
+  const create = (title) => h("div", { class: "bar" },
+    h("span", { class: "resource" }, title), h("span", { class: "amount" }), createMeter(`${title} of ${node.name}`));
+  sync(container, [...usage.keys()], create, (element, title) => {
+    const { percent, text } = usage.get(title);
+    const [, amount, meter] = element.children;
+    setText(amount, text);
+    drawMeter(meter, percent, `${percent}% used, ${text}`);
+    set(element, "data-full", String(percent >= FULL_PERCENT));
+  });
+}
+
+/** Draw one row for each pod record. */
+export function drawPods(list, pods, linkAttributes = {}) {
+  const byKey = new Map(pods.map((pod) => [pod.key, pod]));
+  const create = (key) => h("li", {},
+    h("span", { class: "dot", "aria-hidden": "true" }),
+    objectLink(byKey.get(key), { class: "pod", title: key, ...linkAttributes }, displayName(byKey.get(key))),
+    h("span", { class: "phase" }),
+    h("span", { class: "ready" }));
+  sync(list, [...byKey.keys()], create, (item, key) => {
+    const pod = byKey.get(key);
+    const [dot, , phase, ready] = item.children;
+    set(dot, "data-tone", pod.tone);
+    setText(phase, pod.shown);
+    setText(ready, pod.ready);
+  });
+}
+
+/** Create the buttons that inject and clear a node's fault. */
+export function createFaultButtons(api, name, attributes = {}) {
+  return FAULT_ACTIONS.map(({ fault, text, title }) => {
+    const onclick = () => setFault(api, name, fault);
+    return h("button", { type: "button", title, "aria-label": `${text} ${name}`, onclick, ...attributes }, text);
+  });
+}
+
+export function drawFaultButtons(buttons, node) {
+  buttons.forEach((button, index) => {
+    button.disabled = (FAULT_ACTIONS[index].fault ?? "") === node.fault;
+  });
+}
+
+async function setFault(api, name, fault) {
+  const patch = { metadata: { annotations: { [FAULT]: fault } } };
+  try {
+    await api.send("PATCH", `api/v1/nodes/${encodeURIComponent(name)}`, patch, "application/merge-patch+json");
+  } catch (error) {
+    showError(`${name}: ${error.message}`);
+  }
+}

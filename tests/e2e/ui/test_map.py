@@ -1,0 +1,126 @@
+"""Browser tests for the node map and the detail view in clusters of 2, 60 and 500 nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+import pytest
+from selenium.webdriver import Keys
+
+from tests.e2e.ui.helpers import advance, find_violations, node, open_page, open_tab, wait_for_text
+from tests.support.browser import Browser
+from tests.support.fake_api import FakeApi
+from tests.support.objects import pod
+from tests.support.servers import running_server
+
+MAP_NAMES = "[...document.querySelectorAll('#map a')].map((cell) => cell.dataset.name)"
+
+
+@dataclass(frozen=True)
+class SizedCluster:
+    """A cluster whose last node has failed, and whose first node runs the pod `lamp`."""
+
+    url: str
+    size: int
+    first: str
+    failed: str
+
+
+@pytest.fixture(scope="module", params=[2, 60, 500])
+def sized(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[SizedCluster]:
+    size = request.param
+    with running_server(tmp_path_factory.mktemp("map"), "--nodes", f"esp32-s3={size}", "--clock", "virtual") as server:
+        cluster = SizedCluster(server.url, size, first="esp32-s3-0", failed=f"esp32-s3-{size - 1}")
+        api = server.http()
+        annotations = {"sim.kube32.io/log": "lamp is on"}
+        lamp = pod("lamp", requests={"memory": "200Ki"}, spec={"nodeName": cluster.first}, annotations=annotations)
+        api.post("/api/v1/namespaces/default/pods", lamp)
+        fault = {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}}
+        api("PATCH", f"/api/v1/nodes/{cluster.failed}", fault)
+        advance(api, "45s")
+        api.close()
+        yield cluster
+
+
+def test_whole_cluster_fits_on_one_screen_with_problems_first(browser: Browser, sized: SizedCluster) -> None:
+    open_page(browser, sized.url)
+    assert browser.run("return document.querySelector('#nodes').getBoundingClientRect().bottom <= innerHeight")
+    assert browser.text("#node-types") == f"{sized.size} ESP32 boards (esp32-s3)"
+    wait_for_text(browser, "#server-profile", "kube32")
+    if sized.size == 2:
+        assert browser.texts("#boards h3") == [sized.first, sized.failed]
+        open_page(browser, sized.url, query="view=map")
+    assert browser.texts("#boards h3") == []
+    names = browser.run(f"return {MAP_NAMES}")
+    assert len(names) == sized.size
+    assert names[:2] == [sized.failed, sized.first]
+    assert browser.texts("#node-problems li") == [f"{sized.failed}\nUnreachable, powered off"]
+    assert browser.texts("#legend strong") == ["1", "0", "1", str(sized.size - 2)]
+    browser.click("#color [value=usage]")
+    browser.wait("document.querySelector('#map a:nth-child(2)').dataset.shade === 'usage-3'")
+    assert browser.run("return document.querySelector('#map a').dataset.shade") == "bad"
+    assert "color=usage" in browser.current_url
+
+
+def test_node_and_its_pod_open_their_details(browser: Browser, sized: SizedCluster) -> None:
+    open_page(browser, sized.url)
+    browser.click(f"#nodes a[data-ref='node/{sized.failed}']")
+    wait_for_text(browser, "#details-state", "Unreachable, powered off")
+    wait_for_text(browser, "#details-body", "node.kubernetes.io/unreachable:NoExecute")
+    open_tab(browser, "events", "NodeNotReady")
+    open_tab(browser, "yaml", "kind: Node")
+    open_tab(browser, "why", "LeaseExpired")
+    browser.click(f"#nodes a[data-ref='node/{sized.first}']")
+    open_tab(browser, "logs", "lamp is on")
+    open_tab(browser, "status", "lamp")
+    browser.click("#details-body a[data-ref='pod/default/lamp']")
+    wait_for_text(browser, "#details-state", "Running, 1/1 ready")
+    assert browser.current_url.endswith("/ui/?selected=pod/default/lamp")
+
+
+def test_map_is_one_tab_stop_and_opens_by_keyboard(browser: Browser, fake: FakeApi) -> None:
+    fake.objects["nodes"] = [node(f"n{number}") for number in range(500)]
+    open_page(browser, fake.url)
+    browser.run("document.querySelector('#color').focus()")
+    browser.press(Keys.TAB)
+    browser.press(Keys.RIGHT)
+    assert browser.focused().startswith("n1: Ready, esp32, 0 pods")
+    assert browser.text("#map-caption") == browser.focused()
+    left = "return document.activeElement.offsetLeft"
+    column = browser.run(left)
+    browser.press(Keys.DOWN)
+    assert browser.run(left) == column
+    assert not browser.focused().startswith("n1:")
+    browser.press(Keys.END)
+    assert browser.run("return document.querySelectorAll('#map [tabindex=\"0\"]').length") == 1
+    browser.press(Keys.ENTER)
+    assert browser.focused() == "n499"
+    browser.press(Keys.ESCAPE)
+    assert browser.focused().startswith("n499: Ready")
+    fake.send("nodes", "MODIFIED", node("n499", 11, spec={"unschedulable": True}))
+    browser.wait(f"{MAP_NAMES}[0] === 'n499'")
+    assert browser.focused().startswith("n499: Ready, cordoned"), "the focus follows the node to the front"
+
+
+def test_filter_is_kept_in_url_and_few_matches_become_cards(browser: Browser, fake: FakeApi) -> None:
+    fake.objects["nodes"] = [node(f"n{number}") for number in range(60)]
+    open_page(browser, fake.url, query="only=nonsense&view=nonsense&color=nonsense&tab=nonsense")
+    assert len(browser.run(f"return {MAP_NAMES}")) == 60
+    open_page(browser, fake.url)
+    browser.type("#filter", "n59")
+    assert browser.current_url.endswith("/ui/?filter=n59")
+    browser.refresh()
+    wait_for_text(browser, "#shown", "1 of 60 nodes")
+    assert browser.texts("#boards h3") == ["n59"]
+
+
+@pytest.mark.parametrize("theme", ["light", "dark"])
+def test_axe_reports_no_violations_in_map_and_details(browser: Browser, fake: FakeApi, theme: str) -> None:
+    cordoned = node("cordoned", spec={"unschedulable": True})
+    fake.objects["nodes"] = [cordoned, *(node(f"n{number}") for number in range(20))]
+    fake.responses["GET", "/api/v1/nodes/cordoned"] = 200, cordoned
+    browser.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
+    open_page(browser, fake.url, query="selected=node/cordoned")
+    wait_for_text(browser, "#details-body", "Power off")
+    assert find_violations(browser) == {}

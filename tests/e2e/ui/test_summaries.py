@@ -1,0 +1,75 @@
+"""Test how the web UI summarizes workloads, pods and nodes by running its modules in Node.js."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from tests.e2e.ui.helpers import node
+from tests.e2e.ui.test_resource_accounting import Modules, running_modules
+from tests.support.objects import pod
+
+pytestmark = pytest.mark.slow
+
+STALLED = {"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"}
+JOB_FAILED = {"type": "Failed", "status": "True", "reason": "BackoffLimitExceeded"}
+THREE = {"replicas": 3}
+PARTITIONED = {"replicas": 3, "updateStrategy": {"rollingUpdate": {"partition": 2}}}
+
+
+@pytest.fixture(scope="module")
+def modules() -> Iterator[Modules]:
+    with running_modules() as running:
+        yield running
+
+
+def counts(current: int, updated: int, available: int) -> JsonObject:
+    return {"replicas": current, "updatedReplicas": updated, "availableReplicas": available}
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "status", "expected"),
+    [
+        ("Deployment", THREE, counts(3, 3, 3), "3/3 good: Available"),
+        ("Deployment", THREE, counts(3, 3, 1), "1/3 waiting: Waiting for 2 to be available"),
+        ("Deployment", THREE, counts(4, 1, 3), "0/3 waiting: Rolling out: 1 of 3 updated"),
+        ("Deployment", THREE, counts(4, 3, 3), "2/3 waiting: Rolling out: 1 old pod left"),
+        ("Deployment", THREE, {**counts(4, 1, 3), "conditions": [STALLED]}, "0/3 bad: ProgressDeadlineExceeded"),
+        ("Deployment", THREE, {"observedGeneration": 1}, "0/3 waiting: Waiting for the controller"),
+        ("Deployment", {"replicas": 0}, {"observedGeneration": 2}, "0/0 good: No pods desired"),
+        ("StatefulSet", PARTITIONED, counts(3, 1, 3), "3/3 good: Available"),
+        ("DaemonSet", {}, {"desiredNumberScheduled": 2}, "0/2 waiting: Waiting for 2 to be available"),
+        ("Job", {"completions": 4}, {"succeeded": 1, "active": 2, "failed": 1}, "1/4 waiting: 2 active, 1 failed"),
+        ("Job", {}, {"conditions": [JOB_FAILED]}, "0/1 bad: BackoffLimitExceeded"),
+    ],
+)
+def test_rollout_progress_counts_only_updated_pods(
+    modules: Modules, kind: str, spec: JsonObject, status: JsonObject, expected: str
+) -> None:
+    workload = {"metadata": {"generation": 2}, "spec": spec, "status": status}
+    assert (
+        "{done}/{total} {tone}: {text}".format(**modules("rollouts.js", "rolloutProgress", kind, workload)) == expected
+    )
+
+
+@pytest.mark.parametrize(
+    ("field", "state", "shown"),
+    [
+        ("containerStatuses", {"waiting": {"reason": "ErrImagePull"}}, "ErrImagePull"),
+        ("containerStatuses", {"terminated": {"reason": "Error", "exitCode": 1}}, "Error"),
+        ("initContainerStatuses", {"waiting": {"reason": "CrashLoopBackOff"}}, "Init:CrashLoopBackOff"),
+    ],
+)
+def test_failing_container_degrades_its_node(modules: Modules, field: str, state: JsonObject, shown: str) -> None:
+    record = modules("objects.js", "podRecord", pod("p", status={field: [{"state": state}]}))
+    assert record["shown"] == shown
+    health = modules("health.js", "nodeHealth", modules("objects.js", "nodeRecord", node("n")), [record])
+    assert health == {"state": "degraded", "text": "Ready, 1 pod failing"}
+
+
+def test_pod_that_node_controller_marked_unready_is_not_healthy(modules: Modules) -> None:
+    conditions = [{"type": "Ready", "status": "False"}]
+    status = {"phase": "Running", "conditions": conditions, "containerStatuses": [{"ready": True}]}
+    assert modules("objects.js", "podRecord", pod("p", status=status))["tone"] == "waiting"
