@@ -66,7 +66,7 @@ def take_screenshot(browser: Browser, url: str, theme: str) -> bytes:
     browser.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     browser.get(f"{url}/ui/")
     browser.wait("document.body.dataset.connection === 'live' && document.querySelectorAll('#waiting li').length === 1")
-    browser.wait("document.querySelector('#workloads li')")
+    browser.wait("document.querySelector('#workloads li') && document.querySelector('#hints p')")
     browser.run("document.querySelector('#manifest').value = arguments[0]", PREVIEW_MANIFEST)
     browser.click("#preview-form button")
     browser.wait("document.querySelector('#preview-status').innerText !== 'Loading…'")
