@@ -53,10 +53,11 @@ function onNavigate() {
 
 function draw() {
   frame = 0;
-  const everyNode = dirty.all || dirty.settings;
   if (dirty.all) nodes.sort();
-  if (everyNode || dirty.nodes.size) nodes.draw((name) => everyNode || dirty.nodes.has(name));
-  if (everyNode) markSelected($("nodes"), page.settings.selected);
+  if (dirty.all || dirty.settings || dirty.nodes.size) {
+    nodes.draw((name) => dirty.all || dirty.nodes.has(name));
+    markSelected($("nodes"), page.settings.selected);
+  }
   if (dirty.all || dirty.waiting) {
     panels.drawPending();
     hints.update([...state.waiting.values()]);

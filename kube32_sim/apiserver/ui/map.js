@@ -43,13 +43,14 @@ export class NodeMap {
 
   /** Show the named nodes, colored by "state" or "usage". Existing cells are updated only if `isDirty(name)`. */
   draw(names, isDirty, color) {
+    const recolor = color !== this.color;
     this.color = color;
     const nodes = names.map((name) => this.state.nodes.get(name));
     const ordered = STATE_ORDER.flatMap((state) => nodes.filter((node) => node.health.state === state));
     const countBefore = this.grid.childElementCount;
     const counts = new Map();
     sync(this.grid, ordered.map((node) => node.name), createCell, (cell, name) => {
-      if (isDirty(name) || !cell.shade) this.updateCell(cell, this.state.nodes.get(name));
+      if (recolor || isDirty(name) || !cell.shade) this.updateCell(cell, this.state.nodes.get(name));
       counts.set(cell.shade, (counts.get(cell.shade) ?? 0) + 1);
     });
     this.drawProblems(ordered.filter((node) => node.health.state !== "good"));
@@ -112,9 +113,10 @@ export class NodeMap {
       cell = { width: size, height: size, gap: Math.ceil(size / 12) };
     }
     set(this.grid, "data-cells", cell === TILE ? "tiles" : "squares");
-    this.grid.style.setProperty("--columns", columns(cell));
-    this.grid.style.setProperty("--height", `${cell.height - cell.gap}px`);
-    this.grid.style.setProperty("--gap", `${cell.gap}px`);
+    // Custom properties are inherited, so changing one would recompute the style of every cell.
+    this.grid.style.gridTemplateColumns = `repeat(${columns(cell)}, minmax(0, 1fr))`;
+    this.grid.style.gridAutoRows = `${cell.height - cell.gap}px`;
+    this.grid.style.gap = `${cell.gap}px`;
   }
 }
 
