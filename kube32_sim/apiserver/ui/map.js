@@ -13,7 +13,7 @@ const LEGENDS = {
   state: new Map([...PROBLEM_SHADES, ["busy", "Ready, with pods"], ["idle", "Ready, no pods"]]),
   usage: new Map([
     ...PROBLEM_SHADES,
-    ["usage-0", "Under 25% used"], ["usage-1", "25–49%"], ["usage-2", "50–74%"], ["usage-3", "75–89%"], ["usage-4", "90% or more"],
+    ["usage-0", "0–24% used"], ["usage-1", "25–49%"], ["usage-2", "50–74%"], ["usage-3", "75–89%"], ["usage-4", "90%+"],
   ]),
 };
 
