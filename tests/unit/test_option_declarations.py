@@ -24,7 +24,7 @@ from kube32_sim.options import (
 )
 from kube32_sim.options.declaration import Option, get_options
 from kube32_sim.options.serve import DurationLike, PathLike
-from kube32_sim.options.values import Boolean, Duration, File, Group
+from kube32_sim.options.values import Boolean, ConfigFile, Duration, File, Group
 from kube32_sim.testing.options import build_options
 
 ALL_OPTIONS = [
@@ -117,7 +117,9 @@ def test_option_keywords_list_every_option_with_its_type() -> None:
     assert keywords.keys() == SERVE_OPTIONS.keys()
     for name, stored in get_type_hints(ServeOptions).items():
         option = SERVE_OPTIONS[name]
-        if isinstance(option.type, Duration | File):
+        if isinstance(option.type, ConfigFile):  # also accepts the file's content
+            assert keywords[name] == PathLike | dict[str, Any] | None, name
+        elif isinstance(option.type, Duration | File):
             accepted = DurationLike if isinstance(option.type, Duration) else PathLike
             assert keywords[name] == (accepted | None if option.default is None else accepted), name
         else:

@@ -162,10 +162,10 @@ def test_dependency_groups_repeat_the_build_requirements() -> None:
     assert groups["build"] + groups["openapi"] == PYPROJECT["build-system"]["requires"]
 
 
-def test_only_the_cel_library_has_an_upper_bound() -> None:
+def test_only_libraries_whose_internals_we_use_have_an_upper_bound() -> None:
     requirements = map(Requirement, PYPROJECT["project"]["dependencies"])
     bounded = {item.name for item in requirements if any(clause.operator != ">=" for clause in item.specifier)}
-    assert bounded == {"cel-expr-python"}
+    assert bounded == {"bashkit", "cel-expr-python"}
 
 
 @pytest.mark.parametrize("group", read_requirements())

@@ -28,6 +28,7 @@ from kube32_sim.features.why.journal import CREATED, PODS, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.storage.objects import StoredObject
 
 RELEVANT_REASONS = frozenset(
@@ -115,6 +116,9 @@ MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy match
 
 class SchedulingExplainer(Protocol):
     """The part of the scheduler that explains why a pod is unschedulable."""
+
+    @property
+    def cache(self) -> SchedulerCache: ...
 
     def handles(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for this scheduler."""
