@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -15,13 +12,12 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.serializer.yamltext import YamlError, loads
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
-from kube32_sim.apiserver import ui
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kube32.model import compute_pod_request, parse_amount
 from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests
-from tests.support import programs
+from tests.e2e.ui.module_proxy import Modules, running_modules
 
 pytestmark = pytest.mark.slow
 
@@ -30,29 +26,6 @@ RESOURCE_INDEXES = [KUBE32.fitted.index(name) for name in RESOURCES]
 HYPOTHESIS_SETTINGS = settings(
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], max_examples=150, deadline=None
 )
-
-
-class Modules:
-    """Proxy that calls a function of a web UI module in a Node.js process."""
-
-    def __init__(self, process: subprocess.Popen[str]) -> None:
-        self._process = process
-
-    def __call__(self, module: str, call: str, *args: Any) -> Any:
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        self._process.stdin.write(json.dumps({"module": module, "call": call, "args": args}) + "\n")
-        self._process.stdin.flush()
-        return json.loads(self._process.stdout.readline())
-
-
-@contextmanager
-def running_modules() -> Iterator[Modules]:
-    command = [programs.node(), "--no-warnings", str(Path(__file__).with_name("evaluate.mjs")), str(ui.STATIC_DIR)]
-    with subprocess.Popen(command, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        yield Modules(process)
-        assert process.stdin is not None
-        process.stdin.close()
 
 
 @pytest.fixture(scope="module")

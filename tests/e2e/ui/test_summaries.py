@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.e2e.ui.helpers import node
-from tests.e2e.ui.test_resource_accounting import Modules, running_modules
+from tests.e2e.ui.module_proxy import Modules, running_modules
 from tests.support.objects import pod
 
 pytestmark = pytest.mark.slow
