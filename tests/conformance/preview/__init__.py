@@ -1,0 +1,1 @@
+"""Compare previews with what a real control plane does."""
