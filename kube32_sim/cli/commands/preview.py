@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import json
 import sys
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -161,7 +162,9 @@ def run_preview(parsed: argparse.Namespace) -> int:
 
     from kube32_sim.cli.commands.preview_manifests import preview_directly, print_prediction, read_input
 
-    state, manifests = asyncio.run(read_input(parsed))
+    # `asyncio.run` would format its result for its signal handler, which takes seconds for a large cluster.
+    with closing(asyncio.new_event_loop()) as loop:
+        state, manifests = loop.run_until_complete(read_input(parsed))
     has_question = bool(list_questions(parsed))
     prediction = None if has_question else preview_directly(parsed, state, manifests)
     if prediction is not None:

@@ -42,6 +42,7 @@ _RESTRICTING_KINDS = (
     "ValidatingWebhookConfiguration",
     "MutatingWebhookConfiguration",
 )
+LARGE_EXPORT_BYTES = 1 << 20
 _IRRELEVANT_KINDS = frozenset(("Event", "Lease"))
 
 
@@ -197,6 +198,9 @@ def _parse_file(path: str) -> tuple[JsonObject, list[Manifest]]:
             if len(values) > 1:
                 header = values.pop(0)[0] if _is_header(values[0][0]) else {}
                 return header.get("spec") or {}, parse_manifests(values)
+    if len(data) > LARGE_EXPORT_BYTES:  # The parser for manifests limits the size of a document.
+        with suppress(orjson.JSONDecodeError):
+            return {}, parse_manifests([(orjson.loads(data), f"{name}, document 1")])
     first, separator, rest = data.removeprefix(b"---\n").partition(b"\n---\n")
     if separator and b"\nkind: Snapshot\n" in first:
         return {"complete": b"\n  complete: true" in first}, decode_manifests(name, b"---\n" + rest)
