@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.cli import main
 from kube32_sim.client import PODS
 from kube32_sim.cluster.sync.handle import BlockingCluster
+from tests.integration.field_cases.helpers import apply_case, find_case
 from tests.support.objects import manifest, pod, with_kind
 from tests.support.snapshots import load_files
 
@@ -23,16 +24,6 @@ from tests.support.snapshots import load_files
 def cluster() -> Iterator[BlockingCluster]:
     with Cluster(profile="kubernetes", clock="virtual") as started:
         yield started
-
-
-def find_case(number: int) -> Path:
-    (path,) = (Path(__file__).parent / "manifests").glob(f"{number:02}-*.yaml")
-    return path
-
-
-def apply_case(cluster: BlockingCluster, number: int) -> None:
-    cluster.apply(find_case(number))
-    cluster.advance(5)
 
 
 def list_running(cluster: BlockingCluster) -> dict[str, str]:

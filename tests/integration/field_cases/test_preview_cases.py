@@ -9,7 +9,7 @@ import yaml
 from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.cluster.sync.handle import BlockingCluster
-from tests.integration.field_cases.test_field_cases import apply_case, find_case
+from tests.integration.field_cases.helpers import apply_case, find_case
 from tests.support.objects import container, pod_manifest
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.capacity import Template
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
@@ -85,3 +86,8 @@ class StateGenerator:
 
     def candidate(self, name: str = "new", *, kestrel: bool) -> CandidatePod:
         return CandidatePod(self.pod(name, kestrel=kestrel, hard=True))
+
+
+def template(pod: CandidatePod, count: int = 1) -> Template:
+    obj = {**pod.obj, "spec": {**pod.obj["spec"], "preemptionPolicy": "Never"}}
+    return Template(f"pod/{pod.name}", CandidatePod(obj), count)

@@ -8,7 +8,7 @@ from kube32_sim.features.preview.capacity import MAX_PODS, CapacityEstimate, Cap
 from kube32_sim.features.preview.explain import would_run
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
-from tests.integration.features.preview.random_states import StateGenerator
+from tests.integration.features.preview.random_states import StateGenerator, template
 
 PROFILES = ("kube32", "kestrel")
 SEEDS = range(80)
@@ -16,11 +16,6 @@ SEEDS = range(80)
 
 def estimate_capacity(state: ClusterState, templates: list[Template], profile: str) -> CapacityEstimate:
     return CapacityPlanner(state, templates, profile, int).estimate(mix=len(templates) > 1)
-
-
-def template(pod: CandidatePod, count: int = 1) -> Template:
-    obj = {**pod.obj, "spec": {**pod.obj["spec"], "preemptionPolicy": "Never"}}
-    return Template(f"pod/{pod.name}", CandidatePod(obj), count)
 
 
 def numbered(pod: CandidatePod, number: int) -> CandidatePod:

@@ -16,8 +16,7 @@ from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
-from tests.integration.features.preview.random_states import StateGenerator
-from tests.integration.features.preview.test_capacity import template
+from tests.integration.features.preview.random_states import StateGenerator, template
 
 PROFILES = ("kube32", "kestrel")
 
