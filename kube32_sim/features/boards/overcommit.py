@@ -87,6 +87,8 @@ class OvercommitDetector(KindHook):
 
     async def record_findings(self, registry: Registry, written: StoredObject) -> None:
         """Log each new finding and record it as an Event, because scripts ignore Warning headers."""
+        if self._store.get(NODES, written.key) is None:
+            self._reports.pop(written.name, None)
         while self._unrecorded:
             node_reference, message = self._unrecorded.pop()
             await _record(registry, node_reference, message)
