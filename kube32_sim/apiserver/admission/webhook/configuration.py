@@ -94,12 +94,10 @@ class WebhookConfigurations:
     """All mutating or all validating webhooks, ordered by configuration name and then by position."""
 
     def __init__(self, table: ResourceTable, store: Store, group_resource: GroupResource) -> None:
-        self._table = table
         self._configurations = {
             stored.name: compile_webhooks(stored.get_object()) for stored in store.list(group_resource)
         }
-        self._cache: dict[tuple[ResourceType, str, str], Sequence[Webhook]] = {}
-        self._table_version = table.generation
+        self._cache: dict[tuple[ResourceType, str, str], Sequence[Webhook]] = table.create_cache()
         self.equivalents = EquivalentResourceMapper(table)
         self._rebuild_webhook_list()
         self.stop = store.subscribe(self._on_event, [group_resource])
@@ -120,9 +118,6 @@ class WebhookConfigurations:
 
     def find(self, resource_type: ResourceType, subresource: str, operation: str) -> Sequence[Webhook]:
         """Return the webhooks whose rules could match. Selectors and conditions are checked per request."""
-        if self._table_version != self._table.generation:
-            self._table_version = self._table.generation
-            self._cache.clear()
         key = (resource_type, subresource, operation)
         hooks = self._cache.get(key)
         if hooks is None:
