@@ -48,7 +48,7 @@ class LoadedState:
     Attributes:
         active: The keys of the objects that controllers still have to act on, by resource.
         indexed_pods: The keys of the pods for which `is_indexed_pod` is true.
-        frozen_pods: UIDs of the pods that keep their status until they are deleted.
+        frozen_pods: The node of each pod, by UID, that keeps its status until it is deleted or leaves that node.
         down_nodes: Names of the nodes that are not Ready, and therefore get no kubelet.
         unhealthy_nodes: These nodes and those under pressure. Their taints must stay, whatever a kubelet reports.
         unknown_owners: UIDs of owners that were not loaded.
@@ -56,7 +56,7 @@ class LoadedState:
 
     active: dict[GroupResource, dict[str, None]] = field(default_factory=lambda: defaultdict(dict))
     indexed_pods: dict[str, None] = field(default_factory=dict)
-    frozen_pods: set[str] = field(default_factory=set)
+    frozen_pods: dict[str, str] = field(default_factory=dict)
     down_nodes: set[str] = field(default_factory=set)
     unhealthy_nodes: set[str] = field(default_factory=set)
     unknown_owners: set[str] = field(default_factory=set)
@@ -321,7 +321,7 @@ class StateLoader:
             if resource_type is NODE:
                 cache.put_node(obj, stored.revision)
             elif _is_frozen(obj):
-                self._result.frozen_pods.add(stored.uid)
+                self._result.frozen_pods[stored.uid] = obj["spec"]["nodeName"]
             elif not is_finished(obj):
                 self._result.active[POD.group_resource][stored.key] = None
             if number % YIELD_EVERY == 0:

@@ -363,7 +363,8 @@ class Simulator:
     def _is_frozen(self, pod: JsonObject) -> bool:
         if is_terminating(pod):
             return False
-        if pod["metadata"]["uid"] in self.loaded.frozen_pods:
+        # kube32 moves a pod without changing its UID, and the pod must then start on its new node.
+        if self.loaded.frozen_pods.get(pod["metadata"]["uid"]) == pod["spec"].get("nodeName", ""):
             return True
         # Nobody knows when a task will finish, so it keeps its resources.
         is_running_task = pod["status"].get("phase") == "Running" and pod["spec"].get("restartPolicy") != "Always"

@@ -1,7 +1,11 @@
 """Test the answers that need experiments: --survive, --drain, --nodes-needed, --how-many and --explain."""
 
+import json
+
 import pytest
 
+from kube32_sim import Cluster
+from kube32_sim.cli import main
 from tests.integration.features.preview.helpers import HOSTNAME, WEB, machine, named_pod, requesting, web
 from tests.support import objects
 
@@ -38,6 +42,20 @@ def quota(**hard):
 )
 def test_survive_fails_nodes_as_they_really_fail(preview_files, app, survives):
     assert preview_files(MACHINES, [app], "--survive", "node")[1]["survival"]["survives"] == survives
+
+
+@pytest.mark.parametrize("workload", [objects.pod_manifest(), web(1)])
+def test_running_pod_survives_on_kube32_because_it_is_moved(capsys, workload):
+    with Cluster(nodes=2, clock="virtual") as cluster:
+        cluster.apply(workload)
+        cluster.advance(10)
+        main.run(["preview", "--server", cluster.url, "--survive", "node", "-o", "json"])
+        (before,) = cluster.list("pods", fields="status.phase=Running")
+        cluster.fault(before["spec"]["nodeName"])
+        cluster.advance(400)
+        (after,) = cluster.list("pods", fields="status.phase=Running")
+    assert after["spec"]["nodeName"] != before["spec"]["nodeName"]
+    assert json.loads(capsys.readouterr().out)["status"]["survival"]["survives"]
 
 
 def test_stateful_set_survives_only_with_a_warning_about_fencing(preview_files):
