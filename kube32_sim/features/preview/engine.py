@@ -26,6 +26,10 @@ from kube32_sim.storage.objects import StoredObject
 AUTOSCALERS = ("autoscaling", "horizontalpodautoscalers")
 _UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
 _CRON_JOB_WARNING = "CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate"
+_QUOTA_DELAY_WARNING = (
+    "exceeds a quota until other pods are gone; a real controller retries with a growing delay, so the rollout may "
+    "stall for many minutes and miss its deadline; raise the quota or lower maxSurge"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,6 +286,9 @@ def _iter_manifest_warnings(
     for record in simulator.experiment.log.created.values():
         if record.is_outdated:
             yield f"{record.workload[1]} scales up with its old template before the rollout starts"
+    # A simulated controller retries within a minute, whereas a real one doubles its delay up to 1,000 seconds.
+    for _, name in simulator.experiment.log.delayed_by_quota if simulator.is_upstream else ():
+        yield f"{name} {_QUOTA_DELAY_WARNING}"
     owners = (item.pod.owner for item in placements if item.pod.workload not in simulator.hooks)
     kinds = list(dict.fromkeys(owner.partition("/")[0] for owner in owners if owner))
     if len(kinds) > 1:

@@ -120,6 +120,7 @@ class ChangeLog:
         preemptors: The `namespace/name` of the pod that preempted each victim.
         replacements: The pod that replaces each victim or failed pod.
         failed_creates: The error of each controller whose latest attempt to create a pod or claim failed.
+        delayed_by_quota: The workloads that created a pod after a quota had denied one.
         pod_warnings: The latest Warning event of each pod's kubelet.
     """
 
@@ -133,6 +134,7 @@ class ChangeLog:
     preemptors: dict[str, str] = field(default_factory=dict)
     replacements: dict[str, str] = field(default_factory=dict)
     failed_creates: dict[str, str] = field(default_factory=dict)
+    delayed_by_quota: dict[Workload, None] = field(default_factory=dict)
     pod_warnings: dict[str, str] = field(default_factory=dict)
     _attempted: set[str] = field(default_factory=set)
     _unreplaced: dict[Workload, deque[str]] = field(default_factory=lambda: defaultdict(deque))
@@ -168,7 +170,8 @@ class ChangeLog:
         if victims := self._unreplaced.get(workload):
             self.replacements[victims.popleft()] = stored.uid
         for owner in stored.owners:
-            self.failed_creates.pop(owner, None)
+            if "exceeded quota" in self.failed_creates.pop(owner, ""):
+                self.delayed_by_quota[workload] = None
 
     def observe_attempt(self, pod: JsonObject, info: PodInfo) -> None:
         """Record the decision that the scheduler is about to make, unless it leaves the pod pending."""

@@ -179,3 +179,10 @@ def test_node_under_pressure_keeps_its_taint(preview_files):
     node["status"]["conditions"] = [{"type": "Ready", "status": "True"}, {"type": "DiskPressure", "status": "True"}]
     tolerant = objects.pod_manifest(tolerations=[{"operator": "Exists"}])
     assert nodes_of(preview_files([node], [tolerant, web(1)])[1]) == ["a", None]
+
+
+@pytest.mark.parametrize(("pods", "is_delayed"), [("5", True), ("20", False)])
+def test_rollout_that_waits_for_its_quota_is_warned_about(preview_files, pods, is_delayed):
+    quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": pods}})
+    code, _, err = preview_files([*MACHINES, quota, web(2)], [web(5, containers=requesting("500m"))])
+    assert (code, "Deployment/web exceeds a quota until other pods are gone" in err) == (0, is_delayed)
