@@ -30,6 +30,7 @@ from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import KUBERNETES, Profile, resolve_profile
 from kube32_sim.cluster.registry_factory import build_registry
 from kube32_sim.features.preview.sandbox import RunScope, SandboxSpec
+from kube32_sim.features.preview.server_options import SANDBOX_OPTIONS
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, build_heartbeat_patch
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
@@ -65,8 +66,8 @@ _INDEXED_RESOURCES = ("nodes", "volumeattachments")  # Controllers learn of thes
 class PreviewSandbox:
     """Implementation of `features.preview.sandbox.Sandbox`.
 
-    `parent` holds the options of the server that is previewed, if that server is in this process. `blobs` are
-    its modules and files, which strict kubelets read.
+    `parent` holds the options of the server that is previewed. `blobs` are its modules and files, which strict
+    kubelets read.
     """
 
     def __init__(
@@ -199,14 +200,7 @@ def _derive_options(spec: SandboxSpec, parent: ServeOptions | None) -> ServeOpti
         return replace(options, storage_provisioners=("*",))
     if parent is None or resolve_profile(parent).name != spec.profile:
         return options
-    return replace(
-        options,
-        strict=parent.strict,
-        default_toleration_seconds=parent.default_toleration_seconds,
-        storage_provisioners=parent.storage_provisioners,
-        enable_admission_plugins=parent.enable_admission_plugins,
-        disable_admission_plugins=parent.disable_admission_plugins,
-    )
+    return replace(options, **{name: getattr(parent, name) for name in SANDBOX_OPTIONS})
 
 
 class _FreezingRuntime(ContainerRuntime):

@@ -29,6 +29,7 @@ from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.features.clock import ClockResource
 from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.features.preview.server_options import publish_options
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.resume import list_local_nodes
@@ -165,7 +166,14 @@ def register_virtual_resources(deps: SimApiDependencies) -> Sequence[Stoppable]:
     """
     registry = deps.registry
     profile = resolve_profile(deps.options)
-    clocks = ClockResource(registry.clock, registry.ids, registry.store.persist_time, profile.name, profile.scheduler)
+    clocks = ClockResource(
+        registry.clock,
+        registry.ids,
+        persist=registry.store.persist_time,
+        profile=profile.name,
+        scheduler=profile.scheduler,
+        annotations=publish_options(deps.options),
+    )
     registry.virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
     registry.virtual.register_post_handler(GROUP, "recordings", deps.recording_buffer.post)
     registry.virtual.register_post_handler(GROUP, "snapshots", _LazySnapshotResource(deps).post)

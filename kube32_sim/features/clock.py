@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
@@ -32,7 +32,13 @@ class ClockResource:
     """
 
     def __init__(
-        self, clock: Clock, ids: IdGenerator, persist: Callable[[float], Awaitable[None]], profile: str, scheduler: str
+        self,
+        clock: Clock,
+        ids: IdGenerator,
+        persist: Callable[[float], Awaitable[None]],
+        profile: str,
+        scheduler: str,
+        annotations: Mapping[str, str],
     ) -> None:
         self._clock = clock
         self._persist = persist
@@ -42,6 +48,8 @@ class ClockResource:
             "creationTimestamp": clock.now_rfc3339(),
             "labels": {PROFILE_LABEL: profile, SCHEDULER_LABEL: scheduler},
         }
+        if annotations:
+            self._metadata["annotations"] = dict(annotations)
         self._in_flight: set[asyncio.Task[float]] = set()
         self._stopped = False
 

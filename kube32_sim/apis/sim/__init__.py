@@ -22,6 +22,8 @@ _TYPES = (blobs, clocks, explanations, faults, forks, previews, recordings, snap
 
 PROFILE_LABEL = f"{GROUP}/profile"  # on the Clock, so that clients can look up the profile of a server
 SCHEDULER_LABEL = f"{GROUP}/scheduler-profile"  # also on the Clock
+# Also on the Clock: a JSON object of the `ServeOptions` that affect previews and differ from their defaults.
+PREVIEW_OPTIONS_ANNOTATION = f"{GROUP}/preview-options"
 
 
 for _module in _TYPES:

@@ -47,6 +47,8 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
     if not parsed.profile:
         parsed.profile, reason = detect_profile(state.nodes)
         print_stderr(f"Using --profile {parsed.profile} because {reason}")
+    if config is None and parsed.profile == state.server_scheduler and "scheduler_config" in state.server_options:
+        config = ServeOptions(scheduler_config=state.server_options["scheduler_config"]).scheduler_config
     if parsed.nodes and parsed.profile == "kubernetes":
         state = assume_pod_limits(state)
     if parsed.board_file is not None:

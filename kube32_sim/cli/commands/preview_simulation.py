@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_finished
@@ -24,6 +25,7 @@ from kube32_sim.features.preview.placements import CandidatePod, ClusterState, P
 from kube32_sim.features.preview.scaling import ScalingAnalysis
 from kube32_sim.features.preview.simulator import MAX_PODS, Simulator, open_simulator
 from kube32_sim.features.preview.trials import SuggestionTrials
+from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.cache import get_pod_key
 
 Answer = tuple[str, Sequence[str]]  # the output and the warnings
@@ -39,7 +41,8 @@ async def simulate(
     details = wants_details(parsed) and not has_question
     if details:
         check_output_size(parsed, total, len(state.nodes))
-    async with open_simulator(state, parsed.profile, PreviewSandbox, manifests) as simulator:
+    parent = ServeOptions(profile=state.server_profile, **state.server_options) if state.server_options else None
+    async with open_simulator(state, parsed.profile, partial(PreviewSandbox, parent=parent), manifests) as simulator:
         if parsed.how_many:
             return _print_answer(await _count_pods(parsed, simulator, manifests))
         with show_progress_bar(total, "pods") as simulator.on_pod_created:

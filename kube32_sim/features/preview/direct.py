@@ -26,6 +26,8 @@ from kube32_sim.features.preview.placements import CandidatePod, ClusterState, P
 from kube32_sim.features.preview.placer import PodPlacer, place_all
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.references import iter_references
+from kube32_sim.features.preview.scripts import list_script_warnings
+from kube32_sim.features.preview.server_options import SANDBOX_OPTIONS
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 
@@ -63,6 +65,8 @@ def admit_pods(
     `state.pods` need only include the pending pods and those whose names may collide with the new ones.
     """
     if not are_standalone_pods(manifests, profile):
+        return None
+    if not state.server_options.keys().isdisjoint(SANDBOX_OPTIONS):
         return None
     if any(state.objects.get(kind) for kind in (*DYNAMIC_ADMISSION_KINDS, "ContainerBehavior")):
         return None
@@ -142,4 +146,5 @@ def place_pods(
     admission = simulation.admission
     warnings = [*state.warnings, *placer.warnings]
     warnings += collect_board_warnings(state, placements, admission.get_node, admission.pods_on)
+    warnings += list_script_warnings(placements)
     return Prediction(placements, warnings=warnings, unstarted=placer.rejected)

@@ -19,6 +19,7 @@ from kube32_sim.features.preview.placements import Placement, Prediction, Previe
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, collect_kube32_warnings, create_simulation
 from kube32_sim.features.preview.recording import Workload, list_workload_pods
 from kube32_sim.features.preview.report import PlacementReporter
+from kube32_sim.features.preview.scripts import list_script_warnings
 from kube32_sim.features.preview.simulator import PODS, UNSETTLED_MESSAGE, Simulator
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
@@ -113,6 +114,7 @@ async def predict(
     warnings += applier.warnings
     warnings += _iter_manifest_warnings(simulator, applier.applied, placements, accepted)
     warnings += _collect_board_warnings(simulator, placements)
+    warnings += list_script_warnings(placements)
     warnings += reporter.warnings
     warnings += experiment.list_warnings()
     # An error can hide pods that would be needed. If pods are missing anyway, their messages explain it.

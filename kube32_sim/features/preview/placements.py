@@ -74,6 +74,7 @@ class ClusterState:
         listed: The (kind key, namespace) pairs of which every object is present. "" means all namespaces.
         is_complete: Every kind is listed.
         server_profile, server_scheduler: The settings of the simulator that the state was read from, if any.
+        server_options: Its other settings as `ServeOptions` keywords, if it is in another process.
     """
 
     nodes: Sequence[JsonObject]
@@ -86,6 +87,7 @@ class ClusterState:
     is_complete: bool = False
     server_profile: str = ""
     server_scheduler: str = ""
+    server_options: JsonObject = field(default_factory=dict)
     scheduler_config: ConfigDocument | None = None
 
     def index_objects(self, kind: str) -> dict[tuple[str, str], JsonObject]:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis import sim
@@ -23,6 +23,7 @@ from kube32_sim.features.preview.kinds import CLUSTER_WIDE_KINDS, CRD_KIND, get_
 from kube32_sim.features.preview.objects import RESOURCE_TYPES, decode_existing, describe_unknown_kind
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
 from kube32_sim.features.preview.references import find_pod_spec, iter_references
+from kube32_sim.features.preview.server_options import read_options
 from kube32_sim.features.snapshot.files import STDIO
 from kube32_sim.features.snapshot.files import read_file as read_bytes
 from kube32_sim.features.snapshot.reader import split_json_lines
@@ -117,19 +118,27 @@ async def read_cluster(access: Access, manifests: Sequence[Manifest] = ()) -> Cl
             await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in iter_cluster_wide_lists()))
             for request in plan_extra_lists(manifests, builder.list_policies()):
                 await _discover_and_list(client, builder, request)
-            settings: dict[str, str] = {}
+            clock: JsonObject = {"metadata": {}}
             with suppress(ApiError):  # Only a simulator has a Clock.
-                settings = (await client.get(CLOCKS, "", "cluster"))["metadata"].get("labels", {})
+                clock = await client.get(CLOCKS, "", "cluster")
         except ApiError as error:
             raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
         except UnreachableError as error:
             raise PreviewError(f"cannot reach the cluster: {error}") from error
     builder.listed.add(("Pod", ""))
+    settings = get_labels(clock)
+    options = read_options(clock)
+    if options.pop("strict", False):  # Strict kubelets need the modules, which are not read.
+        builder.warnings.append(
+            "the simulator's --strict limits are not applied, so pods may be rejected or fail to start; "
+            "create a SchedulingPreview to apply them"
+        )
     builder.warnings.sort()  # The responses arrive in any order.
     return replace(
         builder.build(nodes.items, pods.items),
         server_profile=settings.get(sim.PROFILE_LABEL, ""),
         server_scheduler=settings.get(sim.SCHEDULER_LABEL, ""),
+        server_options=options,
     )
 
 

@@ -1,0 +1,38 @@
+"""Pass the options of a simulator that affect previews to the command line, in an annotation of its Clock."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import fields
+
+from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim import PREVIEW_OPTIONS_ANNOTATION
+from kube32_sim.options import ServeOptions
+
+SANDBOX_OPTIONS = (
+    "default_toleration_seconds",
+    "disable_admission_plugins",
+    "enable_admission_plugins",
+    "storage_provisioners",
+    "strict",
+)
+"""The options that a preview's sandbox takes from the simulator that it copies."""
+
+
+def publish_options(options: ServeOptions) -> dict[str, str]:
+    """Return the Clock's annotations, which are empty if all options that affect previews have their defaults."""
+    changed = {
+        option.name: getattr(options, option.name)
+        for option in fields(options)
+        if option.name in SANDBOX_OPTIONS and getattr(options, option.name) != option.default
+    }
+    if options.scheduler_config is not None:
+        changed["scheduler_config"] = json.loads(options.scheduler_config.json)
+    return {PREVIEW_OPTIONS_ANNOTATION: json.dumps(changed)} if changed else {}
+
+
+def read_options(clock: JsonObject) -> JsonObject:
+    """Return the `ServeOptions` keywords that `publish_options` published, except those unknown to this version."""
+    published = json.loads(get_annotations(clock).get(PREVIEW_OPTIONS_ANNOTATION, "{}"))
+    return {name: published[name] for name in (*SANDBOX_OPTIONS, "scheduler_config") if name in published}
