@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from itertools import chain
 from typing import Any
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW
@@ -239,6 +240,10 @@ class _ScopedControllerManager(ControllerManager):
             group_resource = (resource.group, resource.plural)
             if resource == NODES and row.name in _NODE_CONTROLLERS:  # They must know how many nodes are healthy.
                 return store.list(group_resource)
+            if resource == PODS and group_resource in row.triggers:
+                # The controller starts only after the first pod that needs it was created, and so missed that event.
+                pending = (pod for pod in scope.list_indexed_pods() if pod.get_field_value("status.phase") == "Pending")
+                return chain(scope.list_active(group_resource), pending)
             return scope.list_active(group_resource)
 
         def list_observed(resource: Resource) -> Iterable[Any]:

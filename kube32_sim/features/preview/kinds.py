@@ -34,6 +34,7 @@ CLUSTER_WIDE_KINDS = {
     "ContainerBehavior": Resource(sim.GROUP, sim.VERSION, "containerbehaviors"),
     "ControllerRevision": Resource("apps", "v1", "controllerrevisions"),
     "HorizontalPodAutoscaler": Resource("autoscaling", "v2", "horizontalpodautoscalers"),
+    "ResourceClaimTemplate": Resource("resource.k8s.io", "v1", "resourceclaimtemplates"),
     "ServiceAccount": Resource("", "v1", "serviceaccounts"),
 }
 """The kinds that every preview lists in all namespaces. Other kinds are listed only if the manifests need them."""

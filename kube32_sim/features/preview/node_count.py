@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import count, islice
@@ -19,6 +20,7 @@ from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 CSI_NODES = ("storage.k8s.io", "csinodes")
 DAEMON_SETS = ("apps", "daemonsets")
+RESOURCE_SLICES = ("resource.k8s.io", "resourceslices")
 MAX_NODES = 2048  # of one type
 
 
@@ -116,13 +118,18 @@ def _iter_node_types(simulator: Simulator) -> Iterator[JsonObject]:
     )
     if b"persistentVolumeClaim" in text:
         text += ZONE_LABEL.encode()  # A volume may be tied to a zone.
+    devices: dict[str, Counter[str]] = defaultdict(Counter)  # the number of devices by node and driver
+    for stored in store.list(RESOURCE_SLICES) if b"resourceClaims" in text else ():
+        spec = stored.get_object()["spec"]
+        devices[spec.get("nodeName", "")][spec["driver"]] += len(spec.get("devices") or ())
     seen = set()
     for stored in store.list(NODES):
         pods = [pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", stored.name)]
         node = _reset_node(copy_nodes_without_pods([stored.get_object()], pods)[0])
         labels = {key: value for key, value in stored.labels.items() if key.encode() in text and key != HOSTNAME_LABEL}
         identity = orjson.dumps(
-            [labels, node["spec"]["taints"], node["status"].get("allocatable")], option=orjson.OPT_SORT_KEYS
+            [labels, node["spec"]["taints"], node["status"].get("allocatable"), devices[stored.name]],
+            option=orjson.OPT_SORT_KEYS,
         )
         if identity not in seen:
             seen.add(identity)
@@ -150,6 +157,7 @@ async def _add_copies(simulator: Simulator, template: JsonObject, number: int) -
     candidates = (f"{original}-new-{index}" for index in count(1))
     names = list(islice((name for name in candidates if simulator.store.get(NODES, name) is None), number))
     csi_node = simulator.store.get(CSI_NODES, original)
+    slices = _list_slices(simulator, original)
     nodes = []
     for name in names:
         labels = {key: name if value == original else value for key, value in get_labels(template).items()}
@@ -157,5 +165,22 @@ async def _add_copies(simulator: Simulator, template: JsonObject, number: int) -
         nodes.append({**template, "metadata": metadata})
         if csi_node is not None:
             await simulator.create_unchecked(CSI_NODES, {**csi_node.copy(), "metadata": {"name": name}})
+        for resource_slice in slices:
+            await simulator.create_unchecked(RESOURCE_SLICES, _copy_slice(resource_slice, name))
     await simulator.add_nodes(nodes)
     return names
+
+
+def _list_slices(simulator: Simulator, node: str) -> list[JsonObject]:
+    slices = (stored.get_object() for stored in simulator.store.list(RESOURCE_SLICES))
+    return [item for item in slices if item["spec"].get("nodeName") == node]
+
+
+def _copy_slice(resource_slice: JsonObject, node: str) -> JsonObject:
+    """Return the ResourceSlice that the same driver would publish for a new node."""
+    spec = resource_slice["spec"]
+    pool = {**spec["pool"], "name": f"{node}-{spec['pool']['name']}"}
+    return {
+        "metadata": {"name": f"{node}-{get_name(resource_slice)}"},
+        "spec": {**spec, "nodeName": node, "pool": pool},
+    }

@@ -87,7 +87,11 @@ def _load_kube32(
 def check_resource_claims(spec: JsonObject) -> str:
     """Return the error for a pod that has dynamic resource claims, or ""."""
     names = ", ".join(claim.get("name", "") for claim in spec.get("resourceClaims") or ())
-    return f"spec.resourceClaims ({names}): a preview does not allocate devices" if names else ""
+    return (
+        f"spec.resourceClaims ({names}): --explain cannot suggest changes for a pod that claims devices"
+        if names
+        else ""
+    )
 
 
 def _load_kubernetes(

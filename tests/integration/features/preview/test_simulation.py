@@ -196,16 +196,3 @@ def test_command_that_may_fail_is_warned_about(preview_files, script, is_suspect
     for manifest, name in ((hook, "Job/migrate"), (named_pod("p", containers=containers), "Pod/p")):
         code, _, err = preview_files(MACHINES, [manifest])
         assert (code, f"{name}: the command of container" in err) == (0, is_suspect)
-
-
-@pytest.mark.parametrize(("replicas", "nodes"), [(1, ["b"]), (2, ["b", None])])
-def test_pods_with_resource_claims_need_free_devices(preview_files, replicas, nodes):
-    api = "resource.k8s.io/v1"
-    pool = {"name": "b", "generation": 1, "resourceSliceCount": 1}
-    devices = {"driver": "gpu.example.com", "nodeName": "b", "pool": pool, "devices": [{"name": "gpu-0"}]}
-    existing = [*MACHINES, named(api, "DeviceClass", "gpu", spec={}), named(api, "ResourceSlice", "b", spec=devices)]
-    request = {"name": "gpu", "exactly": {"deviceClassName": "gpu"}}
-    template = named(api, "ResourceClaimTemplate", "gpu", spec={"spec": {"devices": {"requests": [request]}}})
-    app = web(replicas, resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}])
-    code, status, _ = preview_files(existing, [template, app])
-    assert (code, nodes_of(status)) == (int(None in nodes), nodes)

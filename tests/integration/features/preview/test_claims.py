@@ -1,0 +1,63 @@
+"""Test previews of pods for which a controller creates ResourceClaims or PersistentVolumeClaims."""
+
+import json
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.cli import main
+from tests.integration.features.preview.helpers import machine, nodes_of, preview, web
+from tests.support import objects
+
+CLAIMS = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
+
+
+def device_object(kind, name, **spec):
+    return {"apiVersion": "resource.k8s.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def one_gpu_on(*nodes):
+    """Build a DeviceClass, a ResourceClaimTemplate and a ResourceSlice for each node."""
+    request = {"name": "gpu", "exactly": {"deviceClassName": "gpu"}}
+    built = [
+        device_object("DeviceClass", "gpu"),
+        device_object("ResourceClaimTemplate", "gpu", spec={"devices": {"requests": [request]}}),
+    ]
+    for node in nodes:
+        pool = {"name": node, "generation": 1, "resourceSliceCount": 1}
+        devices = [{"name": "gpu-0"}]
+        built.append(
+            device_object("ResourceSlice", node, driver="gpu.example.com", nodeName=node, pool=pool, devices=devices)
+        )
+    return built
+
+
+ONE_GPU_NODE = [machine("a"), machine("b"), *one_gpu_on("b")]
+
+
+@pytest.mark.parametrize(("replicas", "code", "nodes"), [(1, 0, ["b"]), (2, 1, ["b", None])])
+def test_each_pod_needs_a_free_device(preview_files, replicas, code, nodes):
+    actual, status, _ = preview_files(ONE_GPU_NODE, [web(replicas, resourceClaims=CLAIMS)])
+    assert (actual, nodes_of(status)) == (code, nodes)
+
+
+def test_nodes_needed_copies_the_devices_of_a_node(preview_files):
+    needed = preview_files(ONE_GPU_NODE, [web(3, resourceClaims=CLAIMS)], "--nodes-needed")[1]["nodesNeeded"]
+    assert (needed["fits"], needed["nodes"]) == (True, [{"like": "b", "count": 2, "daemonSetPods": 0}])
+
+
+def test_replacement_of_a_running_pod_gets_a_new_claim(capsys):
+    with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        for obj in (*one_gpu_on("linux-0", "linux-1"), web(1, resourceClaims=CLAIMS)):
+            cluster.apply(obj)
+        cluster.advance(10)
+        main.run(["preview", "--server", cluster.url, "--survive", "node", "-o", "json"])
+    survival = json.loads(capsys.readouterr().out)["status"]["survival"]
+    assert (survival["survives"], sum(loss["moved"] for loss in survival["losses"])) == (True, 1)
+
+
+async def test_first_pod_with_an_ephemeral_volume_gets_its_claim():
+    volume = {"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": objects.claim_manifest("data")["spec"]}}}
+    async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
+        await cluster.advance(5)
+        assert nodes_of(await preview(cluster, objects=[web(1, volumes=[volume])])) == ["linux-0"]
