@@ -18,6 +18,7 @@ SANDBOX_OPTIONS = (
     "strict",
 )
 """The options that a preview's sandbox takes from the simulator that it copies."""
+_PLAIN_OPTIONS = (*SANDBOX_OPTIONS, "controllers")
 
 
 def publish_options(options: ServeOptions) -> dict[str, str]:
@@ -25,7 +26,7 @@ def publish_options(options: ServeOptions) -> dict[str, str]:
     changed = {
         option.name: getattr(options, option.name)
         for option in fields(options)
-        if option.name in SANDBOX_OPTIONS and getattr(options, option.name) != option.default
+        if option.name in _PLAIN_OPTIONS and getattr(options, option.name) != option.default
     }
     if options.scheduler_config is not None:
         changed["scheduler_config"] = json.loads(options.scheduler_config.json)
@@ -35,4 +36,4 @@ def publish_options(options: ServeOptions) -> dict[str, str]:
 def read_options(clock: JsonObject) -> JsonObject:
     """Return the `ServeOptions` keywords that `publish_options` published, except those unknown to this version."""
     published = json.loads(get_annotations(clock).get(PREVIEW_OPTIONS_ANNOTATION, "{}"))
-    return {name: published[name] for name in (*SANDBOX_OPTIONS, "scheduler_config") if name in published}
+    return {name: published[name] for name in (*_PLAIN_OPTIONS, "scheduler_config") if name in published}

@@ -58,3 +58,8 @@ def test_admission_plugins_apply(preview_server, disabled, code):
 
 def test_strict_limits_are_reported_as_not_applied(preview_server):
     assert "--strict limits are not applied" in preview_server([objects.pod_manifest()], strict=True)[2]
+
+
+def test_disabled_controllers_are_reported_as_assumed_to_run(preview_server):
+    assert "--controllers none, but the preview assumes" in preview_server([web(1)], controllers="none")[2]
+    assert "--controllers" not in preview_server([web(1)])[2]
