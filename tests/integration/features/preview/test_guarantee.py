@@ -19,6 +19,8 @@ from tests.integration.features.preview.helpers import simulate
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support.seeds import seeds
 
+RETRY_SECONDS = 10  # longer than the scheduler's interval
+
 
 async def run_preview(cluster: Cluster, manifests: list[Manifest]) -> Sequence[Placement]:
     return (await simulate(await read_cluster(cluster.access, manifests), manifests)).placements
@@ -30,7 +32,7 @@ async def test_pods_are_scheduled_as_previewed(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
-        await cluster.clock.settle()
+        await cluster.clock.advance(RETRY_SECONDS)  # A preview lets the pods that are already pending go first.
         manifests = generator.manifests()
         revision = cluster.store.revision
         placements = await run_preview(cluster, manifests)
@@ -38,8 +40,16 @@ async def test_pods_are_scheduled_as_previewed(seed: int) -> None:
         for manifest, placement in zip(manifests, placements, strict=True):
             created = await cluster.client.create(PODS, "default", manifest.obj)
             assert created["spec"].get("nodeName", "") == placement.node
-            if not placement.node:
-                assert unschedulable_message(created) == placement.message
+        # A preview gives the reason that remains once all pods exist.
+        await cluster.clock.advance(RETRY_SECONDS)
+        # A pod without a memory request occupies memory once it starts, which needs a kubelet. These nodes have none.
+        started = [item.pod.obj["spec"]["containers"][0] for item in placements if item.node]
+        has_same_memory = all("memory" in container["resources"].get("requests", {}) for container in started)
+        for manifest, placement in zip(manifests, placements, strict=True):
+            pod = await cluster.client.get(PODS, "default", manifest.name)
+            assert pod["spec"].get("nodeName", "") == placement.node
+            if not placement.node and has_same_memory:
+                assert unschedulable_message(pod) == placement.message
 
 
 async def test_deployment_pods_are_scheduled_as_previewed() -> None:
