@@ -22,6 +22,8 @@ INTERVAL_SECONDS = 0.5  # for retries and polling
 @kopf.on.startup()
 def configure(settings: kopf.OperatorSettings, **_: Any) -> None:
     config.load_kube_config()
+    # If the timer is running when a Blinky is deleted, kopf would otherwise check again only after a minute.
+    settings.background.cancellation_polling = INTERVAL_SECONDS
     settings.persistence.finalizer = f"{PLURAL}.{GROUP}/{MANAGER}"
     settings.persistence.progress_storage = kopf.AnnotationsProgressStorage(prefix=f"{MANAGER}.{GROUP}")
     settings.persistence.diffbase_storage = kopf.AnnotationsDiffBaseStorage(prefix=f"{MANAGER}.{GROUP}")
