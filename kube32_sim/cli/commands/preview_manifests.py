@@ -43,6 +43,10 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         parsed.namespace = parsed.namespace or access.namespace or DEFAULT_NAMESPACE
         manifests = read_manifests(parsed.filename, parsed.namespace)
         state = await read_cluster(access, manifests)
+        if controllers := state.server_options.get("controllers"):
+            print_warnings(
+                [f"the simulator runs with --controllers {controllers}, but the preview assumes the default"]
+            )
     parsed.profile = parsed.profile or state.server_scheduler
     if not parsed.profile:
         parsed.profile, reason = detect_profile(state.nodes)

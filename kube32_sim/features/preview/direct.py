@@ -10,6 +10,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import count
 
+from kube32_controllers.common.util.pod_control import get_controller_ref
+
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.meta import get_annotations
@@ -138,13 +140,19 @@ def place_pods(
     limit: int = 0,
     progress: Callable[[int], object] = int,
 ) -> Prediction | None:
-    """Place admitted pods. Return None if kube-scheduler would preempt, because controllers then react."""
+    """Place admitted pods. Return None if kube-scheduler would preempt, because controllers then react.
+
+    The exception is a pod that names a controller, which a simulation would delete as one replica too many.
+    """
     simulation = placer.simulation
-    if simulation.is_upstream and simulation.algorithm.decide(simulation.get_spec(pods[0].obj)).victims:
+    preempts = simulation.is_upstream and simulation.algorithm.decide(simulation.get_spec(pods[0].obj)).victims
+    if preempts and get_controller_ref(pods[0].obj) is None:
         return None
     placements = place_all(placer, pods, details=details, limit=limit, progress=progress)
     admission = simulation.admission
     warnings = [*state.warnings, *placer.warnings]
     warnings += collect_board_warnings(state, placements, admission.get_node, admission.pods_on)
+    if preempts:
+        warnings.append(f"{pods[0].source}: the pod has an owner, so the reactions of controllers are not simulated")
     warnings += list_script_warnings(placements)
     return Prediction(placements, warnings=warnings, unstarted=placer.rejected)

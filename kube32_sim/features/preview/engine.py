@@ -298,6 +298,8 @@ def _iter_manifest_warnings(
 
 
 def _explain_no_pods(workload: JsonObject) -> str:
+    if workload["kind"] == "Pod":
+        return ": a controller deletes it, because it is one replica too many or its owner does not exist"
     spec = workload["spec"]
     for field, value in (("replicas", 0), ("parallelism", 0), ("completions", 0), ("paused", True), ("suspend", True)):
         if spec.get(field) == value:

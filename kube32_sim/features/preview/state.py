@@ -133,10 +133,6 @@ async def read_cluster(access: Access, manifests: Sequence[Manifest] = ()) -> Cl
             "the simulator's --strict limits are not applied, so pods may be rejected or fail to start; "
             "create a SchedulingPreview to apply them"
         )
-    if controllers := options.pop("controllers", ""):
-        builder.warnings.append(
-            f"the simulator runs with --controllers {controllers}, but the preview assumes the default controllers"
-        )
     builder.warnings.sort()  # The responses arrive in any order.
     return replace(
         builder.build(nodes.items, pods.items),

@@ -16,7 +16,12 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placements import Placement
 from kube32_sim.features.preview.state import read_cluster
 from tests.integration.features.preview.helpers import simulate
-from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
+from tests.integration.features.preview.random_cluster import (
+    ONLY_SCHEDULER,
+    RandomCluster,
+    requests_memory,
+    unschedulable_message,
+)
 from tests.support.seeds import seeds
 
 RETRY_SECONDS = 10  # longer than the scheduler's interval
@@ -42,9 +47,7 @@ async def test_pods_are_scheduled_as_previewed(seed: int) -> None:
             assert created["spec"].get("nodeName", "") == placement.node
         # A preview gives the reason that remains once all pods exist.
         await cluster.clock.advance(RETRY_SECONDS)
-        # A pod without a memory request occupies memory once it starts, which needs a kubelet. These nodes have none.
-        started = [item.pod.obj["spec"]["containers"][0] for item in placements if item.node]
-        has_same_memory = all("memory" in container["resources"].get("requests", {}) for container in started)
+        has_same_memory = all(requests_memory(item.pod.obj) for item in placements if item.node)
         for manifest, placement in zip(manifests, placements, strict=True):
             pod = await cluster.client.get(PODS, "default", manifest.name)
             assert pod["spec"].get("nodeName", "") == placement.node

@@ -196,3 +196,10 @@ def test_command_that_may_fail_is_warned_about(preview_files, script, is_suspect
     for manifest, name in ((hook, "Job/migrate"), (named_pod("p", containers=containers), "Pod/p")):
         code, _, err = preview_files(MACHINES, [manifest])
         assert (code, f"{name}: the command of container" in err) == (0, is_suspect)
+
+
+def test_pod_that_its_owner_would_delete_is_named(preview_files):
+    pod = named_pod("extra")
+    pod["metadata"]["labels"] = {"app": "web"}
+    replica_set = {**web(0), "kind": "ReplicaSet"}
+    assert "(Pod extra): creates no pods: a controller deletes it" in preview_files(MACHINES, [replica_set, pod])[2]
