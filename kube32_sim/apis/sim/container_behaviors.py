@@ -166,10 +166,11 @@ class ContainerBehaviorStrategy(SpecStrategy):
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         warnings = []
-        for index, run in enumerate(parse_container_behavior(obj).runs):
-            if run.exit_code is None and run.reason not in ("", "Completed"):
+        for index, run in enumerate((obj.get("spec") or {}).get("runs") or ()):
+            reason = (run or {}).get("reason") or ""
+            if reason not in ("", "Completed", *_IMPLIED_EXIT_CODES) and run.get("exitCode") is None:
                 warnings.append(
-                    f'spec.runs[{index}].reason: "{run.reason}" does not make the container fail; '
+                    f'spec.runs[{index}].reason: "{reason}" does not make the container fail; '
                     f"set exitCode, or use {' or '.join(_IMPLIED_EXIT_CODES)}"
                 )
         return warnings
