@@ -22,9 +22,10 @@ from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
-from kube32_sim.apis import conversion
+from kube32_sim.apis import conversion, sim
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
+from kube32_sim.apis.sim import container_behaviors
 from kube32_sim.apiserver.admission.plugins import board_annotations
 from kube32_sim.apiserver.registry.kinds.inline_images import BLOBS
 from kube32_sim.options import DEFAULT_LIMITS
@@ -41,6 +42,7 @@ _SPEC_PATH_BY_KIND: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("batch", "CronJob"): ("spec", "jobTemplate", "spec", "template", "spec"),
 }
 """Path of the pod spec in each kind that has one."""
+_CONTAINER_BEHAVIORS = (sim.GROUP, container_behaviors.PLURAL)
 _MAX_ERRORS = 20  # reported per object
 
 
@@ -228,7 +230,8 @@ class ImportValidator:
         path = _SPEC_PATH_BY_KIND.get((resource_type.group, resource_type.kind))
         if path is not None:
             field_errors += _validate_containers(obj, path)
-        if resource_type.group_resource == CRD_RESOURCE and not field_errors:
+        # The server parses these types as soon as they are stored, so they must be entirely valid.
+        if resource_type.group_resource in (CRD_RESOURCE, _CONTAINER_BEHAVIORS) and not field_errors:
             context = WriteContext(resource_type, "", metadata["name"], self.now, self.cluster)
             field_errors = run_validation(lambda: resource_type.strategy.validate(obj, context), resource_type.lenient)
         if field_errors:

@@ -84,6 +84,12 @@ async def test_one_invalid_object_aborts_the_load(cluster: Cluster, obj: JsonObj
     assert cluster.store.revision == revision
 
 
+async def test_invalid_container_behavior_aborts_the_load(cluster: Cluster) -> None:
+    behavior = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ContainerBehavior", "metadata": {"name": "slow"}}
+    with pytest.raises(CommandError, match=r"spec\.stopAfter: Invalid value"):
+        await load_objects(cluster, [behavior | {"spec": {"stopAfter": "soon"}}])
+
+
 async def test_load_reports_every_invalid_object(cluster: Cluster) -> None:
     with pytest.raises(CommandError) as caught:
         await load_objects(cluster, [config_map("A"), config_map("fine"), config_map("B")])
