@@ -67,7 +67,9 @@ class Parser(argparse.ArgumentParser):
         choices = list(action.choices)
         if action.metavar == "COMMAND" and os.environ.get(PROGRAM_ENV_VAR):
             choices += RUN_PY_COMMANDS
-        (closest,) = difflib.get_close_matches(value, choices, 1) or [_SYNONYMS.get(value)]
+        # Someone who means run.py's `test` is not helped by a suggestion of `envtest`.
+        candidates = [*choices, *RUN_PY_COMMANDS] if action.metavar == "COMMAND" else choices
+        (closest,) = difflib.get_close_matches(value, candidates, 1) or [_SYNONYMS.get(value)]
         suggestion = f'; did you mean "{closest}"?' if closest in choices else ""
         self.error(format_invalid_value(_get_argument_name(action), value, format_choices(choices) + suggestion))
 
