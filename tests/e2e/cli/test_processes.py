@@ -45,10 +45,11 @@ def test_banner_explains_virtual_clock(tmp_path: Path) -> None:
     process = start_command(["serve", *options], tmp_path / "log")
     assert process.stdout is not None
     with process.stdout as stdout:
-        lines = [stdout.readline() for _ in range(4)]
+        lines = [stdout.readline() for _ in range(5)]
         process.send_signal(signal.SIGTERM)
         assert (stdout.read(), process.wait(timeout=WAIT_TIMEOUT)) == ("", 0)
-    assert lines[3] == "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s\n"
+    assert lines[3] == "Profile: kube32, with no simulated nodes\n"
+    assert lines[4] == "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s\n"
 
 
 @pytest.mark.slow
