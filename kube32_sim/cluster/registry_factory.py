@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Sequence
-from functools import partial
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.util.clock import Clock
@@ -28,7 +27,6 @@ from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
 from kube32_sim.features.boards.deployment_counts import DeploymentCountHook
 from kube32_sim.features.boards.external_faults import UnsupportedFaultHook
-from kube32_sim.features.boards.overcommit import NODES, OvercommitDetector
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
@@ -84,9 +82,6 @@ def build_registry(
     policies = StorePolicyDispatcher(store, table, authorizer)
     is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards)
     hooks = _build_board_hooks(profile, deps, has_scheduler=has_scheduler)
-    overcommit = OvercommitDetector(store) if api.warn_about_boards and has_scheduler else None
-    if overcommit is not None:
-        hooks.append(overcommit)
     registry = Registry(
         table=table,
         store=store,
@@ -108,8 +103,6 @@ def build_registry(
         moves_evicted_pods=api.kube32_group and has_scheduler,
         without_finalizers=surface.SERVED_RESOURCES if api.strict else (),
     )
-    if overcommit is not None:
-        registry.add_post_write_hook(NODES, partial(overcommit.record_findings, registry))
     if registry.metrics is not None:
         register_metrics_api(registry, registry.metrics, uploads=api.lenient)
     if api.strict:

@@ -6,21 +6,18 @@ kube32's scheduler treats a board's allocatable memory as free, so a constant va
 from __future__ import annotations
 
 import logging
-from contextlib import suppress
+from collections.abc import Callable
 from dataclasses import dataclass
 
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
-from kube32_sim.apiserver.endpoints import board_requests
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, parse_amount
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.storage.objects import Event
 
 log = logging.getLogger(__name__)
 
@@ -42,10 +39,11 @@ class _Report:
 class OvercommitDetector(KindHook):
     """Hook that adds a warning to the status reports of a board whose pods grow while its allocatable stays equal."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, record_event: Callable[[Emit], None]) -> None:
         self._store = store
+        self._record_event = record_event
         self._reports: dict[str, _Report] = {}
-        self._unrecorded: list[tuple[JsonObject, str]] = []
+        store.subscribe(self._forget_deleted_node, [NODES])
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         return resource_type.group_resource == NODES
@@ -70,9 +68,11 @@ class OvercommitDetector(KindHook):
                 f"{requested // 1024}Ki, so the scheduler can overcommit it; a board must report what is currently free"
             )
             write.warnings.append(message)
-            if not report.is_recorded:
+            if not report.is_recorded:  # Scripts ignore Warning headers, so also log it and record an Event.
                 report.is_recorded = True
-                self._unrecorded.append(({"kind": "Node", "name": name, "uid": uid}, message))
+                log.warning("%s", message)
+                reference = {"kind": "Node", "name": name, "uid": uid}
+                self._record_event(Emit(reference, "Warning", REASON, message, "kube32-sim"))
 
     @staticmethod
     def _is_from_kubelet(write: Write) -> bool:
@@ -85,33 +85,12 @@ class OvercommitDetector(KindHook):
             pod.summarize(_get_running_request) for pod in self._store.list_by_field(PODS, "spec.nodeName", node)
         )
 
-    async def record_findings(self, registry: Registry, written: StoredObject) -> None:
-        """Log each new finding and record it as an Event, because scripts ignore Warning headers."""
-        if self._store.get(NODES, written.key) is None:
-            self._reports.pop(written.name, None)
-        while self._unrecorded:
-            node_reference, message = self._unrecorded.pop()
-            await _record(registry, node_reference, message)
+    def _forget_deleted_node(self, event: Event) -> None:
+        if event.type == "DELETED":
+            self._reports.pop(event.stored.name, None)
 
 
 def _get_running_request(pod: JsonObject) -> int:
     if get_nested(pod, "status.phase") != "Running":
         return 0
     return index_amounts_by_name(compute_pod_request(pod["spec"]).amounts)["memory"]
-
-
-async def _record(registry: Registry, node_reference: JsonObject, message: str) -> None:
-    log.warning("%s", message)
-    event = {
-        "apiVersion": "v1",
-        "kind": "Event",
-        "metadata": {"namespace": "default"},
-        "involvedObject": node_reference,
-        "type": "Warning",
-        "reason": REASON,
-        "message": message,
-        "source": {"component": "kube32-sim"},
-    }
-    request = WriteRequest(registry.table.get_by_group_resource(("", "events")), "default")
-    with suppress(ApiError):  # The heartbeat itself has succeeded.
-        await board_requests.create(registry, request, event)

@@ -51,5 +51,6 @@ async def test_constant_allocatable_gets_a_warning_and_one_event(cluster, api, f
     for _ in range(2):
         heartbeat = (await send_kubelet_requests(api, free))[-1]
         assert ("overcommit" in heartbeat.header("Warning")) == is_warned
+    await cluster.settle()
     events = (await cluster.client.list(EVENTS, field_selector="reason=ConstantAllocatable")).items
     assert [event["count"] for event in events] == [1] * is_warned
