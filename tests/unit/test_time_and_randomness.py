@@ -57,6 +57,9 @@ ALLOWED = {
     "controllers/kube32_controllers/upstream/certificates/signer.py": {"cryptography.x509.random_serial_number"},
     # These modules interact with external programs, which run in real time.
     "kube32_sim/cluster/controller_manager.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apiserver/filters/idle.py": {"asyncio.timeout"},
+    "kube32_sim/cluster/quiet.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/features/replay/request_log.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/sync/wait.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/authentication/client_certificates.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
