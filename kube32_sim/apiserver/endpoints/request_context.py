@@ -99,6 +99,9 @@ class RequestContext:
 HandlerFunc = Callable[[RequestContext, str], Awaitable[web.StreamResponse]]
 """Handles a resource request, given its Accept header."""
 
+BODY_LIMIT_MARGIN = 1
+"""Bytes by which `client_max_size` exceeds the limit. Older aiohttp versions reject a body of exactly that size."""
+
 
 async def read_body(request: web.BaseRequest) -> bytes:
     """Read the entire request body.
@@ -107,18 +110,22 @@ async def read_body(request: web.BaseRequest) -> bytes:
         ApiError: 400 if the body cannot be read.
         HTTPRequestEntityTooLarge: The body or its declared Content-Length exceeds the limit.
     """
-    _send_continue(request)
+    max_size = request.client_max_size - BODY_LIMIT_MARGIN
+    _send_continue(request, max_size)
     try:
-        return await request.read()
+        data = await request.read()
     except (ValueError, zlib.error, web.RequestPayloadError) as error:
         raise errors.bad_request(f"the request body cannot be read: {error}") from error
+    if len(data) > max_size:
+        raise web.HTTPRequestEntityTooLarge(max_size=max_size, actual_size=len(data))
+    return data
 
 
-def _send_continue(request: web.BaseRequest) -> None:
+def _send_continue(request: web.BaseRequest, max_size: int) -> None:
     """Reject an oversized Content-Length, and send `100 Continue` if the client expects it."""
     if request.content.is_eof():
         return
-    max_size, length = request.client_max_size, request.content_length
+    length = request.content_length
     if length is not None and length > max_size:
         raise web.HTTPRequestEntityTooLarge(max_size=max_size, actual_size=length)
     if request.headers.get("Expect", "").lower() != "100-continue":

@@ -19,6 +19,7 @@ from aiohttp.http import RawRequestMessage, StreamWriter
 from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.filters.security_headers import add_security_headers
@@ -54,6 +55,7 @@ def build_request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., we
 
     The Date header carries the cluster's time, because boards have no clock and set theirs from it.
     """
+    client_max_size = max_body_bytes + BODY_LIMIT_MARGIN
 
     class HeaderAddingWriter(StreamWriter):
         async def write_headers(self, status_line: str, headers: CIMultiDict[str]) -> None:
@@ -71,7 +73,7 @@ def build_request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., we
         connection.on_request_started(body)
         loop = asyncio.get_running_loop()
         writer = HeaderAddingWriter(connection, loop)
-        return web.BaseRequest(message, body, connection, writer, task, loop, client_max_size=max_body_bytes)
+        return web.BaseRequest(message, body, connection, writer, task, loop, client_max_size=client_max_size)
 
     return create_request
 

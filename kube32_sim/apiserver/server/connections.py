@@ -172,7 +172,7 @@ class Connection(web.RequestHandler):
         limits = self._connections.limits
         if not isinstance(exc, LineTooLong):
             if "Too many headers" in (message or ""):
-                return _build_too_large_error(431, "number of request headers", MAX_HEADERS)
+                return build_too_many_headers_error()
             return errors.bad_request(f"malformed HTTP request: {_format_parse_error(exc, message)}")
         if exc.args[1] == limits.max_url_bytes:
             return _build_too_large_error(414, "request URL", limits.max_url_bytes, "max_url_bytes")
@@ -188,6 +188,10 @@ def _format_parse_error(exc: BaseException | None, message: str | None) -> str:
 
 
 REASON_PHRASES = {408: "Request Timeout", 429: "Too Many Requests", 431: "Request Header Fields Too Large"}
+
+
+def build_too_many_headers_error() -> ApiError:
+    return _build_too_large_error(431, "number of request headers", MAX_HEADERS)
 
 
 def _build_too_large_error(code: int, subject: str, maximum: int, limit_field: str = "") -> ApiError:

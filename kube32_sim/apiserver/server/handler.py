@@ -52,6 +52,7 @@ from kube32_sim.apiserver.filters.inflight import InflightLimiter
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.server.connections import MAX_HEADERS, build_too_many_headers_error
 from kube32_sim.apiserver.server.routes import Router
 from kube32_sim.apiserver.ui import is_ui_path, serve_file
 from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name
@@ -230,6 +231,8 @@ class ApiHandler:
         return build_response(encode_status(error), error.code, response_format.content_type, (), error.headers)
 
     async def _dispatch(self, request: web.BaseRequest, accept: str, holder: _RequestInfoHolder) -> web.StreamResponse:
+        if len(request.headers) > MAX_HEADERS:  # Older aiohttp versions ignore their `max_headers` setting.
+            raise build_too_many_headers_error()
         path, query, info, attributes = _parse_request_line(f"{request.method} {request.rel_url.raw_path_qs}")
         if info.kind == "other" and is_ui_path(path):
             self._authenticator.check_origin(request)
