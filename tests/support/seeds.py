@@ -1,6 +1,16 @@
-"""Split randomized tests between the default and slow suites."""
+"""Split randomized and repeated tests between the default suite, the slow suite and long runs."""
+
+import os
+from typing import TypeVar
 
 import pytest
+
+T = TypeVar("T")
+
+
+def choose_size(usual: T, *, long: T) -> T:
+    """Return the amount of work that a test does: `long` if `LONG_TESTS=1` is set, and otherwise `usual`, as in CI."""
+    return long if os.environ.get("LONG_TESTS") == "1" else usual
 
 
 def seeds(values: range) -> list[object]:

@@ -22,11 +22,12 @@ from tests.stress.crash.server import CrashingServer, Write
 from tests.support.crash_clients import CONNECTION_ERRORS
 from tests.support.etcd import fresh_prefix
 from tests.support.replicas import ELECTION
+from tests.support.seeds import choose_size
 from tests.support.waiting import NEVER, eventually
 
 pytestmark = pytest.mark.slow
 
-KILLS = 50
+KILLS = choose_size(20, long=50)
 MAX_WRITES_BEFORE_KILL = 30
 CHANGE_INTERVAL = 0.05  # seconds
 

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.crash_clients import DurabilityModel, Writer, list_objects, read, watch
+from tests.support.seeds import choose_size
 from tests.support.servers import clean_up_process, killable_server, running_server, start_command
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -26,6 +27,7 @@ pytestmark = pytest.mark.slow
 
 BARE = ("--controllers", "none", "--nodes", "0")
 WRITERS = 8
+KILLS = choose_size(12, long=50)
 
 
 async def verify_state(url: str, model: DurabilityModel, since: int) -> int:
@@ -92,7 +94,7 @@ async def crash_repeatedly(directory: Path, rounds: int) -> DurabilityModel:
     return model
 
 
-async def test_acknowledged_writes_survive_fifty_crashes(tmp_path: Path) -> None:
-    model = await crash_repeatedly(tmp_path, 50)
-    assert model.acknowledged > 5000
-    assert model.unanswered > 50
+async def test_acknowledged_writes_survive_many_crashes(tmp_path: Path) -> None:
+    model = await crash_repeatedly(tmp_path, KILLS)
+    assert model.acknowledged > 100 * KILLS
+    assert model.unanswered > KILLS

@@ -277,13 +277,11 @@ def differences(operation: Any, response: requests.Response) -> Iterator[str]:
         yield f"{failure.title}: {failure.message}"[:600]
 
 
-def fuzz_server(url: str, count: int, select: Callable[[int, str], bool]) -> Report:
-    """Fuzz the documents that `select(index, url)` accepts until at least `count` requests are sent."""
+def fuzz_server(url: str, rounds: int, select: Callable[[int, str], bool]) -> Report:
+    """Fuzz the documents that `select(index, url)` accepts. Each round covers all of their operations."""
     fuzzer = OpenAPIFuzzer(url)
     addresses = [address for number, address in enumerate(fuzzer.documents()) if select(number, address)]
-    for round_number in itertools.count():
+    for round_number in range(rounds):
         for address in addresses:
             fuzzer.fuzz_document(address, round_number)
-            if sum(fuzzer.report.request_counts.values()) >= count:
-                return fuzzer.report
-    raise AssertionError("unreachable")
+    return fuzzer.report

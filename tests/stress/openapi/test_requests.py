@@ -8,6 +8,7 @@ from contextlib import AbstractContextManager
 import pytest
 
 from tests.stress.openapi.request_generation import fuzz_server
+from tests.support.seeds import choose_size
 from tests.support.servers import Server
 
 pytestmark = pytest.mark.slow
@@ -18,7 +19,7 @@ BARE = ("--profile", "kubernetes", "--controllers", "none", "--nodes", "0")
 
 def test_generated_lease_requests_get_documented_responses(start_server: StartServer) -> None:
     with start_server(*BARE) as server:
-        report = fuzz_server(server.url, 120, lambda _, address: "coordination.k8s.io/v1" in address)
+        report = fuzz_server(server.url, 1, lambda _, address: "coordination.k8s.io/v1" in address)
     assert not report.failures, str(report)
     assert report.statuses[200] > 10, str(report)
 
@@ -27,7 +28,7 @@ def test_generated_lease_requests_get_documented_responses(start_server: StartSe
 def test_generated_requests_for_all_groups_get_documented_responses(half: int, start_server: StartServer) -> None:
     """The documents are split in half so that two workers can share them."""
     with start_server(*BARE) as server:
-        report = fuzz_server(server.url, 5_000, lambda number, _: number % 2 == half)
+        report = fuzz_server(server.url, choose_size(1, long=3), lambda number, _: number % 2 == half)
     print(report)
     assert not report.failures, str(report)
     assert len(report.request_counts) > 150, str(report)

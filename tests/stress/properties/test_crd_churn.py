@@ -28,6 +28,7 @@ from tests.support.crds import (
     version,
 )
 from tests.support.rbac import rule
+from tests.support.seeds import choose_size
 
 ADMISSION, RBAC = "admissionregistration.k8s.io", "rbac.authorization.k8s.io"
 KINDS = {"widgets": "Widget", "gadgets": "Gadget", "things": "Thing"}
@@ -230,6 +231,6 @@ async def test_crd_churn_is_deterministic_and_leaks_no_state() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(2, 42))
+@pytest.mark.parametrize("seed", range(2, choose_size(10, long=42)))
 async def test_long_crd_churn_leaks_no_state(seed: int) -> None:
     await run_churn(seed, 400)

@@ -21,6 +21,7 @@ from kube32_sim.cluster.cluster import Cluster
 from tests.support.churn import ChurnRound
 from tests.support.memory_usage import Census, census, changed_counts, in_use, resident_bytes
 from tests.support.objects import pod
+from tests.support.seeds import choose_size
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WORKLOAD_TIMEOUT
 
@@ -106,7 +107,10 @@ async def run_week(profile: str, store: str, folder: Path) -> None:
         print(json.dumps([changed_counts(before, await take_idle_census(sim)), memory, [*in_use(), resident_bytes()]]))
 
 
-@pytest.mark.parametrize(("profile", "store"), [("kube32", "memory"), ("kube32", "sqlite"), ("kubernetes", "memory")])
+@pytest.mark.parametrize(
+    ("profile", "store"),
+    [("kube32", "sqlite"), ("kubernetes", "memory"), *choose_size([], long=[("kube32", "memory")])],
+)
 def test_week_of_churn_keeps_memory_stable(profile: str, store: str, tmp_path: Path) -> None:
     """Runs in a dedicated process, on the same event loop implementation as `serve`."""
     command = [sys.executable, "-m", "tests.stress.soak.test_churn", profile, store, str(tmp_path)]

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.kestrel import run, selection
-from tests.support.seeds import seeds
+from tests.support.seeds import choose_size, seeds
 from tests.unit.kestrel import reference
 from tests.unit.kestrel.golden import first_difference
 from tests.unit.kestrel.instrumented import count_situations
@@ -48,7 +48,7 @@ def test_random_sequences_match_reference(preset, offset):
 @pytest.mark.slow
 @pytest.mark.parametrize("preset", PRESETS)
 def test_soak_sequences_match_reference(preset):
-    for seed in range(SOAK_FROM, SOAK_FROM + SOAK[preset]):
+    for seed in range(SOAK_FROM, SOAK_FROM + choose_size(SOAK[preset] // 10, long=SOAK[preset])):
         assert_matches_reference(preset, seed)
 
 

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from kube32_sim.kestrel import run, selection
+from tests.support.seeds import choose_size
 from tests.unit.kestrel import golden, reference
 
 
@@ -53,8 +54,9 @@ def test_reference_matches_golden_result(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", golden.names("bulk"))
+@pytest.mark.parametrize("name", choose_size(["busy-60n-1100p", "zones-20n-1600p"], long=golden.names("bulk")))
 def test_reference_matches_bulk_golden_result(name):
+    """This checks only the reference, which needs minutes for the other cases. Kestrel is checked against all."""
     check_case(golden.load("bulk", name), reference.run)
 
 

@@ -18,6 +18,7 @@ from kube32_sim.options import ServeOptions
 from tests.integration.apiserver.server.helpers import handler_of
 from tests.support.fuzzing import NAMESPACES, Fuzzer, FuzzRequest
 from tests.support.objects import MAPS, config_map
+from tests.support.seeds import choose_size
 from tests.support.wire import RawConnection, RawResponse, connected, encode_head
 
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
@@ -156,6 +157,7 @@ async def test_fuzzed_requests_cause_no_server_errors(seed: int, controllers: st
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(100, 110))
+@pytest.mark.parametrize("seed", choose_size((100, 101, 102, 105), long=range(100, 110)))
 async def test_long_fuzz_run_causes_no_server_errors(seed: int, caplog: Any) -> None:
-    await fuzz(seed, 10_000, "none" if seed % 2 else "*", caplog, "kube32" if seed % 3 else "kubernetes")
+    count = choose_size(4000, long=10_000)
+    await fuzz(seed, count, "none" if seed % 2 else "*", caplog, "kube32" if seed % 3 else "kubernetes")

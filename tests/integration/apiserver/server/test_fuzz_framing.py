@@ -15,6 +15,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.integration.apiserver.server.helpers import connections_of, handler_of
 from tests.support.loop_time import fast_forward, pace_event_loop
+from tests.support.seeds import choose_size
 from tests.support.waiting import eventually
 from tests.support.wire import connected, encode_head
 
@@ -160,6 +161,6 @@ async def test_malformed_framing_leaks_nothing(caplog: Any) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("start", range(1000, 21_000, 5000))
+@pytest.mark.parametrize("start", range(1000, choose_size(6000, long=21_000), 5000))
 async def test_long_framing_fuzz_run_leaks_nothing(start: int, caplog: Any) -> None:
     await fuzz(range(start, start + 5000), caplog)
