@@ -17,7 +17,7 @@ from hypothesis import HealthCheck, given, settings, strategies
 from kube32_sim.storage import gc_pause
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
-from tests.support.suites import pytest_collection_modifyitems, pytest_ignore_collect  # noqa: F401 - hooks
+from tests.support.suites import is_default_suite, pytest_collection_modifyitems, pytest_ignore_collect  # noqa: F401
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster  # Slow to import.
@@ -29,8 +29,16 @@ collect_ignore = ["installed"]  # .ci/wheel runs these tests in other environmen
 settings.register_profile(
     "reproducible", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True, database=None
 )
+settings.register_profile("quick", settings.get_profile("reproducible"), max_examples=20)
 settings.load_profile("reproducible")
-gc.set_threshold(20_000, 20, 50)  # Frequent collections slow down both test collection and the tests.
+# A collection mostly frees the clusters of earlier tests. The running one survives it, and must be scanned again.
+gc.set_threshold(100_000, 20, 50)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Run a fifth of each property test's examples in the default suite."""
+    if is_default_suite(config):
+        settings.load_profile("quick")
 
 
 def pytest_sessionstart() -> None:
@@ -47,10 +55,12 @@ def _initialize_hypothesis(_: None) -> None:
     """
 
 
+def pytest_collection() -> None:
+    _initialize_hypothesis()  # It scans the heap, which is still small.
+
+
 def pytest_collection_finish() -> None:
     """Freeze the objects created during collection. Scanning them took an eighth of the CPU time."""
-    _initialize_hypothesis()
-    gc.collect()
     gc.freeze()
 
 

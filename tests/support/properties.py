@@ -1,10 +1,12 @@
 """Hypothesis settings, and strategies for JSON documents and schema-conforming objects.
 
-Examples are deterministic by default. `PROPERTY_EXAMPLES=20` runs twenty times as many, chosen at random.
+Examples are deterministic, and the default suite runs a fifth of them (see tests/conftest.py). `PROPERTY_EXAMPLES=20`
+runs twenty times as many, chosen at random.
 """
 
 from __future__ import annotations
 
+import math
 import os
 from typing import Any
 
@@ -18,10 +20,15 @@ from kube32_sim.apimachinery.types import JsonObject
 _EXAMPLE_MULTIPLIER = int(os.environ.get("PROPERTY_EXAMPLES", "1"))
 
 
+def scale_examples(examples: int) -> int:
+    """Return the share of `examples` that this run uses. The active profile's `max_examples` is the percentage."""
+    return math.ceil(examples * settings().max_examples / 100)
+
+
 def property_settings(examples: int) -> settings:
     """Return Hypothesis settings for `examples` examples, scaled by `PROPERTY_EXAMPLES`."""
     return settings(
-        max_examples=examples * _EXAMPLE_MULTIPLIER,
+        max_examples=scale_examples(examples) * _EXAMPLE_MULTIPLIER,
         derandomize=_EXAMPLE_MULTIPLIER == 1,
         suppress_health_check=list(HealthCheck),
     )

@@ -13,10 +13,14 @@ import pytest
 _SLOW_MODULE = b"\npytestmark = pytest.mark.slow\n"
 
 
+def is_default_suite(config: pytest.Config) -> bool:
+    return config.option.markexpr == "not slow"
+
+
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Do not import the modules that the default suite would deselect entirely. Their libraries take seconds."""
     is_test_module = collection_path.name.startswith("test_") and collection_path.suffix == ".py"
-    if is_test_module and config.option.markexpr == "not slow" and _SLOW_MODULE in collection_path.read_bytes():
+    if is_test_module and is_default_suite(config) and _SLOW_MODULE in collection_path.read_bytes():
         return True
     return None  # False would override the other hooks.
 

@@ -119,31 +119,32 @@ def test_list_is_paginated(core, namespace):
     assert pages == 3
 
 
+# The classes are named by strings, because loading them takes seconds, which every worker would spend on collection.
 # events.k8s.io is omitted: the client rejects the null eventTime of legacy events, also on a real cluster.
 LISTS = [
-    (client.CoreV1Api, "list_pod_for_all_namespaces"),
-    (client.CoreV1Api, "list_service_for_all_namespaces"),
-    (client.CoreV1Api, "list_endpoints_for_all_namespaces"),
-    (client.CoreV1Api, "list_event_for_all_namespaces"),
-    (client.CoreV1Api, "list_node"),
-    (client.CoreV1Api, "list_namespace"),
-    (client.CoreV1Api, "list_service_account_for_all_namespaces"),
-    (client.CoreV1Api, "list_persistent_volume"),
-    (client.AppsV1Api, "list_deployment_for_all_namespaces"),
-    (client.AppsV1Api, "list_daemon_set_for_all_namespaces"),
-    (client.BatchV1Api, "list_job_for_all_namespaces"),
-    (client.CoordinationV1Api, "list_lease_for_all_namespaces"),
-    (client.DiscoveryV1Api, "list_endpoint_slice_for_all_namespaces"),
-    (client.NetworkingV1Api, "list_ingress_for_all_namespaces"),
-    (client.RbacAuthorizationV1Api, "list_role_for_all_namespaces"),
-    (client.StorageV1Api, "list_storage_class"),
-    (client.SchedulingV1Api, "list_priority_class"),
-    (client.PolicyV1Api, "list_pod_disruption_budget_for_all_namespaces"),
-    (client.AutoscalingV2Api, "list_horizontal_pod_autoscaler_for_all_namespaces"),
-    (client.CertificatesV1Api, "list_certificate_signing_request"),
-    (client.AdmissionregistrationV1Api, "list_validating_webhook_configuration"),
-    (client.ApiextensionsV1Api, "list_custom_resource_definition"),
-    (client.FlowcontrolApiserverV1Api, "list_flow_schema"),
+    ("CoreV1Api", "list_pod_for_all_namespaces"),
+    ("CoreV1Api", "list_service_for_all_namespaces"),
+    ("CoreV1Api", "list_endpoints_for_all_namespaces"),
+    ("CoreV1Api", "list_event_for_all_namespaces"),
+    ("CoreV1Api", "list_node"),
+    ("CoreV1Api", "list_namespace"),
+    ("CoreV1Api", "list_service_account_for_all_namespaces"),
+    ("CoreV1Api", "list_persistent_volume"),
+    ("AppsV1Api", "list_deployment_for_all_namespaces"),
+    ("AppsV1Api", "list_daemon_set_for_all_namespaces"),
+    ("BatchV1Api", "list_job_for_all_namespaces"),
+    ("CoordinationV1Api", "list_lease_for_all_namespaces"),
+    ("DiscoveryV1Api", "list_endpoint_slice_for_all_namespaces"),
+    ("NetworkingV1Api", "list_ingress_for_all_namespaces"),
+    ("RbacAuthorizationV1Api", "list_role_for_all_namespaces"),
+    ("StorageV1Api", "list_storage_class"),
+    ("SchedulingV1Api", "list_priority_class"),
+    ("PolicyV1Api", "list_pod_disruption_budget_for_all_namespaces"),
+    ("AutoscalingV2Api", "list_horizontal_pod_autoscaler_for_all_namespaces"),
+    ("CertificatesV1Api", "list_certificate_signing_request"),
+    ("AdmissionregistrationV1Api", "list_validating_webhook_configuration"),
+    ("ApiextensionsV1Api", "list_custom_resource_definition"),
+    ("FlowcontrolApiserverV1Api", "list_flow_schema"),
 ]
 
 
@@ -154,7 +155,7 @@ def test_list_response_deserializes(api, core, namespace, group, method):
         metadata=client.V1ObjectMeta(name="nobody"),
         spec=client.V1ServiceSpec(selector={"app": "nobody"}, ports=[client.V1ServicePort(port=80)]),
     ))  # fmt: skip
-    assert isinstance(getattr(group(api), method)().items, list)
+    assert isinstance(getattr(getattr(client, group)(api), method)().items, list)
 
 
 def test_discovery_responses_deserialize(api):

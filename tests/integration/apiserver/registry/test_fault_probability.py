@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.features.faults.resource import MAX_TRANSCRIPT_ENTRIES, ActiveScenario
 from kube32_sim.features.faults.scenario import RequestAttributes, parse_spec
 from tests.support.faults import rule
+from tests.support.properties import scale_examples
 
 REQUEST = RequestAttributes("get", "", "pods", "default", "a", "me", "bob")
 
@@ -122,7 +123,7 @@ RULES = [
 ]
 
 
-@settings(max_examples=60)
+@settings(max_examples=scale_examples(60))
 @given(REQUESTS, st.integers(0, 2**31 - 1), st.permutations(RULES))
 def test_same_seed_and_requests_produce_same_faults(
     requests: list[RequestAttributes], seed: int, rules: list[JsonObject]

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.patch import PatchNotApplicableError, apply_json_patch
+from tests.support.properties import scale_examples
 
 OBJECT = {
     "data": {"one": "1", "two": "2"},
@@ -193,7 +194,7 @@ OPERATIONS = st.fixed_dictionaries(
 )
 
 
-@settings(max_examples=300)
+@settings(max_examples=scale_examples(300))
 @given(st.lists(OPERATIONS, max_size=6))
 def test_inputs_are_never_modified(operations: list[dict[str, Any]]) -> None:
     before, original_operations = copy.deepcopy(OBJECT), copy.deepcopy(operations)

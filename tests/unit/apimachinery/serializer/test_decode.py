@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.serializer.decode import (
 )
 from kube32_sim.apimachinery.serializer.decode.diagnose import DiagnosticDecoder
 from kube32_sim.apimachinery.serializer.decode.types import GoType
+from tests.support.properties import scale_examples
 
 CORE = "io.k8s.api.core.v1."
 POD, NODE, SERVICE, CONFIG_MAP, SECRET = (CORE + kind for kind in ("Pod", "Node", "Service", "ConfigMap", "Secret"))
@@ -330,7 +331,7 @@ def test_decoding_is_idempotent_or_raises_decode_error(value: Any, key: str) -> 
     assert redecoded == decoded
 
 
-@settings(max_examples=200)
+@settings(max_examples=scale_examples(200))
 @given(JSON, st.sampled_from([POD, DEPLOYMENT, SERVICE]))
 def test_fast_decoder_matches_diagnostic_decoder(value: Any, key: str) -> None:
     try:

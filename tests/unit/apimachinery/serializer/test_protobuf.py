@@ -24,6 +24,7 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import (
     get_message_fields,
 )
 from kube32_sim.apimachinery.types import JsonObject
+from tests.support.properties import scale_examples
 
 BODIES = orjson.loads((Path(__file__).parent / "protobuf_bodies.json").read_bytes())
 """Request bodies from kubectl 1.37, each with the object that `--dry-run=client -o json` prints."""
@@ -369,7 +370,7 @@ def field_values(draw: st.DrawFn, descriptor: Field, depth: int) -> JsonObject:
     return {descriptor.name: draw(value)}
 
 
-@settings(max_examples=150)
+@settings(max_examples=scale_examples(150))
 @given(st.data())
 def test_generated_objects_round_trip(data: st.DataObject) -> None:
     api_version, kind = data.draw(st.sampled_from(kinds()))
@@ -389,14 +390,14 @@ def decode_status(data: bytes) -> int:
     return 200
 
 
-@settings(max_examples=200)
+@settings(max_examples=scale_examples(200))
 @given(st.sampled_from(BODIES), st.integers(0, 400), st.binary(max_size=3), st.integers(0, 3))
 def test_corrupted_body_decodes_or_returns_400(sent: JsonObject, at: int, put: bytes, cut: int) -> None:
     good = b64decode(sent["body"])
     assert decode_status(good[:at] + put + good[at + cut :]) in (200, 400)
 
 
-@settings(max_examples=200)
+@settings(max_examples=scale_examples(200))
 @given(
     st.sampled_from([("v1", "Pod"), ("apps/v1", "ControllerRevision"), ("v1", "DeleteOptions")]), st.binary(max_size=40)
 )

@@ -13,6 +13,7 @@ from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
 from kube32_sim.apis.admissionregistration.literals import rewrite_literals
 from kube32_sim.apis.cel.types import BOOL
 from tests.support.policies import deployment, mutate, mutating_policy, request
+from tests.support.properties import scale_examples
 
 WORDS = [
     *("object", "oldObject", "request.name", "params", "variables.x", "Object", "Object.spec", "JSONPatch"),
@@ -50,7 +51,7 @@ OPERATIONS = st.sampled_from(["add", "remove", "replace", "move", "copy", "test"
 
 @pytest.mark.slow
 @given(st.lists(st.tuples(OPERATIONS, PATHS, PATHS, VALUES), max_size=3))
-@settings(max_examples=50)
+@settings(max_examples=scale_examples(50))
 def test_arbitrary_json_patch_is_applied_or_denied(operations: list[tuple[str, str, str, str]]) -> None:
     literals = (
         f"JSONPatch{{op: '{op}', path: '{path}', from: '{source}', value: {value}}}"

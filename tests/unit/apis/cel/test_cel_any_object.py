@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apis.cel.rules import SchemaRules
+from tests.support.properties import scale_examples
 
 _RULES = [
     "self.a == oldSelf.a",
@@ -49,7 +50,7 @@ _json = st.recursive(
 _spec = st.fixed_dictionaries({}, optional=dict.fromkeys(_PROPERTIES, _json))
 
 
-@settings(max_examples=60)
+@settings(max_examples=scale_examples(60))
 @given(_spec | _json, st.none() | _spec | _json)
 def test_rules_return_only_field_errors_for_arbitrary_objects(new: Any, old: Any) -> None:
     before = None if old is None else {"spec": old}

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import jsontext, protobuf
 from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body, decode_untyped
+from tests.support.properties import scale_examples
 
 CONFIG_MAP = build_body_type("", "v1", "ConfigMap")
 POD = build_body_type("", "v1", "Pod")
@@ -216,7 +217,7 @@ def _has_duplicate_keys(value: Any) -> bool:
     return isinstance(value, list) and any(map(_has_duplicate_keys, value))
 
 
-@settings(max_examples=300)
+@settings(max_examples=scale_examples(300))
 @given(PAIRS)
 def test_duplicate_key_precheck_is_exact(value: Any) -> None:
     data = _to_json(value).encode()
@@ -288,7 +289,7 @@ def test_decode_untyped_preserves_all_fields() -> None:
     assert raised.value.message.startswith("couldn't get version/kind; json parse error: ")
 
 
-@settings(max_examples=300)
+@settings(max_examples=scale_examples(300))
 @given(st.binary(max_size=40) | st.text(alphabet='{}[]":,aé1e.-\\u003\n &*!|', max_size=30).map(str.encode))
 def test_arbitrary_bytes_decode_or_return_400(data: bytes) -> None:
     for media in ("json", "yaml", "protobuf"):
