@@ -231,6 +231,7 @@ async def test_concurrent_owner_deletion_collects_dependents() -> None:
         cluster.store.check_consistency()
 
 
+@pytest.mark.slow
 async def test_same_seed_produces_identical_history() -> None:
     async def history() -> list[bytes]:
         async with Cluster(ServeOptions(port=0, nodes=2, board="generic", clock="virtual", seed=7)) as cluster:

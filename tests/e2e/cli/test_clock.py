@@ -74,6 +74,7 @@ def test_show_and_advance_print_current_time(
     assert now() > before
 
 
+@pytest.mark.slow
 def test_ticking_clock_can_be_shown_and_advanced(tmp_path: Path, clock: Callable[..., CommandResult]) -> None:
     flags = ("--clock", "ticking", "--clock-speed", "2.5", "--start-time", "2030-01-01T00:00:00Z")
     with running_server(tmp_path, *flags) as server:

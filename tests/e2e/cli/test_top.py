@@ -120,6 +120,7 @@ def test_json_output_lists_boards_and_time(virtual_server: Server) -> None:
     assert report["now"] == "2026-01-01T00:00:00Z"
 
 
+@pytest.mark.slow
 def test_unreachable_server_is_reported_on_one_line() -> None:
     (line,) = run_top("--once", "--server", "http://127.0.0.1:1", code=1).splitlines()
     assert line.startswith("kube32-sim: cannot reach the simulator: ")

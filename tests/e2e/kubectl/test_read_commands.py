@@ -46,6 +46,7 @@ def test_get_pods_watch_shows_pod_starting_and_terminating(kubectl):
     assert any("0/1" in line for line in lines.seen), lines.seen
 
 
+@pytest.mark.slow
 def test_get_supports_output_formats_and_selectors(kubectl):
     start_pod(kubectl)
     assert kubectl("get", "pod/blinky", "-o", "name") == "pod/blinky\n"

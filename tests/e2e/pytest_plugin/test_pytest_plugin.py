@@ -292,6 +292,7 @@ def test_marker_overrides_settings(kube32):
     suite.run("-k", "both").stdout.fnmatch_lines(['*invalid value "many" for kube32_seed: must be an integer*'])
 
 
+@pytest.mark.slow
 def test_teardown_raises_a_background_crash(suite: Suite) -> None:
     suite.write(
         test_crash="""

@@ -50,6 +50,7 @@ def test_invalid_scenario_file_is_a_collection_error(suite: Suite) -> None:
     assert "spec.steps[0].advanc: unknown field; did you mean advance?" in result.stdout.str()
 
 
+@pytest.mark.slow
 def test_example_scenarios_pass(suite: Suite) -> None:
     result = suite.run("-q", "-p", "no:randomly", str(CLONE / "examples/scenarios"))
     result.assert_outcomes(passed=2)

@@ -197,6 +197,7 @@ async def test_skipping_gives_the_same_result_as_firing_every_timer(profile: str
     assert skipped_writes < stepped_writes
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("profile", PROFILES)
 @pytest.mark.parametrize("clock", ["virtual", "ticking"])
 async def test_idle_month_writes_only_the_last_heartbeats(profile: str, clock: str) -> None:

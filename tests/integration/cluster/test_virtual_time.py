@@ -35,6 +35,7 @@ async def is_ready(cluster: Cluster, name: str) -> bool:
     return any(item["type"] == "Ready" and item["status"] == "True" for item in conditions)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("duration", "seconds"),
     [("330s", 330), ("1m30s", 90), ("2", 2), (1.5, 1.5), (7, 7), (timedelta(minutes=2), 120), ("0s", 0), (0, 0)],
@@ -46,6 +47,7 @@ async def test_advance_accepts_strings_numbers_and_timedeltas(
     assert elapsed(virtual_cluster) == seconds
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("duration", ["soon", "", "-5s", -1, timedelta(seconds=-1), float("nan"), float("inf")])
 async def test_advance_rejects_invalid_duration(virtual_cluster: Cluster, duration: Any) -> None:
     with pytest.raises(ValueError, match="invalid duration"):

@@ -65,6 +65,7 @@ def list_devices(cluster: BlockingCluster) -> list[str]:
 ALTERNATIVES = [build_request(name="many", count=5), build_request(name="few", count=2)]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("devices", "expected"),
     [

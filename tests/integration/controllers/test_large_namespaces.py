@@ -56,6 +56,7 @@ async def read(cluster, resource):
     return await run_in_small_steps(cluster, cluster.client.get(resource, "large", "web"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 async def test_quota_budget_and_service_follow_a_large_set_of_pods(profile):
     async def read_counts():

@@ -81,6 +81,7 @@ async def test_5000_unschedulable_pods_do_not_block_event_loop(monkeypatch):
         assert await messages(plane) == {"0/1 nodes are available: 1 Insufficient memory.": 2 * MAX_FAILURES_PER_PASS}
 
 
+@pytest.mark.slow
 async def test_new_failure_message_reaches_pending_pods_in_batches(monkeypatch):
     monkeypatch.setattr(scheduler, "MAX_FAILURES_PER_PASS", 50)
     async with control_plane() as plane:

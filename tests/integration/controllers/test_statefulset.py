@@ -117,6 +117,7 @@ async def test_unowned_objects_with_same_names_are_not_modified(sim):
     assert await sim.phases(PODS) == RUNNING
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("deleting", "scaled", "deleted"),
     [((), 2, [0, 1]), (["whenScaled"], 1, [0]), (["whenDeleted"], 2, []), (["whenScaled", "whenDeleted"], 1, [])],
@@ -195,6 +196,7 @@ async def set_healthy(sim, name, healthy):
     await sim.advance(15)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("unhealthy", "left"),
     [

@@ -14,6 +14,7 @@ from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("create_controller", "key", "expected"),
     [

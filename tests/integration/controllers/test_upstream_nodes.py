@@ -151,6 +151,7 @@ async def test_pod_waits_for_required_volume_sources(cluster: Cluster) -> None:
         assert set(await pods(fork, "status.phase!=Running")) == {"p1", "p2"}
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("verb", "kind", "workload", "creator", "running"),
     [

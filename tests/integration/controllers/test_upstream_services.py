@@ -105,6 +105,7 @@ async def test_endpoints_list_each_port_in_one_subset(cluster: Cluster) -> None:
     assert sorted(counts) == [("all", 2), ("some", 1)]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("mode", "distribution", "count", "expected"),
     [

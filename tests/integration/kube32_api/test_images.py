@@ -189,6 +189,7 @@ async def test_only_referenced_and_recent_modules_are_retained(cluster):
     assert await names(cluster, BLOBS) == sorted(map(digest, [MODULE, *modules[-9:]]))
 
 
+@pytest.mark.slow
 async def test_module_survives_restart_fork_and_snapshot(cluster, tmp_path):
     options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db"}
     async with Cluster(**options) as first:

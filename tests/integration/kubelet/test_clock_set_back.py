@@ -77,6 +77,7 @@ async def test_heartbeats_continue_after_clock_jump() -> None:
             before = status, heartbeat_time
 
 
+@pytest.mark.sample(2)
 @pytest.mark.usefixtures("heartbeats")
 @pytest.mark.parametrize("seconds_before_jump", [0.0, 7.0])
 async def test_node_lost_just_before_clock_jump_is_detected(seconds_before_jump: float) -> None:

@@ -125,6 +125,7 @@ async def test_fork_keeps_each_attempt_on_the_behavior_that_it_started_with(pods
             assert await side.get_state(name="older") == "Running"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 async def test_snapshot_keeps_behaviors_and_the_attempts_that_follow_them(profile: str) -> None:
     async with running_pod_cluster(profile) as pods:

@@ -124,6 +124,7 @@ async def test_status_has_the_termination_message(pods: PodCluster) -> None:
     assert (await pods.get_container())["state"]["terminated"]["message"] == "oops\n"
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("command", NOT_RUN)
 async def test_command_that_needs_the_image_gets_the_defaults(pods: PodCluster, command: list[str]) -> None:
     await pods.create(container(command=command), initContainers=[container("init", command=command)])
@@ -144,6 +145,7 @@ async def test_liveness_probe_restarts_the_container_when_its_file_is_removed(po
     assert (await pods.get_container())["restartCount"] == 1
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("text", "seconds", "state", "log"),
     [
@@ -192,6 +194,7 @@ async def test_fork_continues_an_endless_loop_in_step(pods: PodCluster) -> None:
         assert await read_log(PodCluster(cluster)) == await read_log(pods)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [["sleep", "60"], ["sh", "-c", "sleep 30; sleep 30; true"]])
 async def test_script_ends_on_time_after_a_restart(tmp_path: Path, command: list[str]) -> None:
     store = f"sqlite:{tmp_path / 'cluster.db'}"
@@ -215,6 +218,7 @@ async def test_runs_with_the_same_seed_are_identical() -> None:
     assert results[0] == results[1]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("command", NOT_RUN)
 async def test_job_that_succeeds_without_running_its_command_causes_a_warning(
     pods: PodCluster, caplog: pytest.LogCaptureFixture, command: list[str]

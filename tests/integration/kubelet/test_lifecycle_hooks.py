@@ -60,6 +60,7 @@ async def test_hook_that_depends_on_the_image_succeeds_at_once(pods: PodCluster,
     assert not (await pods.client.list(PODS)).items
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("script", "seconds", "state"),
     [

@@ -10,6 +10,7 @@ from kube32_sim.client import NODES
 from kube32_sim.kubelet.node_status import NodeStatusManager, is_ready
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 @pytest.mark.parametrize("overrun", [1, 60])
 async def test_pause_expires_only_the_lease_of_a_failed_node(

@@ -109,6 +109,7 @@ async def test_interrupted_bootstrap_is_completed(tmp_path: Path, lost_writes: i
         assert (ready["type"], ready["status"]) == ("Ready", "True")
 
 
+@pytest.mark.sample(1)
 async def test_unreachable_webhook_does_not_block_startup(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     async with RestartableCluster(tmp_path, **BARE) as server:
         client = server.cluster.client

@@ -26,6 +26,7 @@ async def node_report(cluster: Cluster) -> JsonObject:
     return {"labels": node["metadata"]["labels"], **node["status"], "conditions": []}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("before", "after"), PAIRS)
 async def test_node_reports_new_type_and_keeps_custom_fields(tmp_path: Path, before: str, after: str) -> None:
     async with Cluster(nodes=1, board=after, clock="virtual") as fresh:

@@ -66,6 +66,7 @@ async def test_job_reaches_exact_completions_across_crashes(tmp_path: Path, cras
         assert [item["status"]["phase"] for item in await pods_of(cluster.client, "batch")] == ["Succeeded"] * 7
 
 
+@pytest.mark.slow
 async def test_job_failure_count_survives_restarts(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path) as server:
         fails = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "3"}
@@ -166,6 +167,7 @@ async def test_startup_reconciles_ip_addresses_with_services(tmp_path: Path) -> 
         assert orphaned_ip not in addresses
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("controllers", ["*", "none"])
 async def test_quota_usage_survives_restart(tmp_path: Path, controllers: str) -> None:
     async with RestartableCluster(tmp_path, nodes=0, controllers=controllers) as server:
@@ -189,6 +191,7 @@ async def test_quota_usage_survives_restart(tmp_path: Path, controllers: str) ->
             await client.create(MAPS, "default", config_map("d"))
 
 
+@pytest.mark.slow
 async def test_events_expire_after_one_hour_across_restarts(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path) as server:
         await server.cluster.client.create(PODS, "default", pod("p"))
@@ -215,6 +218,7 @@ async def test_pending_pod_is_scheduled_on_node_added_at_restart(tmp_path: Path)
         assert (scheduled["spec"]["nodeName"], scheduled["status"]["phase"]) == ("esp32-node-01", "Running")
 
 
+@pytest.mark.slow
 async def test_disruption_budget_is_enforced_after_restart(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path) as server:
         client = server.cluster.client
@@ -231,6 +235,7 @@ async def test_disruption_budget_is_enforced_after_restart(tmp_path: Path) -> No
             )
 
 
+@pytest.mark.slow
 async def test_restarts_preserve_generations_and_managed_fields(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path) as server:
         client = server.cluster.client

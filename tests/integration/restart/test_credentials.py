@@ -43,6 +43,7 @@ async def request_token(cluster: Cluster, account: str) -> str:
     return token
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", ["stop", "crash"])
 async def test_kubeconfig_and_service_account_tokens_survive_restart(tmp_path: Path, mode: RestartMode) -> None:
     async with RestartableCluster(tmp_path, **BARE, tls_self_signed=True) as server:
@@ -65,6 +66,7 @@ async def test_memory_store_generates_new_credentials() -> None:
     assert created[0].ca != created[1].ca
 
 
+@pytest.mark.slow
 async def test_token_from_another_cluster_is_rejected(tmp_path: Path) -> None:
     for name in ("one", "other"):
         (tmp_path / name).mkdir()
@@ -138,6 +140,7 @@ async def test_stored_ca_without_key_usage_is_reissued_with_the_same_key() -> No
     assert extensions.get_extension_for_class(x509.KeyUsage).value.key_cert_sign
 
 
+@pytest.mark.slow
 async def test_generated_ids_are_deterministic_and_unique_across_restarts(tmp_path: Path) -> None:
     async def run_scenario(directory: Path) -> list[tuple[str, str]]:
         """Return the UID and key of every object ever stored."""

@@ -58,6 +58,7 @@ async def test_pod_status_is_unchanged_by_restart(tmp_path: Path, mode: RestartM
         assert not {"NodeNotReady", "Evicted", "Failed"} & reasons
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("ran", "downtime"), [("20s", 0), ("20s", 25)])
 async def test_run_seconds_count_from_container_start_across_restart(tmp_path: Path, ran: str, downtime: int) -> None:
     """If the kubelet is down past the deadline, the pod finishes as soon as it returns."""
@@ -84,6 +85,7 @@ async def test_run_seconds_count_from_container_start_across_restart(tmp_path: P
         assert parse_time(terminated["finishedAt"]) - parse_time(started) >= 40
 
 
+@pytest.mark.slow
 async def test_terminating_pods_keep_their_prestop_deadline_across_restart(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path, profile="kubernetes", board="linux") as server:
         client = server.cluster.client
@@ -140,6 +142,7 @@ async def test_lease_renewal_resumes_after_restart(tmp_path: Path) -> None:
             assert elapsed >= 55
 
 
+@pytest.mark.slow
 async def test_restart_with_fewer_nodes_evicts_pods_from_missing_node(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path) as server:
         client = server.cluster.client

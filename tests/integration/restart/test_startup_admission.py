@@ -44,6 +44,7 @@ def registration_warnings(caplog: pytest.LogCaptureFixture) -> list[str]:
     return [text for record in caplog.records if "not registered yet" in (text := record.getMessage())]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("webhook_rule", [NODE_WRITES, LEASE_WRITES, EVERYTHING], ids=["nodes", "leases", "everything"])
 async def test_unreachable_webhook_does_not_block_startup(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, webhook_rule: dict[str, Any]

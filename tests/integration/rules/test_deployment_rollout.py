@@ -225,6 +225,7 @@ async def sizes(env: ClusterEnv) -> list[int]:
     return [item["spec"]["replicas"] for item in (await replica_sets(env)).values()]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.upstream
 @pytest.mark.parametrize(
     ("replicas", "surge", "unavailable", "expected"),

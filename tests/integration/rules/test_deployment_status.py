@@ -202,6 +202,7 @@ async def test_pause_suspends_progress_deadline(env: ClusterEnv) -> None:
     assert condition_state(await get(env), "Progressing") == TIMED_OUT
 
 
+@pytest.mark.sample(2)
 @pytest.mark.rule("D7")
 @pytest.mark.parametrize(
     ("replicas", "strategy", "needed"),

@@ -99,6 +99,7 @@ async def test_controller_pods_get_default_tolerations(env: ClusterEnv) -> None:
     assert stored["spec"]["template"]["spec"]["tolerations"] == [custom]
 
 
+@pytest.mark.sample(3)
 @pytest.mark.rule("N14")
 @pytest.mark.parametrize(
     ("toleration", "keys"),

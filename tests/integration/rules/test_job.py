@@ -103,6 +103,7 @@ async def test_pod_has_job_labels_owner_and_finalizer(env: ClusterEnv):
     }
 
 
+@pytest.mark.sample(2)
 @pytest.mark.rule("J2")
 @pytest.mark.parametrize(
     ("completions", "parallelism", "waves"),
@@ -148,6 +149,7 @@ async def test_job_without_completions_runs_one_pod(env: ClusterEnv):
     assert len(await owned_pods(env, owner)) == 1
 
 
+@pytest.mark.sample(2)
 @pytest.mark.rule("J4", "J5")
 @pytest.mark.parametrize(("limit", "failures"), [(None, 7), (0, 1), (1, 2), (3, 4)])
 async def test_job_fails_when_backoff_limit_is_exceeded(env: ClusterEnv, limit, failures):

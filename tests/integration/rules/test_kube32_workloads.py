@@ -37,6 +37,7 @@ async def pod_names(env: ClusterEnv) -> list[str]:
     return workloads.names(await pods_of(env))
 
 
+@pytest.mark.sample(2)
 @pytest.mark.rule("D5", "D10")
 @pytest.mark.parametrize(
     "spec", [{}, {"strategy": {"type": "Recreate"}}, {"strategy": rolling(0)}, {"paused": True, "minReadySeconds": 500}]

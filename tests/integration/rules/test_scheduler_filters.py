@@ -36,6 +36,7 @@ async def empty_env(make_env: MakeEnv) -> ClusterEnv:
     return await make_env(nodes=0, controllers="scheduler")
 
 
+@pytest.mark.sample(3)
 @pytest.mark.rule("S4")
 @pytest.mark.parametrize("status", ["True", "False", "Unknown"])
 @pytest.mark.parametrize("cordoned", [None, False, True])
@@ -86,6 +87,7 @@ async def test_pod_is_placed_on_requested_node(empty_env: ClusterEnv) -> None:
     assert await place(empty_env, pod_requesting("p", nodeName="b")) == "b"
 
 
+@pytest.mark.sample(2)
 @pytest.mark.rule("S6")
 @pytest.mark.parametrize(
     ("selector", "matches"),
@@ -173,6 +175,7 @@ async def test_both_psram_resource_names_are_equivalent(empty_env: ClusterEnv) -
     await assert_free(empty_env, "esp.io/psram", 4, "Mi")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.rule("S10")
 @pytest.mark.parametrize("resource", [name for name in AMPLE_RESOURCES if name not in ("memory", "esp32.io/psram")])
 async def test_counted_resources_must_fit_allocatable(empty_env: ClusterEnv, resource: str) -> None:

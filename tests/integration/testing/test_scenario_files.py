@@ -112,6 +112,7 @@ async def test_scenario_is_deterministic(tmp_path: Path) -> None:
     assert not first.failed_steps
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", sorted(EXAMPLES.glob("*.yaml")), ids=lambda path: path.name)
 async def test_example_scenarios_pass(path: Path) -> None:
     for scenario in read_scenarios(path):
@@ -186,6 +187,7 @@ async def test_step_reports_all_failed_assertions(tmp_path: Path) -> None:
     assert "no Nothing event" in message
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("step", "message"),
     [

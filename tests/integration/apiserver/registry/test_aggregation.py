@@ -35,6 +35,7 @@ async def rules(cluster: Cluster, name: str) -> list[JsonObject]:
     return result or []
 
 
+@pytest.mark.slow
 async def test_one_write_propagates_through_long_aggregation_chain() -> None:
     async with make_cluster() as cluster:
         for number in range(60, 0, -1):

@@ -56,6 +56,7 @@ def pod_counts(cluster: Cluster) -> Sequence[int]:
     return [len(pods) for pods in pods_by_node(cluster).values()]
 
 
+@pytest.mark.slow
 async def test_concurrent_schedulers_do_not_overcommit_nodes(clusters: list[Cluster]) -> None:
     peak = [0]
 
@@ -135,6 +136,7 @@ async def test_concurrent_patches_from_both_servers_all_succeed(
     assert result["data"].keys() == set(keys)
 
 
+@pytest.mark.slow
 async def test_update_is_not_rejected_because_of_an_outdated_cache(
     clusters: list[Cluster], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -99,6 +99,7 @@ async def mark_unready(cluster: Cluster, name: str) -> None:
     await cluster.client.patch(PODS, "default", name, {"status": status}, subresource="status")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("healthy", "reason", "message", "detail"),
     [

@@ -96,6 +96,7 @@ async def test_since_options_omit_older_lines(cluster: Cluster) -> None:
     assert log_text(cluster, since_seconds=9, timestamps=True) == ""
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("text", "options", "lines"),
     [

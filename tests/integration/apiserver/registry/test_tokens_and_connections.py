@@ -56,6 +56,7 @@ async def test_token_claims_include_bound_object(cluster: Cluster, kind: str, na
     assert claims["kubernetes.io"][kind.lower()] == {"name": name, "uid": uid}
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("reference", "code", "message"),
     [
@@ -127,6 +128,7 @@ async def test_invalid_pod_connection_returns_400(cluster: Cluster, name: str, s
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("name", "code", "message"),
     [

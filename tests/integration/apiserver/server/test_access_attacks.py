@@ -166,6 +166,7 @@ OBFUSCATED_PATHS = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("token", ["", USER_TOKEN])
 async def test_obfuscated_paths_do_not_bypass_authorization(rbac_cluster: Cluster, token: str) -> None:
     headers = {"Authorization": f"Bearer {token}"} if token else {}
@@ -203,6 +204,7 @@ async def test_token_review_requires_authorization(rbac_cluster: Cluster) -> Non
     assert result["status"]["user"]["username"] == "admin"
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     "lines",
     [

@@ -100,6 +100,7 @@ async def test_certificate_without_common_name_is_ignored(
     assert (await whoami(rbac_cluster, nameless, "root"))["username"] == "admin"
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", ["foreign", "expired", "not-yet-valid", "server", "same-ca-name"])
 async def test_invalid_certificate_fails_handshake(
     rbac_cluster: Cluster, authority: CertificateAuthority, tmp_path: Path, case: str, caplog: pytest.LogCaptureFixture

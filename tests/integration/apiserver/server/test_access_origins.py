@@ -108,6 +108,7 @@ FOREIGN_ORIGINS = ("http://evil.example", "https://evil.example:6443", "null", "
            "chrome-extension://x", "http://localhost:6443, http://evil.example")  # fmt: skip
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("origin", [origin for origin in FOREIGN_ORIGINS if origin])
 async def test_cross_origin_requests_are_rejected(aliased_cluster: Cluster, origin: str) -> None:
     for method, path in (
@@ -169,6 +170,7 @@ async def test_cross_origin_websocket_is_rejected(aliased_cluster: Cluster) -> N
     assert (await send_request(aliased_cluster, path=path, **headers)).status == 403
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "headers",
     [

@@ -208,6 +208,7 @@ async def test_patch_that_copies_secret_data_reports_invalid_field(rbac_cluster:
     assert b"no label!" in (await send_request(rbac_cluster, "PATCH", f"{SECRETS}/kept", patch, **MERGE)).body
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "lines",
     [

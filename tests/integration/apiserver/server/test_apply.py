@@ -255,6 +255,7 @@ CLEARING_REQUESTS: list[tuple[str, str, Any]] = [
 ]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("method", "media_type", "body"), CLEARING_REQUESTS)
 async def test_managed_fields_can_be_cleared(wire: RawConnection, method: str, media_type: str, body: Any) -> None:
     await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))

@@ -323,6 +323,7 @@ async def test_cbor_is_rejected(
     assert (both.status, both.header("Content-Type")) == (200, "application/json")
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("path", "accept", "status", "message"),
     [

@@ -219,6 +219,7 @@ async def test_disconnecting_ends_the_session(cluster, http) -> None:
     await cluster.settle()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("path", "headers", "code", "message"),
     [
@@ -379,6 +380,7 @@ async def extract(http: aiohttp.ClientSession, archive: bytes, *command: str, na
         return await read_output(socket)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("options", "mode"), [("xvf", "w"), ("-xzvf", "w:gz")])
 async def test_tar_stops_at_the_end_of_the_archive(http, options, mode) -> None:
     data = bytes(2048) + b"\xff"

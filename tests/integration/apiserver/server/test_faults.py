@@ -118,6 +118,7 @@ CONFLICT = (
 )
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("effect", "reason", "message", "retry_after"),
     [

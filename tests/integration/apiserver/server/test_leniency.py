@@ -25,6 +25,7 @@ async def lenient():
         yield connection
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("fields", "upstream_code"),
     [

@@ -136,6 +136,7 @@ async def test_aliases_of_long_string_are_rejected(wire: RawConnection, method: 
     assert_error_status(response, 400, "BadRequest", "aliases expand to more than 3145728 bytes")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "metadata",
     [

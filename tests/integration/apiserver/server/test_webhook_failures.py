@@ -134,6 +134,7 @@ def respond_with(content: Any) -> Any:
     return handle
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [MUTATING, VALIDATING], ids=["mutating", "validating"])
 async def test_invalid_responses_follow_failure_policy(bare: Cluster, hook: WebhookServer, kind: Resource) -> None:
     await hook.configure(bare, kind, "v", CREATE_MAPS)

@@ -17,6 +17,7 @@ async def preview(api, kind, pod, replicas=1):
     return response.json()["status"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("kind", ["Pod", "Deployment"])
 @pytest.mark.parametrize(
     ("memory", "expected"), [("128Mi", ["more than any board has"]), ("100Ki", ["20Ki more"]), ("80Ki", [])]

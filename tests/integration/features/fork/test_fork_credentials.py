@@ -59,6 +59,7 @@ async def identify(cluster: Cluster, token: str) -> str:
     return str(review["status"]["userInfo"]["username"])
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("get_token", [request_token, read_stored_token])
 async def test_tokens_work_only_in_their_cluster_and_its_forks(original: Cluster, get_token) -> None:
     async with original.fork() as child, child.fork() as grandchild, original.fork() as sibling:

@@ -186,6 +186,7 @@ async def test_nested_fork_is_independent_of_its_parent() -> None:
         assert (await fork.client.get(MAPS, "default", "of-the-fork"))["metadata"]["name"] == "of-the-fork"
 
 
+@pytest.mark.slow
 async def test_fork_of_etcd_replica_runs_standalone_in_memory(etcd: Etcd) -> None:
     store = f"{etcd.url}{fresh_prefix()}"
     async with Cluster(nodes=1, store=store) as cluster, HttpClient(cluster.access) as client:

@@ -51,6 +51,7 @@ def test_capacity_equals_number_of_pods_that_can_be_placed(profile: str) -> None
     assert len(distinct) > 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", PROFILES)
 def test_capacity_of_mixed_workloads_counts_complete_rounds(profile: str) -> None:
     distinct = set()

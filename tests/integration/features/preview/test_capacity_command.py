@@ -159,6 +159,7 @@ def test_explain_reports_when_no_change_helps(files: Path, capsys: pytest.Captur
     assert capsys.readouterr().out.endswith("No single change helps, and no pair of changes was found.\n")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.usefixtures("files")
 @pytest.mark.parametrize(
     ("arguments", "message"),

@@ -47,6 +47,7 @@ def get_selectors(pod: Any) -> list[Any]:
     return [pod["spec"][field] for field in ("affinity", "topologySpreadConstraints")]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("exported", [False, True])
 @pytest.mark.parametrize(("resource", "manifest"), [(PODS, POD), (Resource("batch", "v1", "jobs"), JOB)])
 async def test_preview_produces_the_selectors_that_the_server_stores(

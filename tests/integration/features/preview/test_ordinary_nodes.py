@@ -62,6 +62,7 @@ def test_only_board_nodes_report_free_resources(
     assert reports_free_resources(make_node("n", labels, **resources)) is expected
 
 
+@pytest.mark.sample(3)
 @PROFILES
 @pytest.mark.parametrize(
     ("name", "memory", "options", "expected"),
@@ -92,6 +93,7 @@ def test_preview_of_a_file_subtracts_running_pods(
     assert code == ("<none>" in out and not options)
 
 
+@pytest.mark.sample(2)
 @PROFILES
 @pytest.mark.parametrize("source", ["simulated", "imported", "hand-written"])
 async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path, profile: str, source: str) -> None:
@@ -152,6 +154,7 @@ INIT = {"name": "init", "image": "i", "resources": {"requests": {"memory": "6Gi"
 SIDECAR = {"name": "sidecar", "image": "i", "resources": {"requests": {"memory": "2Gi"}}, "restartPolicy": "Always"}
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("spec", "used_gib"),
     [

@@ -28,6 +28,7 @@ def quota(**hard):
     return objects.manifest("ResourceQuota", "q", spec={"hard": hard})
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("app", "survives"),
     [
@@ -71,6 +72,7 @@ def test_pod_of_an_unknown_controller_is_assumed_to_be_replaced(preview_files):
     assert (status["survival"]["survives"], "replaced by Database/db" in err) == (True, True)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("manifests", "blocker", "stranded"),
     [
@@ -94,6 +96,7 @@ def test_drain_accepts_a_selector(preview_files):
     assert (code, 'no node has the name or labels "c"' in err) == (1, True)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("manifests", "total", "fits"),
     [

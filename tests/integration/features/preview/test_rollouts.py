@@ -42,6 +42,7 @@ def running(obj):
     return [*MACHINES, *(with_kind("Pod", pod) for pod in pods)]
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("profile", ["kubernetes", "kestrel"])
 @pytest.mark.parametrize(
     ("cpu", "new", "nodes", "deleted", "stuck"),
@@ -127,6 +128,7 @@ async def compare_with_controllers(profile, old, new, limit):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", ["kube32", "kestrel", "kubernetes"])
 def test_quota_limits_new_pods_and_capacity(preview_files, profile):
     code, status, _ = preview_files(MACHINES, [quota(cpu="1"), app(4, "500m")], "--profile", profile)

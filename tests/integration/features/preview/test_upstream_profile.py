@@ -44,6 +44,7 @@ def test_preview_matches_recorded_decision(preview_files, number):
     assert actual == expected
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("spec", "nodes", "reason"),
     [
@@ -157,6 +158,7 @@ def test_explain_suggests_pod_and_node_changes(preview_files, spec, change):
     assert {change, "uncordon node b"} <= {item["text"] for item in status["changes"]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("spec", "fit", "survive", "lacking"), [({}, 30, 20, {"pods": 3}), (HOST_PORT, 3, 2, {})])
 def test_capacity_respects_pod_limit_and_host_ports(preview_files, spec, fit, survive, lacking):
     _, status, _ = preview_files(map(machine, "abc"), [web(1, **spec)], "--how-many", "--survive", "node")

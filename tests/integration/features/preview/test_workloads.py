@@ -26,6 +26,7 @@ def limit_range(**limit):
     return manifest("v1", "LimitRange", "limits", spec={"limits": [{"type": "Container", **limit}]})
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("source", "expected"),
     [
@@ -57,6 +58,7 @@ def test_generated_names_skip_names_in_use(run):
     assert sorted(names_of(run(*manifests, existing=existing)[1])) == ["web-0", "web-1", "web-3", "web-4", "x-1", "x-2"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("source", "warning"),
     [
@@ -87,6 +89,7 @@ def test_kind_without_a_kube32_controller_fails(run):
     assert "kube32 has no controller for this kind" in err
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("invalid", "message"),
     [

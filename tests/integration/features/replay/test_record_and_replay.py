@@ -323,6 +323,7 @@ async def recording_file(path: Path) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_replay_command_writes_and_compares_golden_file(recording_file: Path, replay: Replay, tmp_path: Path) -> None:
     golden = str(tmp_path / "golden.jsonl")
     code, text = replay(str(recording_file), "--write-golden", golden)

@@ -41,6 +41,7 @@ EMPTY_NAMES = {"kind": "", "plural": ""}
 FULL_NAMES = DEFINITION["spec"]["names"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "status",
     [

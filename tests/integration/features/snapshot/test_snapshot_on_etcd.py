@@ -120,6 +120,7 @@ async def test_interrupted_load_explains_how_to_resume(
         assert [uid(cluster, MAPS, f"default/late-{n}") for n in "12"] == ["1", "2"]
 
 
+@pytest.mark.slow
 async def test_load_that_loses_lease_explains_how_to_resume(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> None:
     objects = [config_map(f"map-{n}", uid=f"{n}") for n in range(100)]
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:

@@ -200,6 +200,7 @@ async def test_binding_is_inferred_from_pod_after_events_expire(tmp_path: Any) -
             ]
 
 
+@pytest.mark.slow
 async def test_causes_are_recorded_on_etcd(etcd: Etcd) -> None:
     async with Cluster(nodes=1, store=f"etcd://127.0.0.1:{etcd.port}/why") as cluster:
         await eventually(lambda: cluster.store.get(("", "nodes"), "esp32-node-01") is not None, "there is a node")

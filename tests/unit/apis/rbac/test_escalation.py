@@ -54,6 +54,7 @@ def test_multiple_rules_combine_to_cover_a_rule() -> None:
     assert find_uncovered_rules(held, [rule("get,list", "pods")]) == []
 
 
+@pytest.mark.slow
 def test_coverage_check_scales_to_thousands_of_rules() -> None:
     """A pairwise check would need 400 million comparisons."""
     held = [rule("get,list", f"r{number}", f"g{number}", names=f"n{number}") for number in range(10_000)]

@@ -97,6 +97,7 @@ def test_number_of_checked_types_is_limited() -> None:
     assert warning["warning"].count("undefined field") == MAX_TYPES
 
 
+@pytest.mark.slow
 def test_every_builtin_type_can_be_checked() -> None:
     for resource in TABLE:
         named = rule(resource.group, resource.plural, apiVersions=[resource.version])

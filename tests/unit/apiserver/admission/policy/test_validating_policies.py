@@ -183,6 +183,7 @@ def test_variables_support_all_value_types(value: str, expression: str) -> None:
     assert validate(LARGE, policy(expression, variables=[{"name": "x", "expression": value}])) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", ["'0123456789'", "[1, 2, 3, 4]"])
 def test_exponentially_growing_variables_hit_cost_limit(first: str) -> None:
     """Without the limit, the last variable would exhaust memory."""
