@@ -107,8 +107,6 @@ async def job_backoff_is_per_index(both: Lockstep) -> None:
     await both.run_pods()
     # While one index backs off and another is ready, Kubernetes 1.34 does not update the Job's status.
     await both.exit_pod(0, "work-1-*")
-    # A documented difference: upstream counts and releases a failed pod only once its replacement exists.
-    both.ignored = ["Job/work .status.failed", ".metadata.finalizers"]
     await fail_until_backing_off(both, "work-0-*")
 
 

@@ -196,6 +196,22 @@ async def test_backoff_limit_per_index_fails_only_that_index(make_env: MakeEnv):
     assert (current["status"]["completedIndexes"], current["status"]["failedIndexes"]) == ("0,2", "1")
 
 
+async def test_failed_pod_of_an_index_is_counted_and_released_only_once_it_is_replaced(env: ClusterEnv):
+    owner = await create(env, seconds=1000, completionMode="Indexed", completions=1, backoffLimitPerIndex=1)
+    await env.wait(2)
+    failed = (await pods_by_index(env, owner))[0]
+    await exit_pod(env, failed, code=1)
+    await env.wait(2)
+    await env.client.delete(PODS, env.namespace, failed["metadata"]["name"])
+    await env.wait(2)
+    assert names(await pods_of(env)) == names([failed])
+    assert "failed" not in (await get_job(env))["status"]
+    await env.wait(10)
+    [replacement] = await pods_of(env)
+    assert replacement["metadata"]["annotations"]["batch.kubernetes.io/job-index-failure-count"] == "1"
+    assert (await get_job(env))["status"]["failed"] == 1
+
+
 async def test_success_policy_completes_job_without_counting_stopped_pods_as_failed(make_env: MakeEnv):
     env = await make_env(nodes=3)
     policy = {"rules": [{"succeededIndexes": "3"}, {"succeededIndexes": "0-1", "succeededCount": 1}]}

@@ -39,6 +39,7 @@ from kube32_controllers.common.job.policies import (
     WHOLE_JOB,
     compute_backoff_deadlines,
     count_index_failures,
+    find_pods_awaiting_replacement,
     has_backoff_limit_per_index,
 )
 from kube32_controllers.common.util.pod_control import (
@@ -100,6 +101,11 @@ def reconcile_job(
     counts = count_finished_pods(job, observed, owned)
     reference = build_object_reference("batch/v1", "Job", job)
     outcome = determine_outcome(job, observed, counts, owned, now)
+    if outcome is None and "deletionTimestamp" not in job["metadata"] and has_backoff_limit_per_index(job):
+        # Such a pod holds the failure count of its index, so it stays uncounted and keeps its finalizer.
+        held = find_pods_awaiting_replacement(job, observed, counts.completed | counts.failed_indexes)
+        observed.failed = [pod for pod in observed.failed if pod["metadata"]["uid"] not in held]
+        counts = count_finished_pods(job, observed, owned)
     status, events = _calculate_status(job, reference, observed, counts, outcome, now)
     actions = _plan_status_and_finalizer_patches(job, reference, observed, counts, status)
     if "deletionTimestamp" in job["metadata"] and not observed.finished:

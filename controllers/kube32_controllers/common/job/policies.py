@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_controllers.common.job.indexes import NO_INDEXES, IndexSet, parse_indexes, to_index_set
-from kube32_controllers.common.job.pods import classify_pods, get_completion_index, is_indexed
+from kube32_controllers.common.job.pods import JobPods, classify_pods, get_completion_index, is_indexed
 from kube32_controllers.common.util.pod_control import get_creation_time
-from kube32_sim.apimachinery.meta import parse_int_annotation
+from kube32_sim.apimachinery.meta import get_nested, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
@@ -88,6 +88,23 @@ def count_index_failures(pods: Iterable[JsonObject], job: JsonObject, *, ignored
                 count += 1
             counts[index] = max(counts.get(index, 0), count)
     return counts
+
+
+def find_pods_awaiting_replacement(job: JsonObject, observed: JobPods, done: IndexSet) -> set[str]:
+    """Return the UID of the last failed pod of each index that is not in `done` and has no active pod."""
+    active = set(map(get_completion_index, observed.active))
+    last: dict[int, str] = {}
+    for pod in sorted(observed.failed, key=_count_earlier_failures):
+        index = get_completion_index(pod)
+        if index is not None and index < job["spec"]["completions"] and index not in done and index not in active:
+            last[index] = pod["metadata"]["uid"]
+    # A pod that the status already lists must lose its finalizer, or it would be counted twice.
+    return set(last.values()).difference(get_nested(job, "status.uncountedTerminatedPods.failed") or ())
+
+
+def _count_earlier_failures(pod: JsonObject) -> int:
+    counted = _parse_count_annotation(pod, FAILURE_COUNT_ANNOTATION)
+    return counted + _parse_count_annotation(pod, IGNORED_COUNT_ANNOTATION)
 
 
 def _has_failed(job: JsonObject, pod: JsonObject) -> bool:
