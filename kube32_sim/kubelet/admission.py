@@ -33,11 +33,18 @@ CONFIG_ERROR = "CreateContainerConfigError"
 IMAGE_ERROR = "ErrImagePull"
 INSUFFICIENT_MEMORY = "InsufficientMemory"
 FAILED_MOUNT = "FailedMount"
+FAILED_DEVICES = "FailedPrepareDynamicResources"
 FAILED_SANDBOX = "FailedCreatePodSandBox"
 CONTAINER_CREATING = "ContainerCreating"
-SANDBOX_REASONS = (FAILED_MOUNT, FAILED_SANDBOX)  # only an Event reports these
+SANDBOX_REASONS = (FAILED_MOUNT, FAILED_DEVICES, FAILED_SANDBOX)  # only an Event reports these
 ATTACHMENT_RETRY_SECONDS = 120.0  # notices that a volume no longer needs to be attached
-RETRY_SECONDS = {FAILED_MOUNT: 2.0, FAILED_SANDBOX: 10.0, INSUFFICIENT_MEMORY: 5.0, CONFIG_ERROR: 10.0}
+RETRY_SECONDS = {
+    FAILED_MOUNT: 2.0,
+    FAILED_DEVICES: 2.0,
+    FAILED_SANDBOX: 10.0,
+    INSUFFICIENT_MEMORY: 5.0,
+    CONFIG_ERROR: 10.0,
+}
 """Retry delays for the rejection reasons that leave a pod waiting. Any other reason fails the pod."""
 
 

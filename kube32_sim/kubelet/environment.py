@@ -8,9 +8,10 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
+from kube32_sim.apis.resource.pod_claims import is_reserved_for, list_claim_references
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, ASSUME_SECRETS_FOR, get_installation_name
 from kube32_sim.client import NAMESPACES, SERVICE_ACCOUNTS, Client, Resource
-from kube32_sim.kubelet.admission import CONFIG_ERROR, FAILED_MOUNT, Rejection
+from kube32_sim.kubelet.admission import CONFIG_ERROR, FAILED_DEVICES, FAILED_MOUNT, Rejection
 
 CERTIFICATES = Resource("cert-manager.io", "v1", "certificates")
 _KINDS = {
@@ -152,6 +153,29 @@ async def _check_volume_source(client: Client, pod: JsonObject, kind: str, sourc
             (f"{prefix} key: {item['key']}" for item in source.get("items") or () if item["key"] not in keys), ""
         )
     return "" if problem and kind == "secret" and await _is_assumed_secret(client, pod, name) else problem
+
+
+async def check_resource_claims(client: Client, pod: JsonObject) -> Rejection | None:
+    """Return a rejection unless all of a pod's ResourceClaims are reserved for it, which implies their allocation."""
+    for reference in list_claim_references(pod):
+        if problem := await _check_resource_claim(client, pod, reference.claim):
+            message = f"Failed to prepare dynamic resources: prepare dynamic resources: {problem}"
+            return Rejection(FAILED_DEVICES, message)
+    return None
+
+
+async def _check_resource_claim(client: Client, pod: JsonObject, name: str) -> str:
+    metadata = pod["metadata"]
+    if not name:
+        return f'pod "{metadata["namespace"]}/{metadata["name"]}": ResourceClaim not created yet'
+    try:
+        claim = await client.get(Resource("resource.k8s.io", "v1", "resourceclaims"), metadata["namespace"], name)
+    except ApiError as error:
+        return f"fetch ResourceClaim {name}: {error.message}"
+    if is_reserved_for(claim, metadata["uid"]):
+        return ""
+    user = f"pod {metadata['name']} ({metadata['uid']})"
+    return f"{user} is not allowed to use ResourceClaim {name} ({claim['metadata']['uid']})"
 
 
 def _iter_required_references(spec: JsonObject) -> Iterator[tuple[str, str, JsonObject]]:

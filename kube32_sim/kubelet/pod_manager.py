@@ -24,7 +24,7 @@ from kube32_sim.kubelet.admission import (
 )
 from kube32_sim.kubelet.admission_retry import AdmissionRetries
 from kube32_sim.kubelet.cached_pod import CachedPod
-from kube32_sim.kubelet.environment import check_environment, check_volumes
+from kube32_sim.kubelet.environment import check_environment, check_resource_claims, check_volumes, list_used_volumes
 from kube32_sim.kubelet.modules import LOADED, LoadResult, load_module
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_entry import PodEntry
@@ -33,7 +33,7 @@ from kube32_sim.kubelet.pod_restore import restore_pod_state
 from kube32_sim.kubelet.pod_state import AdvanceResult, PodState, create_pod_state
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
-from kube32_sim.kubelet.volume_manager import check_attached, list_attachable_volumes
+from kube32_sim.kubelet.volume_manager import check_attached, check_mounts, list_attachable_volumes
 from kube32_sim.options import KubeletRules
 
 PodKey = tuple[str, str]
@@ -365,16 +365,23 @@ class PodManager:
     async def _check_references(
         self, entry: PodEntry, node: JsonObject | None
     ) -> tuple[Rejection | None, tuple[Rejection, ...]]:
-        """Return why a pod's volumes cannot be mounted, if they cannot, or else the errors in its environment."""
+        """Return why a pod's volumes or devices are not ready, if they are not, or else the errors in its environment."""
         pod = self._get_effective_pod(entry)
         is_mounted = entry.state is not None and entry.state.blocked is None
-        if self._rules.waits_for_volumes and not is_mounted and (error := await check_volumes(self._client, pod)):
-            return error, ()
-        if self._mounts_volumes and not is_mounted:
-            await self._look_up_volumes(entry)  # A claim may have been bound since the last look.
-            if error := check_attached(entry.volumes or (), node):
+        if self._rules.waits_for_volumes and not is_mounted:
+            if list_used_volumes(pod["spec"]) and (error := await self._check_volumes(entry, pod, node)):
+                return error, ()
+            needs_devices = "resourceClaims" in pod["spec"] and not self._on_board
+            if needs_devices and (error := await check_resource_claims(self._client, pod)):
                 return error, ()
         return None, await check_environment(self._client, pod)
+
+    async def _check_volumes(self, entry: PodEntry, pod: JsonObject, node: JsonObject | None) -> Rejection | None:
+        error = await check_volumes(self._client, pod)
+        if error is not None or not self._mounts_volumes:
+            return error
+        await self._look_up_volumes(entry)  # A claim may have been bound since the last look.
+        return check_attached(entry.volumes or (), node) or await check_mounts(self._client, pod, node)
 
     def _admit(
         self,

@@ -65,8 +65,9 @@ class ResourceClaimController(Controller):
         keys = [f"claim/{namespace}/{get_name(obj)}"]
         if (owner := get_controller_of(obj)) and owner["kind"] == "Pod":
             keys.append(f"pod/{namespace}/{owner['name']}")
-        elif get_allocation(obj) is not None and not get_consumers(obj):  # Bound pods may be waiting for it.
-            keys += [f"pod/{namespace}/{get_name(pod)}" for pod in _list_pods_with_claims(lister, namespace)]
+        elif get_allocation(obj) is not None:  # Pods that bypassed the scheduler may be waiting for it.
+            pods = [pod for pod in _list_pods_with_claims(lister, namespace) if _awaits_reservation(pod, obj)]
+            keys += [f"pod/{namespace}/{get_name(pod)}" for pod in pods]
         return keys
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
@@ -114,6 +115,11 @@ def _list_pods_with_claims(lister: Lister, namespace: str) -> list[JsonObject]:
 
 def _awaits_template(pod: JsonObject, template: str) -> bool:
     return any(reference.template == template for reference in list_claim_references(pod))
+
+
+def _awaits_reservation(pod: JsonObject, claim: JsonObject) -> bool:
+    uses_claim = any(reference.claim == get_name(claim) for reference in list_claim_references(pod))
+    return uses_claim and "nodeName" in pod["spec"] and not is_reserved_for(claim, pod["metadata"]["uid"])
 
 
 def _is_done(pod: JsonObject) -> bool:

@@ -111,6 +111,7 @@ EVENTS = ("", "events")
 NODES = ("", "nodes")
 KIND = "Explanation"
 MAX_NODES = 200  # nodes listed for a pending pod
+_AWAITED = {"FailedAttachVolume": "volumes", "FailedMount": "volumes", "FailedPrepareDynamicResources": "devices"}
 MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy matching is slow
 
 
@@ -248,7 +249,7 @@ class ExplanationResource:
             status["hints"] = hints
         notices += self._build_notices(pod)
         if pod is not None and pod["spec"].get("nodeName") and get_nested(pod, "status.phase") == "Pending":
-            notices += self._describe_volume_failure(pod_ref, pod)
+            notices += self._describe_setup_failure(pod_ref, pod)
         if not may_list and pod is not None and self._is_pending(pod):
             notices.append("per-node results require permission to list nodes")
         if notices:
@@ -358,13 +359,16 @@ class ExplanationResource:
             notices.append("the scheduler is disabled (--controllers)")
         return notices
 
-    def _describe_volume_failure(self, pod_ref: ObjectRef, pod: JsonObject) -> list[str]:
-        """Return the latest attach or mount failure of a pod whose sandbox is not ready. Only Events report these."""
+    def _describe_setup_failure(self, pod_ref: ObjectRef, pod: JsonObject) -> list[str]:
+        """Return the latest volume or device failure of a pod whose sandbox is not ready. Only Events report these."""
         if get_nested(pod, "status.podIP"):
             return []
         events = [stored.get_object() for stored in sorted(self._list_events(pod_ref), key=lambda item: item.revision)]
-        failures = [event for event in events if event.get("reason") in ("FailedAttachVolume", "FailedMount")]
-        return [f"the pod is waiting for its volumes: {event.get('message', '')}" for event in failures[-1:]]
+        failures = [event for event in events if event.get("reason") in _AWAITED]
+        return [
+            f"the pod is waiting for its {_AWAITED[event['reason']]}: {event.get('message', '')}"
+            for event in failures[-1:]
+        ]
 
     def _is_pending(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for the built-in scheduler."""

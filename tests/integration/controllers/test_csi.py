@@ -102,6 +102,23 @@ async def test_why_names_the_volume_step_that_a_pod_waits_for(sim):
     assert (await explain("c"))["nodes"][0]["reason"].endswith("PersistentVolumeClaims to be bound: unbound")
 
 
+async def test_pod_that_bypasses_the_scheduler_cannot_mount_the_volume_of_another_node(sim):
+    await sim.create(CLAIMS, claim_manifest("data"))
+    await sim.create(PODS, consumer("a", "linux-0"))
+    await sim.create(PODS, consumer("b", nodeName="linux-1"))
+    assert await sim.phases(PODS) == {"a": "Running", "b": "Pending"}
+    (message,) = await list_messages(sim, "FailedMount")
+    assert message.startswith("MountVolume.NodeAffinity check failed")
+
+
+async def test_block_volume_cannot_be_mounted_as_a_file_system(sim):
+    await create_claim(sim, volumeMode="Block")
+    await sim.create(PODS, consumer("a"))
+    assert await sim.phases(PODS) == {"a": "Pending"}
+    (message,) = await list_messages(sim, "FailedMount")
+    assert message.endswith("volume v has volumeMode Block, but is specified in volumeMounts")
+
+
 async def test_driver_can_opt_out_of_attachment(sim):
     await sim.create(DRIVERS, {"metadata": {"name": SIMULATED_DRIVER}, "spec": {"attachRequired": False}})
     await create_claim(sim)

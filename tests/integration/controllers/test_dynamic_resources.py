@@ -97,6 +97,15 @@ def test_shared_claim_is_released_after_its_last_pod(cluster: BlockingCluster) -
     assert "finalizers" not in claim["metadata"]
 
 
+def test_pod_that_bypasses_the_scheduler_waits_until_its_claim_is_allocated(cluster: BlockingCluster) -> None:
+    cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly())])
+    assert start_pod(cluster, "pinned", nodeName="linux-1")["status"]["phase"] == "Pending"
+    explanation = cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "pinned"}}})
+    assert "is not allowed to use ResourceClaim gpu" in explanation["status"]["notes"][0]
+    start_pod(cluster, "scheduled")
+    assert cluster.get("pod/pinned")["status"]["phase"] == "Running"
+
+
 def test_pod_waits_for_template_and_official_client_reads_the_results(cluster: BlockingCluster) -> None:
     cluster.apply(build_slice(1))
     assert not condition(start_pod(cluster, "p", {"resourceClaimTemplateName": "gpu"}))
