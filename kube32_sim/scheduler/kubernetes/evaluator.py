@@ -126,6 +126,8 @@ def _run_post_filters(cycle: SchedulingCycle, diagnosis: Diagnosis, nominated: s
             decision = replace(preempt(cycle, diagnosis, nominated), deallocate=decision.deallocate)
             if decision.victims:
                 return replace(decision, message=message)
+            if diagnosis.devices is not None and diagnosis.devices.error:  # An error replaces all reasons.
+                return Decision(None, f"{message} preemption: {diagnosis.devices.error}", nominated=nominated)
             reasons.append(decision.message)
         elif diagnosis.devices is not None:
             reason, claim = diagnosis.devices.post_filter()

@@ -125,6 +125,8 @@ class ConfiguredGenerator(ObjectGenerator):
         for name in names:
             if self.random() < 0.25:
                 alternatives = [{"name": alternative, **self._request()} for alternative in ("x", "y")]
+                # kube-scheduler 1.34 confuses a later alternative for all devices with the first alternative.
+                alternatives[1].pop("allocationMode", None)
                 requests.append({"name": name, "firstAvailable": alternatives})
             else:
                 requests.append({"name": name, "exactly": self._request() | self.maybe(0.15, adminAccess=True)})
