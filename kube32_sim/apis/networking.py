@@ -42,6 +42,7 @@ from kube32_sim.apis.validation import (
 
 # Validation follows upstream's `pkg/apis/networking/validation`.
 
+SERVICE_CIDR_FINALIZER = "networking.k8s.io/service-cidr-finalizer"
 _PROTOCOLS = ("TCP", "UDP", "SCTP")  # unsorted, as in upstream's NetworkPolicy errors
 _POLICY_TYPES = ("Ingress", "Egress")
 

@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.default_classes import DEFAULT_STORAGE_CLASS_KEYS, LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
+from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
 from kube32_sim.apis.rbac.authorizer import GROUP as RBAC_GROUP
 from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 from kube32_sim.apiserver.loopback import LocalClient
@@ -248,9 +249,11 @@ READY_CONDITION = {
 }
 
 
-async def _ensure_service_cidr(bootstrapper: Bootstrapper, network: ipaddress.IPv4Network) -> None:
+async def _ensure_service_cidr(bootstrapper: Bootstrapper, network: ipaddress.IPv4Network, *, protected: bool) -> None:
     """Create the default ServiceCIDR and mark it as ready."""
     desired: JsonObject = {"metadata": {"name": "kubernetes"}, "spec": {"cidrs": [str(network)]}}
+    if protected:
+        desired["metadata"]["finalizers"] = [SERVICE_CIDR_FINALIZER]
     current = await bootstrapper.ensure(SERVICE_CIDRS, "", desired)
     if current is not None and current["spec"] != desired["spec"]:
         log.warning(
@@ -283,10 +286,14 @@ async def bootstrap(
     extra_namespaces: Sequence[str] = (),
     *,
     service: bool = True,
+    protect_service_cidr: bool = False,
 ) -> None:
-    """Create any missing bootstrap objects and, if `service` is true, point the `kubernetes` Service at `port`."""
+    """Create any missing bootstrap objects and, if `service` is true, point the `kubernetes` Service at `port`.
+
+    `protect_service_cidr` adds the finalizer of the service-cidr controller, so that the controller need not start.
+    """
     bootstrapper = Bootstrapper(client, store)
-    await _ensure_service_cidr(bootstrapper, network)
+    await _ensure_service_cidr(bootstrapper, network, protected=protect_service_cidr)
     for name in (*SYSTEM_NAMESPACES, *extra_namespaces):
         await bootstrapper.ensure(NAMESPACES, "", {"metadata": {"name": name}})
     if service:

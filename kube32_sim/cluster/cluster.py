@@ -272,6 +272,7 @@ class Cluster:
             port=self.port,
             extra_namespaces=api.extra_namespaces,
             service=not api.strict,
+            protect_service_cidr="service-cidr" in self.profile.controllers,
         )
         if api.system_config_maps:
             await ensure_config_maps(client, self.store, ca=self._credentials.ca_text, now=self.clock.now_rfc3339())

@@ -59,10 +59,11 @@ class ControllerContext:
         return self.scheduler is not None and not self.scheduler.algorithm.event_driven
 
 
-Triggers = Mapping[GroupResource, tuple[bytes, ...]]
-"""The resources whose objects cause a controller to start, each mapped to marker byte strings.
+Triggers = Mapping[GroupResource, tuple[bytes, ...] | Callable[[bytes, Store], bool]]
+"""The resources whose objects cause a controller to start, each mapped to marker byte strings or to a function.
 
-If a resource has markers, only an object whose JSON contains one of them starts the controller.
+If a resource has markers, only an object whose JSON contains one of them starts the controller. A function receives
+the JSON, and returns whether to start the controller.
 """
 
 

@@ -19,9 +19,11 @@ from kube32_controllers.common.volume_protection import (
     VolumeProtectionController,
 )
 
+from kube32_sim.apis.core.node_ttl import has_sufficient_ttl
 from kube32_sim.apis.csi import MIGRATED_SOURCES
 from kube32_sim.apis.kube32 import GROUP as KUBE32_GROUP
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
+from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.cluster.controller_descriptor import (
     ControllerContext,
@@ -30,6 +32,7 @@ from kube32_sim.cluster.controller_descriptor import (
     UnsimulatedController,
 )
 from kube32_sim.kubelet.usage import is_reporting_usage, simulate_pod_usage
+from kube32_sim.storage.interface import Store
 
 KUBE32 = ("kube32",)
 UPSTREAM = ("kubernetes",)
@@ -277,6 +280,16 @@ def _create_node_ttl(context: ControllerContext) -> Controller:
     return NodeTTLController(lambda: context.store.count(("", "nodes")))
 
 
+def _needs_node_ttl(raw: bytes, store: Store) -> bool:
+    """Return whether a node lacks the TTL, or the cluster has outgrown it. Simulated nodes register with one."""
+    return not has_sufficient_ttl(raw, store.count(("", "nodes")))
+
+
+def _needs_service_cidr(raw: bytes, store: Store) -> bool:
+    """Return whether a ServiceCIDR is new or deleted. The default one is created with its finalizer and condition."""
+    return b'"deletionTimestamp"' in raw or b'"Ready"' not in raw or SERVICE_CIDR_FINALIZER.encode() not in raw
+
+
 def _create_service_cidr(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.service_cidr import ServiceCIDRController
 
@@ -503,7 +516,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("ttl-controller",),
         service_account="ttl-controller",
-        triggers={("", "nodes"): ()},
+        triggers={("", "nodes"): _needs_node_ttl},
     ),
     # Upstream's Services
     ControllerDescriptor(
@@ -512,7 +525,7 @@ CONTROLLERS = (
         profiles=UPSTREAM,
         aliases=("service-cidr-controller",),
         service_account="service-cidrs-controller",
-        triggers={("networking.k8s.io", "servicecidrs"): ()},
+        triggers={("networking.k8s.io", "servicecidrs"): _needs_service_cidr},
     ),
     ControllerDescriptor(
         name="endpoints",

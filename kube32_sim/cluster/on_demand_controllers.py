@@ -38,8 +38,11 @@ class OnDemandController:
             await self._runner.stop()
 
     def _signal_if_triggered(self, stored: StoredObject) -> None:
-        markers = self._triggers[stored.group_resource]
-        if not markers or any(marker in stored.raw for marker in markers):
+        trigger = self._triggers[stored.group_resource]
+        if callable(trigger):
+            if trigger(stored.raw, self._store):
+                self._needed.set()
+        elif not trigger or any(marker in stored.raw for marker in trigger):
             self._needed.set()
 
     async def _start_when_needed(self) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
 
+from kube32_sim.apis.core.node_ttl import select_ttl
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE
 from kube32_sim.cluster.controller_descriptor import ControllerDescriptor, Enabled, select_controllers
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
@@ -165,6 +166,8 @@ def resolve_profile(options: ServeOptions) -> Profile:
     if base is KUBERNETES and profile.scheduler != base.scheduler:
         # The other schedulers bind pods that the upstream kubelet would reject.
         profile = replace(profile, kubelet=profile.kubelet._replace(checks_placement=False))
+    if "ttl" in controllers:
+        profile = replace(profile, kubelet=profile.kubelet._replace(node_ttl=select_ttl(len(options.boards))))
     if options.board_file is not None:
         profile = replace(profile, load_node_types=cache(partial(load_node_types, options.board_file)))
     return profile

@@ -114,7 +114,14 @@ class Kubelet:
         self._throttle = throttle or WriteThrottle()
         self._wake = clock.new_signal()
         self._node = NodeStatusManager(
-            client, clock, self._recorder, name, node_type, self._wake.set, self._heartbeat.lease_seconds
+            client,
+            clock,
+            self._recorder,
+            name,
+            node_type,
+            self._wake.set,
+            self._heartbeat.lease_seconds,
+            rules.node_ttl,
         )
         self._pods = PodManager(
             client=client,

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL
+from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, HARDWARE_PREFIX, KIB, PSRAM, SD, NodeType, detect_node_type
@@ -102,15 +103,19 @@ def build_full_status_patch(node: JsonObject, node_type: NodeType, free: Mapping
     return status
 
 
-def build_node(name: str, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
+def build_node(
+    name: str, node_type: NodeType, free: Mapping[str, int], now: float, ttl: int | None = None
+) -> JsonObject:
     """Build the Node object that a kubelet registers."""
-    metadata = {"name": name, "labels": build_node_labels(name, node_type)}
+    metadata: JsonObject = {"name": name, "labels": build_node_labels(name, node_type)}
     spec: JsonObject = {"providerID": f"{PROVIDER}{node_type.name}/{name}"}
     if node_type.chip:
         metadata["annotations"] = _build_node_annotations(node_type)
     else:
         cidr = addresses.format_pod_cidr(addresses.compute_node_cidr_index(name, linux=True))
         spec |= {"podCIDR": cidr, "podCIDRs": [cidr]}
+    if ttl is not None:
+        metadata.setdefault("annotations", {})[TTL_ANNOTATION] = str(ttl)
     status = build_node_status(name, node_type, free, None, now)
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
 

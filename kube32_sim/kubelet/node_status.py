@@ -63,6 +63,7 @@ class NodeStatusManager:
         node_type: NodeType,
         on_change: Callable[[], None],
         lease_seconds: int,
+        ttl: int | None,
     ) -> None:
         self.name = name
         self.node_type = node_type
@@ -74,6 +75,7 @@ class NodeStatusManager:
         self._recorder = recorder
         self._on_change = on_change
         self._lease_seconds = lease_seconds
+        self._ttl = ttl
         self._last_revision = 0  # of the last watch event
         self._lease: JsonObject | None = None  # as last written, with private metadata
         self.fault = NO_FAULT  # from the Node's annotation
@@ -94,7 +96,7 @@ class NodeStatusManager:
         try:
             if not self.node_type.is_fully_specified:
                 raise already_exists("", "nodes", self.name)
-            node = await self._client.create(NODES, "", build_node(self.name, self.node_type, free, now))
+            node = await self._client.create(NODES, "", build_node(self.name, self.node_type, free, now, self._ttl))
         except ApiError as error:
             if error.reason != "AlreadyExists":
                 raise

@@ -365,7 +365,7 @@ class PodManager:
     async def _check_references(
         self, entry: PodEntry, node: JsonObject | None
     ) -> tuple[Rejection | None, tuple[Rejection, ...]]:
-        """Return why a pod's volumes or devices are not ready, if they are not, or else the errors in its environment."""
+        """Return the problem with a pod's volumes or devices, if any, or else the errors in its environment."""
         pod = self._get_effective_pod(entry)
         is_mounted = entry.state is not None and entry.state.blocked is None
         if self._rules.waits_for_volumes and not is_mounted:

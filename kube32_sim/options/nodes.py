@@ -105,12 +105,14 @@ class KubeletRules(NamedTuple):
         waits_for_volumes: Pods on Linux nodes wait for the sources of their volumes.
         survives_power_loss: A Linux node restarts its containers after a power loss, instead of deleting its pods.
         checks_placement: A Linux node also checks CPU, ephemeral storage, the pod limit, node affinity and host ports.
+        node_ttl: The TTL annotation with which a node registers, which saves the `ttl` controller a write per node.
     """
 
     loads_modules: bool = False
     waits_for_volumes: bool = False
     survives_power_loss: bool = False
     checks_placement: bool = False
+    node_ttl: int | None = None
 
 
 DEFAULT_KUBELET_RULES = KubeletRules()

@@ -3,26 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from math import inf
-from typing import NamedTuple
 
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apis.core.node_ttl import TIERS, TTL_ANNOTATION
 from kube32_sim.client import NODES, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
-
-ANNOTATION = "node.alpha.kubernetes.io/ttl"
-
-
-class _Tier(NamedTuple):
-    min_nodes: int
-    max_nodes: float
-    seconds: int
-
-
-# The tiers overlap, so that a cluster whose size hovers around a limit does not keep updating all of its nodes.
-_TIERS = (_Tier(0, 100, 0), _Tier(90, 500, 15), _Tier(450, 1000, 30), _Tier(900, 2000, 60), _Tier(1800, inf, 300))
 
 
 class NodeTTLController(Controller):
@@ -43,21 +30,21 @@ class NodeTTLController(Controller):
         node = lister.get(NODES, "", key)
         if node is None or self._is_current(node):
             return ReconcileResult()
-        seconds = _TIERS[self._tier].seconds
+        seconds = TIERS[self._tier].seconds
         message = f"kubelets in a cluster of this size may cache objects for {seconds}s"
         cause = Cause("ttl-controller", "TTLChanged", message, build_object_ref("Node", node))
-        patch = {"metadata": {"annotations": {ANNOTATION: str(seconds)}}}
+        patch = {"metadata": {"annotations": {TTL_ANNOTATION: str(seconds)}}}
         return ReconcileResult((Patch(NODES, "", key, patch, cause=cause),))
 
     def _update_tier(self) -> bool:
         """Select the tier for the current number of nodes, and return whether it changed."""
         previous = self._tier
         count = self._count_nodes()
-        while count > _TIERS[self._tier].max_nodes:
+        while count > TIERS[self._tier].max_nodes:
             self._tier += 1
-        while count < _TIERS[self._tier].min_nodes:
+        while count < TIERS[self._tier].min_nodes:
             self._tier -= 1
         return self._tier != previous
 
     def _is_current(self, node: JsonObject) -> bool:
-        return get_annotations(node).get(ANNOTATION) == str(_TIERS[self._tier].seconds)
+        return get_annotations(node).get(TTL_ANNOTATION) == str(TIERS[self._tier].seconds)

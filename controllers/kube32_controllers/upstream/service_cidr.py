@@ -9,13 +9,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.ip_validation import Network, parse_cidr_sloppy, parse_ip
+from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Lister, Patch, ReconcileResult
 
 SERVICE_CIDRS = Resource("networking.k8s.io", "v1", "servicecidrs")
 IP_ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
 COMPONENT = "service-cidr-controller"
-FINALIZER = "networking.k8s.io/service-cidr-finalizer"
 DELETION_DELAY = 10.0  # seconds that upstream gives all API servers to stop allocating from a deleted range
 READY = {"type": "Ready", "status": "True", "reason": "", "message": "Kubernetes Service CIDR is ready"}
 _IN_USE = {
@@ -44,17 +44,18 @@ class ServiceCIDRController(Controller):
             return ReconcileResult()
         finalizers = cidr["metadata"].get("finalizers") or []
         if not _is_deleted(cidr):
-            if FINALIZER not in finalizers:
-                return ReconcileResult((_set_finalizers(cidr, [*finalizers, FINALIZER], "Services may use the range"),))
+            if SERVICE_CIDR_FINALIZER not in finalizers:
+                protected = [*finalizers, SERVICE_CIDR_FINALIZER]
+                return ReconcileResult((_set_finalizers(cidr, protected, "Services may use the range"),))
             return ReconcileResult(_report(cidr, READY, now))
-        if FINALIZER not in finalizers:
+        if SERVICE_CIDR_FINALIZER not in finalizers:
             return ReconcileResult()
         if _is_needed(cidr, lister):
             return ReconcileResult(_report(cidr, _IN_USE, now))
         due = parse_time(cidr["metadata"]["deletionTimestamp"]) + DELETION_DELAY
         if now < due:
             return ReconcileResult(requeue_at=due)
-        remaining = [name for name in finalizers if name != FINALIZER]
+        remaining = [name for name in finalizers if name != SERVICE_CIDR_FINALIZER]
         return ReconcileResult((_set_finalizers(cidr, remaining, "no Service needs the range"),))
 
 

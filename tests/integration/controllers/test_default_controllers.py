@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator
 
 import pytest
 from kube32_controllers.common.serviceaccount import SECRETS
-from kube32_controllers.upstream.node_ttl import ANNOTATION
 from kube32_controllers.upstream.service_cidr import SERVICE_CIDRS
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_labels, get_name
+from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
 from kube32_sim.apis.core.service_account_tokens import (
     INVALID_SINCE_LABEL,
     LAST_USED_LABEL,
@@ -38,6 +38,10 @@ async def list_objects(cluster: Cluster, resource: Resource):
     return {get_name(obj): obj for obj in (await cluster.client.list(resource)).items}
 
 
+async def list_ttls(cluster: Cluster) -> set[str]:
+    return {get_annotations(obj)[TTL_ANNOTATION] for obj in (await list_objects(cluster, NODES)).values()}
+
+
 async def test_node_ttl_follows_the_cluster_size_with_hysteresis(cluster: Cluster) -> None:
     size = 0
     for wanted, ttl in ((100, "0"), (101, "15"), (90, "15"), (89, "0")):
@@ -46,7 +50,16 @@ async def test_node_ttl_follows_the_cluster_size_with_hysteresis(cluster: Cluste
         for number in range(wanted, size):
             await cluster.client.delete(NODES, "", f"node-{number}")
         size = wanted
-        assert {get_annotations(obj)[ANNOTATION] for obj in (await list_objects(cluster, NODES)).values()} == {ttl}
+        assert await list_ttls(cluster) == {ttl}
+
+
+async def test_default_cluster_has_ttls_and_finalizer_without_starting_their_controllers() -> None:
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        assert await list_ttls(cluster) == {"0"}
+        assert (await list_objects(cluster, SERVICE_CIDRS))["kubernetes"]["metadata"]["finalizers"]
+        assert cluster._metrics.controllers.keys().isdisjoint(("ttl", "service-cidr"))
+        await cluster.client.delete(SERVICE_CIDRS, "", "kubernetes")
+        assert get_conditions((await list_objects(cluster, SERVICE_CIDRS))["kubernetes"])[0]["reason"] == "Terminating"
 
 
 async def test_service_cidr_is_kept_while_a_service_uses_it(cluster: Cluster) -> None:

@@ -159,6 +159,15 @@ def test_failing_selector_is_a_scheduler_error(cluster: BlockingCluster) -> None
     assert scheduled["message"].endswith("claim default/gpu: selector #0: CEL runtime error: no such key: unknown")
 
 
+def test_selector_that_fails_during_preemption_replaces_the_other_reasons(cluster: BlockingCluster) -> None:
+    high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}, "value": 1}
+    cluster.apply([high, build_slice(1), build("ResourceClaim", "gpu", devices=exactly(f"{GPU}.unknown"))])
+    containers = [{"name": "c", "image": "i", "ports": [{"containerPort": 80, "hostPort": 80}]}]
+    cluster.apply(objects.with_kind("Pod", objects.pod("low", spec={"containers": containers, "nodeName": "linux-1"})))
+    pod = start_pod(cluster, "p", containers=containers, priorityClassName="high")
+    assert 'pod ports. preemption: running "DynamicResources" filter plugin' in scheduling_message(pod)
+
+
 @pytest.mark.parametrize(
     ("device", "devices", "field"),
     [
