@@ -58,7 +58,7 @@ def _is_force_deleted(pod: JsonObject) -> bool:
 
 def _build_failed_status_patch(pod: JsonObject, now: float) -> Patch:
     metadata = pod["metadata"]
-    target = build_disruption_condition(REASON, MESSAGE, format_rfc3339(now))
+    target = build_disruption_condition(REASON, MESSAGE, format_rfc3339(now), metadata.get("generation"))
     conditions = with_condition(pod.get("status") or {}, target)["conditions"]
     # The UID guards against a recreated pod of the same name.
     patch = {"metadata": {"uid": metadata["uid"]}, "status": {"phase": "Failed", "conditions": conditions}}

@@ -441,7 +441,7 @@ def _plan_preemption(victim: JsonObject, preemptor: JsonObject, node: str, now: 
     """Return the actions that delete the pod `victim` to make room for `preemptor` on `node`."""
     metadata = victim["metadata"]
     status = victim.get("status") or {}
-    target = build_disruption_condition("PreemptionByScheduler", PREEMPTING, now)
+    target = build_disruption_condition("PreemptionByScheduler", PREEMPTING, now, metadata.get("generation"))
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     preemptor_key = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
     text = f"the pod was preempted to make room on {node} for the higher-priority pod {preemptor_key}"

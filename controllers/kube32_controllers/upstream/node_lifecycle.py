@@ -308,9 +308,12 @@ def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float
     cause = Cause(EVICTION_COMPONENT, reason, message, build_object_ref("Node", node))
     event = _build_eviction_event(build_object_reference("v1", "Pod", pod), "Marking for deletion")
     target = build_disruption_condition(
-        "DeletionByTaintManager", "Taint manager: deleting due to NoExecute taint", format_rfc3339(now)
+        "DeletionByTaintManager",
+        "Taint manager: deleting due to NoExecute taint",
+        format_rfc3339(now),
+        metadata.get("generation"),
     )
-    yield _build_pod_condition_update(pod, target | {"observedGeneration": metadata.get("generation")})
+    yield _build_pod_condition_update(pod, target)
     yield Delete(
         PODS,
         metadata["namespace"],

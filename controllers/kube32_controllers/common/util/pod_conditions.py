@@ -16,12 +16,13 @@ def with_condition(status: JsonObject, condition: JsonObject) -> JsonObject:
     return updated
 
 
-def build_disruption_condition(reason: str, message: str, now: str) -> JsonObject:
-    """Build a DisruptionTarget condition. `reason` must be one that Kubernetes defines."""
-    return {
+def build_disruption_condition(reason: str, message: str, now: str, generation: int | None = None) -> JsonObject:
+    """Build the DisruptionTarget condition for a generation of a pod. `reason` must be one that Kubernetes defines."""
+    condition = {
         "type": "DisruptionTarget",
         "status": "True",
         "reason": reason,
         "message": message,
         "lastTransitionTime": now,
     }
+    return {**condition, "observedGeneration": generation} if generation else condition
