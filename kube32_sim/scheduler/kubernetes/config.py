@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.scheduler.kubernetes.config_args import apply_plugin_args
 from kube32_sim.scheduler.kubernetes.config_schema import (
+    API_VERSION,
     CONFIGURATION,
     EXTENSION_POINTS,
     ConfigError,
@@ -23,8 +25,7 @@ from kube32_sim.scheduler.kubernetes.profiles import (
     list_default_plugins,
 )
 
-_TYPE_META = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
-_MAX_WEIGHT = 2**31 - 1
+_TYPE_META = {"apiVersion": API_VERSION, "kind": "KubeSchedulerConfiguration"}
 _COMPANION_POINTS = {"filter": ("preFilter", "reserve", "preBind"), "score": ("preScore",)}
 """A plugin that runs at one of these extension points works only if it also runs at the listed ones."""
 _PLUGINS_WITHOUT_SIMULATED_ARGS = ("DynamicResources", "VolumeBinding")
@@ -43,11 +44,9 @@ def parse_scheduler_config(document: JsonObject) -> SchedulerConfig:
     if extenders := config.get("extenders"):
         name = extenders[0].get("urlPrefix", "")
         raise ConfigError("extenders[0]", f'the extender "{name}" is not supported; remove all extenders')
-    warnings = list(_check_sampling(config, ""))
-    for name in ("podInitialBackoffSeconds", "podMaxBackoffSeconds"):
-        if name in config:
-            check_range(config[name], 1, 2**63 - 1, name)
-            warnings.append(f"{name} has no effect: a pod is retried as soon as the cluster changes")
+    check_range(config.get("parallelism", 1), 1, MAX_INT32, "parallelism")
+    check_range(config.get("clientConnection", {}).get("burst", 0), 0, MAX_INT32, "clientConnection.burst")
+    warnings = [*_check_sampling(config, ""), *_check_backoff(config)]
 
     entries = config.get("profiles") or [{}]
     profiles = {}
@@ -70,6 +69,15 @@ def _check_sampling(parent: JsonObject, prefix: str) -> Iterator[str]:
         yield f"{path} has no effect: all nodes are scored"
 
 
+def _check_backoff(config: JsonObject) -> Iterator[str]:
+    initial = check_range(config.get("podInitialBackoffSeconds", 1), 1, MAX_INT32, "podInitialBackoffSeconds")
+    if config.get("podMaxBackoffSeconds", 10) < initial:
+        raise ConfigError("podMaxBackoffSeconds", "must be at least podInitialBackoffSeconds; the default is 10")
+    for name in ("podInitialBackoffSeconds", "podMaxBackoffSeconds"):
+        if name in config:
+            yield f"{name} has no effect: a pod is retried as soon as the cluster changes"
+
+
 def _parse_profile(entry: JsonObject, path: str, warnings: list[str]) -> KubeSchedulerProfile:
     """Return one profile, and append its warnings to `warnings`."""
     warnings += _check_sampling(entry, f"{path}.")
@@ -79,6 +87,8 @@ def _parse_profile(entry: JsonObject, path: str, warnings: list[str]) -> KubeSch
         warnings.append(f"{path}.plugins: filters run in their default order, which can change failure messages")
     if "VolumeBinding" not in enabled["preFilter"] and not VOLUME_PLUGINS.isdisjoint(enabled["preFilter"]):
         warnings.append(f"{path}.plugins: VolumeBinding's checks of claims run while any volume plugin is enabled")
+    if "SchedulingGates" not in enabled["preEnqueue"]:
+        warnings.append(f"{path}.plugins: pods with scheduling gates wait although SchedulingGates is disabled")
     profile = KubeSchedulerProfile(
         pre_filters=tuple(enabled["preFilter"]),
         filters=filters,
@@ -95,8 +105,7 @@ def _parse_profile(entry: JsonObject, path: str, warnings: list[str]) -> KubeSch
         args = decode_plugin_args(name, item.get("args", {}), f"{item_path}.args")
         if name in _PLUGINS_WITHOUT_SIMULATED_ARGS:
             warnings += [f"{item_path}.args.{field} of {name} has no effect" for field in args]
-        else:
-            profile = apply_plugin_args(profile, name, args, f"{item_path}.args")
+        profile = apply_plugin_args(profile, name, args, f"{item_path}.args")
     return profile
 
 
@@ -142,7 +151,7 @@ def _read_plugin_set(plugins: JsonObject, point: str, path: str) -> tuple[dict[s
             raise ConfigError(f"{item_path}.name", f"{name} is enabled twice")
         if point != "multiPoint" and point not in PLUGINS[name].points:
             raise ConfigError(f"{item_path}.name", f"{name} is not a {point} plugin")
-        enabled[name] = check_range(item.get("weight", 0), 0, _MAX_WEIGHT, f"{item_path}.weight") or 1
+        enabled[name] = check_range(item.get("weight", 0), 0, MAX_INT32, f"{item_path}.weight") or 1
     disabled = {
         "*" if item.get("name") == "*" else _get_plugin_name(item, f"{path}.{point}.disabled[{index}]")
         for index, item in enumerate(plugin_set.get("disabled", ()))

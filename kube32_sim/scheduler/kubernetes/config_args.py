@@ -6,6 +6,8 @@ from dataclasses import replace
 from itertools import pairwise
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.integers import MAX_INT32
+from kube32_sim.apimachinery.validation.names import validate_qualified_name
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_affinity, validate_spread_constraints
 from kube32_sim.scheduler.kubernetes.config_schema import ConfigError, check_range
 from kube32_sim.scheduler.kubernetes.constraints import REQUIRED, parse_node_selector, parse_preferred_nodes
@@ -31,10 +33,20 @@ def apply_plugin_args(profile: KubeSchedulerProfile, plugin: str, args: JsonObje
             return _apply_spread_args(profile, args, path)
         case "DefaultPreemption":
             return _apply_preemption_args(profile, args, path)
-    return profile  # The other plugins have no arguments.
+        case "VolumeBinding":
+            check_range(args.get("bindTimeoutSeconds", 0), 0, MAX_INT32, f"{path}.bindTimeoutSeconds")
+    return profile
+
+
+def _check_qualified_name(name: str, path: str) -> None:
+    if problems := validate_qualified_name(name):
+        raise ConfigError(path, problems[0])
 
 
 def _apply_fit_args(profile: KubeSchedulerProfile, args: JsonObject, path: str) -> KubeSchedulerProfile:
+    for field in ("ignoredResources", "ignoredResourceGroups"):
+        for index, name in enumerate(args.get(field, ())):
+            _check_qualified_name(name, f"{path}.{field}[{index}]")
     groups = args.get("ignoredResourceGroups", [])
     for index, group in enumerate(groups):
         if "/" in group:
@@ -51,10 +63,11 @@ def _parse_strategy(strategy: JsonObject, path: str) -> ScoringStrategy:
     if strategy.get("type") not in _STRATEGIES:
         raise ConfigError(f"{path}.type", f"must be one of {', '.join(_STRATEGIES)}")
     curve = b""
-    if strategy["type"] == "RequestedToCapacityRatio":
+    uses_curve = strategy["type"] == "RequestedToCapacityRatio"
+    if uses_curve or "requestedToCapacityRatio" in strategy:  # An unused shape must be valid too.
         shape = strategy.get("requestedToCapacityRatio", {}).get("shape", [])
         curve = _interpolate_shape(shape, f"{path}.requestedToCapacityRatio.shape")
-    return ScoringStrategy(strategy["type"], _parse_resources(strategy, path), curve)
+    return ScoringStrategy(strategy["type"], _parse_resources(strategy, path), curve if uses_curve else b"")
 
 
 def _parse_resources(parent: JsonObject, path: str) -> tuple[tuple[str, int], ...]:
@@ -128,6 +141,8 @@ def _apply_spread_args(profile: KubeSchedulerProfile, args: JsonObject, path: st
         return profile
     if errors := validate_spread_constraints(constraints, f"{path}.defaultConstraints"):
         raise ConfigError(errors[0].field, errors[0].message)
+    for index, constraint in enumerate(constraints):
+        _check_qualified_name(constraint["topologyKey"], f"{path}.defaultConstraints[{index}].topologyKey")
     return replace(profile, default_constraints=tuple(constraints))
 
 
@@ -139,5 +154,5 @@ def _apply_preemption_args(profile: KubeSchedulerProfile, args: JsonObject, path
     return replace(
         profile,
         min_candidate_nodes_percentage=check_range(percentage, 0, 100, f"{path}.minCandidateNodesPercentage"),
-        min_candidate_nodes_absolute=check_range(absolute, 0, 2**31 - 1, f"{path}.minCandidateNodesAbsolute"),
+        min_candidate_nodes_absolute=check_range(absolute, 0, MAX_INT32, f"{path}.minCandidateNodesAbsolute"),
     )

@@ -11,7 +11,15 @@ EXTENSION_POINTS = (
     *("preEnqueue", "queueSort", "preFilter", "filter", "postFilter", "preScore", "score"),
     *("reserve", "permit", "preBind", "bind", "postBind"),
 )
-_TYPE_NAMES = {dict: "an object", list: "a list", str: "a string", int: "an integer", bool: "true or false"}
+API_VERSION = "kubescheduler.config.k8s.io/v1"
+_TYPE_NAMES = {
+    dict: "an object",
+    list: "a list",
+    str: "a string",
+    int: "an integer",
+    float: "a number",
+    bool: "true or false",
+}
 
 _TYPE_META = {"apiVersion": str, "kind": str}
 _WEIGHTED_NAMES = [{"name": str, "weight": int}]
@@ -23,8 +31,16 @@ _NODE_TERM = {"matchExpressions": _REQUIREMENTS, "matchFields": _REQUIREMENTS}
 CONFIGURATION = {
     **_TYPE_META,
     "parallelism": int,
-    "leaderElection": dict,
-    "clientConnection": dict,
+    "leaderElection": {
+        "leaderElect": bool,
+        "leaseDuration": str,
+        "renewDeadline": str,
+        "retryPeriod": str,
+        "resourceLock": str,
+        "resourceName": str,
+        "resourceNamespace": str,
+    },
+    "clientConnection": {"kubeconfig": str, "acceptContentTypes": str, "contentType": str, "qps": float, "burst": int},
     "enableProfiling": bool,
     "enableContentionProfiling": bool,
     "delayCacheUntilActive": bool,
@@ -86,7 +102,7 @@ def decode(value: Any, schema: Any, path: str = "") -> Any:
     """Return a copy of `value` without its null fields. Raise ConfigError unless it matches `schema`."""
     expected = schema if isinstance(schema, type) else type(schema)
     actual: type = type(value)
-    if actual is not expected:
+    if actual is not expected and (actual, expected) != (int, float):
         raise ConfigError(path, f"must be {_TYPE_NAMES[expected]}")
     if isinstance(schema, list):
         return [decode(item, schema[0], f"{path}[{index}]") for index, item in enumerate(value)]
@@ -105,9 +121,9 @@ def decode(value: Any, schema: Any, path: str = "") -> Any:
 def decode_plugin_args(plugin: str, args: Any, path: str) -> Any:
     """Return the decoded arguments of a plugin, without their apiVersion and kind."""
     decoded = decode(args, PLUGIN_ARGS.get(plugin, {}) | _TYPE_META, path)
-    decoded.pop("apiVersion", None)
-    if decoded.pop("kind", f"{plugin}Args") != f"{plugin}Args":
-        raise ConfigError(f"{path}.kind", f"must be {plugin}Args")
+    for name, expected in (("apiVersion", API_VERSION), ("kind", f"{plugin}Args")):
+        if decoded.pop(name, expected) != expected:
+            raise ConfigError(f"{path}.{name}", f"must be {expected}")
     return decoded
 
 

@@ -106,6 +106,11 @@ def test_score_weight_overrides_multi_point_weight() -> None:
     [
         ({"kind": "Pod"}, "apiVersion: must be kubescheduler.config.k8s.io/v1"),
         (build_scheduler_config(extenders=[{"urlPrefix": "http://x"}]), 'extenders[0]: the extender "http://x"'),
+        (build_scheduler_config(parallelism=0), "parallelism: must be between 1 and"),
+        (build_scheduler_config(podInitialBackoffSeconds=20), "podMaxBackoffSeconds: must be at least"),
+        (build_scheduler_config(leaderElection={"leaderElected": True}), "leaderElection.leaderElected: unknown"),
+        (build_scheduler_config(with_args("NodeAffinity", apiVersion="v1")), "args.apiVersion: must be kubesch"),
+        (build_scheduler_config(with_args("NodeResourcesFit", ignoredResources=["a b"])), "ignoredResources[0]: name"),
         (build_scheduler_config({}, {}), "profiles[0].schedulerName: is required"),
         (build_scheduler_config({"plugin": {}}), "profiles[0].plugin: unknown field"),
         (build_scheduler_config({"plugins": []}), "profiles[0].plugins: must be an object"),
@@ -133,9 +138,10 @@ def test_missing_file_and_board_scheduler_are_rejected() -> None:
 
 
 def test_settings_without_effect_are_named_in_warnings() -> None:
-    profile = with_args("DynamicResources", filterTimeout="1s")
+    profile = with_args("DynamicResources", filterTimeout="1s") | with_plugins("multiPoint", disabled="SchedulingGates")
     config = parse_scheduler_config(build_scheduler_config(profile, percentageOfNodesToScore=5))
     assert config.warnings == (
         "percentageOfNodesToScore has no effect: all nodes are scored",
+        "profiles[0].plugins: pods with scheduling gates wait although SchedulingGates is disabled",
         "profiles[0].pluginConfig[0].args.filterTimeout of DynamicResources has no effect",
     )
