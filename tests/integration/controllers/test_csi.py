@@ -283,6 +283,17 @@ def test_claim_for_an_unknown_provisioner_gets_a_warning_and_an_event(caplog):
         assert any(remedy in event["message"] for event in cluster.list("events"))
 
 
+def test_ignored_data_source_and_attributes_class_change_get_warnings(caplog):
+    source = {"kind": "PersistentVolumeClaim", "name": "missing"}
+    with Cluster(profile="kubernetes", clock="virtual", nodes=0) as cluster:
+        cluster.apply(storage_class(volumeBindingMode="Immediate"))
+        cluster.apply(claim_manifest("data", storageClassName="disk", dataSource=source))
+        assert "ignores the data source PersistentVolumeClaim missing" in caplog.text
+        cluster.advance(1)
+        cluster.patch("pvc/data", {"spec": {"volumeAttributesClassName": "fast"}})
+        assert "does not modify volumes" in caplog.text
+
+
 async def test_expansion_finishes_once_a_pod_mounts_the_volume(sim):
     await create_claim(sim)
     await sim.create(PODS, consumer("a"))

@@ -205,8 +205,8 @@ def _select_simulation_warnings(
         collectors.append(
             lambda obj, old, context: unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers)
         )
-    if group_resource == _CLAIMS and verb == "create" and "persistentvolume-binder" in config.controllers:
-        collectors.append(lambda obj, old, context: storage.collect_provisioner_warnings(obj, context, config))
+    if group_resource == _CLAIMS and "persistentvolume-binder" in config.controllers:
+        collectors.append(lambda obj, old, context: storage.collect_claim_warnings(obj, old, context, config))
     return collectors
 
 

@@ -80,15 +80,25 @@ def check_resize(obj: JsonObject, old: JsonObject | None, context: WriteContext)
         raise build_forbidden_error(context, obj, _RESIZE_FORBIDDEN)
 
 
-def collect_provisioner_warnings(claim: JsonObject, context: WriteContext, config: AdmissionConfig) -> list[str]:
-    """Return a warning if the provisioner of a new claim's StorageClass is not simulated."""
+def collect_claim_warnings(
+    claim: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
+) -> list[str]:
+    """Return a warning if a claim depends on a provisioner, or on one of its features, that is not simulated."""
+    spec = claim["spec"]
+    if old is not None:
+        if spec.get("volumeAttributesClassName") == old["spec"].get("volumeAttributesClassName"):
+            return []
+        return ["kube32-sim does not modify volumes, so a new volumeAttributesClassName needs an external resizer"]
     storage_class = context.cluster.get(_STORAGE_CLASSES, "", get_storage_class(claim))
-    if storage_class is None or claim["spec"].get("volumeName"):
+    if storage_class is None or storage_class["provisioner"] == NO_PROVISIONER or spec.get("volumeName"):
         return []
     provisioner = storage_class["provisioner"]
-    if provisioner == NO_PROVISIONER or is_simulated(provisioner, config.storage_provisioners):
-        return []
-    return [f"the claim stays Pending until a volume is created for it: {format_provisioner_remedy(provisioner)}"]
+    if not is_simulated(provisioner, config.storage_provisioners):
+        return [f"the claim stays Pending until a volume is created for it: {format_provisioner_remedy(provisioner)}"]
+    if source := spec.get("dataSourceRef") or spec.get("dataSource"):
+        ignored = f"{source.get('kind')} {source.get('name')}"
+        return [f"kube32-sim ignores the data source {ignored}, and provisions a volume even if that does not exist"]
+    return []
 
 
 def _get_requested_storage(claim: JsonObject) -> int:
