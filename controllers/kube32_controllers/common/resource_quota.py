@@ -6,15 +6,18 @@ Quota admission may increase the usage in the status, but only this controller l
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from math import inf
 from typing import Any
 
 from kube32_controllers.common.util.source import AllResourcesSource, to_resource
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.quota_usage import (
+    PODS,
     ObjectUsage,
     compute_scoped_usage,
     compute_total_usage,
+    compute_usage_expiry,
     find_group_resource,
     get_usage_summarizer,
     parse_hard_limits,
@@ -37,21 +40,26 @@ def group_limits_by_resource(quota: JsonObject) -> dict[GroupResource, list[str]
     return names_by_type
 
 
-def reconcile_quota(quota: JsonObject, usages: Mapping[GroupResource, Sequence[ObjectUsage]]) -> ReconcileResult:
-    """Return a result that updates a ResourceQuota's status, or an empty result if the status is up to date.
+def reconcile_quota(
+    quota: JsonObject, usages: Mapping[GroupResource, Sequence[ObjectUsage]], now: float
+) -> ReconcileResult:
+    """Return a result that updates a ResourceQuota's status unless it is up to date.
 
     `usages` holds the usage of the namespace's objects by group-resource. No usage is reported for types that it omits.
     """
     used: dict[str, str] = {}
     for group_resource, names in group_limits_by_resource(quota).items():
         if group_resource in usages:
-            amounts = compute_total_usage(quota["spec"], names, group_resource, usages[group_resource])
+            amounts = compute_total_usage(quota["spec"], names, group_resource, usages[group_resource], now)
             used |= {name: amount.text for name, amount in amounts.items()}
     hard = {name: limit.text for name, limit in parse_hard_limits(quota).items()}
     status = {key: value for key, value in (("hard", hard), ("used", used)) if value}
+    expiries = (usage.expires_at for usage in usages.get(PODS, ()) if now < usage.expires_at < inf)
+    requeue_at = min(expiries, default=None)
     if status == (quota.get("status") or {}):
-        return ReconcileResult()
-    return ReconcileResult((Update(QUOTAS, quota["metadata"]["namespace"], {**quota, "status": status}, "status"),))
+        return ReconcileResult(requeue_at=requeue_at)
+    update = Update(QUOTAS, quota["metadata"]["namespace"], {**quota, "status": status}, "status")
+    return ReconcileResult((update,), requeue_at)
 
 
 class ResourceQuotaController(SweepingController):
@@ -98,10 +106,12 @@ class ResourceQuotaController(SweepingController):
         if not names:
             return False
 
-        def compute_usage(stored: Any) -> dict[str, Any]:
+        def compute_usage(stored: Any) -> tuple[dict[str, Any], float]:
             if stored is None:
-                return {}
-            return compute_scoped_usage(quota["spec"], names, group_resource, stored.get_object())
+                return {}, inf
+            obj = stored.get_object()
+            amounts = compute_scoped_usage(quota["spec"], names, group_resource, obj)
+            return amounts, compute_usage_expiry(group_resource, obj)
 
         current = None if event.type == "DELETED" else event.stored
         return compute_usage(event.previous) != compute_usage(current)
@@ -121,7 +131,7 @@ class ResourceQuotaController(SweepingController):
         for group_resource, objects in self._list_counted_objects(quota, lister).items():
             summarize_usage = get_usage_summarizer(group_resource)
             usages[group_resource] = [obj.summarize(summarize_usage) for obj in objects]
-        return reconcile_quota(quota, usages)
+        return reconcile_quota(quota, usages, now)
 
     def _list_counted_objects(self, quota: JsonObject, lister: Lister) -> dict[GroupResource, Sequence[LazyObject]]:
         served = frozenset(self._table.list_group_resources())

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import lru_cache, partial
+from math import inf
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_resource_list
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_requests_and_limits
 from kube32_sim.apis.default_classes import get_storage_class
 from kube32_sim.apis.resource.pod_claims import MAX_DEVICES_PER_CLAIM, list_alternatives
@@ -32,10 +34,14 @@ Scopes = frozenset[tuple[str, str]]  # scope names, each with a class name or ""
 
 
 class ObjectUsage(NamedTuple):
-    """An object's usage by quota resource name, and the quota scopes that it is in."""
+    """An object's usage by quota resource name, and the quota scopes that it is in.
+
+    `expires_at` is the result of `compute_usage_expiry`.
+    """
 
     scopes: Scopes
     amounts: frozenset[tuple[str, Quantity]]
+    expires_at: float
 
 
 _intern_usage = lru_cache(maxsize=1024)(ObjectUsage)  # Most pods share their usage with many others.
@@ -69,18 +75,31 @@ def get_usage_summarizer(group_resource: GroupResource) -> Callable[[JsonObject]
 
 def _summarize_usage(group_resource: GroupResource, obj: JsonObject) -> ObjectUsage:
     amounts = compute_object_usage(group_resource, obj)
-    return _intern_usage(_find_scopes(group_resource, obj), frozenset(amounts.items()))
+    expires_at = compute_usage_expiry(group_resource, obj)
+    return _intern_usage(_find_scopes(group_resource, obj), frozenset(amounts.items()), expires_at)
+
+
+def compute_usage_expiry(group_resource: GroupResource, obj: JsonObject) -> float:
+    """Return the Unix time from which a terminating pod is only counted by `count/pods`, or else infinity.
+
+    A pod that is stuck on a lost node must not block its replacement. As upstream does, add the grace period to the
+    deletionTimestamp, which already includes it.
+    """
+    metadata = obj.get("metadata", {})
+    if group_resource != PODS or "deletionTimestamp" not in metadata:
+        return inf
+    return parse_time(metadata["deletionTimestamp"]) + int(metadata.get("deletionGracePeriodSeconds", 0))
 
 
 def compute_total_usage(
-    spec: JsonObject, names: Iterable[str], group_resource: GroupResource, usages: Iterable[ObjectUsage]
+    spec: JsonObject, names: Iterable[str], group_resource: GroupResource, usages: Iterable[ObjectUsage], now: float
 ) -> ResourceList:
     """Sum the usage of the resources `names` over the objects that match the scopes of a quota spec."""
     used, expressions = dict.fromkeys(names, ZERO), _list_scope_expressions(spec)
     for usage, count in Counter(usages).items():
         if all(_matches_scope(expression, group_resource, usage.scopes) for expression in expressions):
             for name, amount in usage.amounts:
-                if name in used:
+                if name in used and (now < usage.expires_at or name.startswith("count/")):
                     used[name] = add(used[name], from_nanos(amount.nanos * count, amount.format))
     return used
 

@@ -96,6 +96,14 @@ async def quota_usage(both: Lockstep) -> None:
 
 
 @scenario
+async def quota_releases_stuck_pod(both: Lockstep) -> None:
+    await both.create("ResourceQuota", named("all", hard={"pods": "1", "count/pods": "2"}))
+    await both.create("Pod", pod("p", spec={"nodeName": "$NS-a"}))
+    await both.patch("Pod", "p", metadata={"finalizers": ["example.com/hold"]})
+    await both.delete("Pod", "p", gracePeriodSeconds=0)
+
+
+@scenario
 async def disruption_budget(both: Lockstep) -> None:
     await both.create("PodDisruptionBudget", named("web", selector={"matchLabels": WEB}, minAvailable=1))
     await both.create("Deployment", deployment("web", 3))

@@ -106,6 +106,16 @@ async def test_pod_of_lost_node_is_replaced_and_terminates_until_out_of_service(
     assert [item["spec"]["nodeName"] for item in (await pods(cluster)).values()] == ["linux-1"]
 
 
+async def test_pod_that_is_stuck_on_a_lost_node_leaves_its_quota_to_a_replacement(cluster: Cluster) -> None:
+    quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}}
+    await cluster.client.create(Resource("", "v1", "resourcequotas"), "default", quota)
+    await cluster.client.create(DEPLOYMENTS, "default", deployment("web", 1))
+    await cluster.advance(5)
+    await patch_node(cluster, metadata={"annotations": {FAULT: "stopped"}})
+    await cluster.advance("10m")
+    assert sorted(item["spec"]["nodeName"] for item in (await pods(cluster)).values()) == ["linux-0", "linux-1"]
+
+
 async def test_eviction_pauses_while_no_node_is_ready(cluster: Cluster) -> None:
     for name in ("linux-0", "linux-1"):
         await patch_node(cluster, name, metadata={"annotations": {FAULT: "partitioned"}})

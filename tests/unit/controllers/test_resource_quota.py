@@ -31,7 +31,7 @@ def pod(cpu="100m", memory="1Mi", phase="Running", **status):
 
 def compute_usage(hard, objects, **spec):
     usages = {key: list(map(get_usage_summarizer(key), items)) for key, items in objects.items()}
-    (update,) = reconcile_quota(quota(hard=hard, **spec), usages).actions
+    (update,) = reconcile_quota(quota(hard=hard, **spec), usages, 0.0).actions
     assert (update.resource, update.namespace, update.subresource) == (QUOTAS, "ns", "status")
     assert update.obj["status"]["hard"] == hard
     return update.obj["status"].get("used", {})
@@ -85,8 +85,8 @@ def test_usage_respects_scopes_and_skips_unknown_resources():
 
 def test_unchanged_status_is_not_written():
     done = {"hard": {"pods": "4"}, "used": {"pods": "0"}}
-    assert reconcile_quota(quota(done), {("", "pods"): []}) == ReconcileResult()
-    assert reconcile_quota(quota(done, {"pods": "5"}), {("", "pods"): []}) != ReconcileResult()
+    assert reconcile_quota(quota(done), {("", "pods"): []}, 0.0) == ReconcileResult()
+    assert reconcile_quota(quota(done, {"pods": "5"}), {("", "pods"): []}, 0.0) != ReconcileResult()
 
 
 def test_only_usage_changes_enqueue_quota():

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable
 from kube32_sim.apimachinery.quantity import add, parse_resource_list, subtract
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.resources import ResourceList
 from kube32_sim.apis.core.quota_usage import (
     CLAIMS,
@@ -59,7 +60,9 @@ def check(
             _check_limits(quota, hard, requested, parse_resource_list(quota["status"]["used"]), obj, context)
         if requested and (recount or not by_status):
             usages = context.cluster.summarize(group_resource, context.namespace, get_usage_summarizer(group_resource))
-            used = compute_total_usage(quota.get("spec") or {}, requested, group_resource, usages)
+            used = compute_total_usage(
+                quota.get("spec") or {}, requested, group_resource, usages, parse_time(context.now)
+            )
             _check_limits(quota, hard, requested, used, obj, context)
 
 
