@@ -43,6 +43,9 @@ YIELD_EVERY = 16  # keys reconciled between yields to the event loop
 SLOW_RECONCILE_SECONDS, SLOW_RECONCILE_PAUSE_FACTOR = 0.02, 3
 MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was suspended during it.
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
+QUOTAS = Resource("", "v1", "resourcequotas")
+LONG_FAILURE_COUNT = 72  # consecutive failures of a key in about an hour
+QUOTA_RETRY_PERIOD = 30 * MAX_BACKOFF  # short enough to keep the Event that reports the failure alive
 QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
 CLOCK_JUMP_THRESHOLD = 0.5  # seconds; a larger backward jump invalidates all due times
 INTERVAL_EPSILON = 1e-5  # rounding tolerance, as a fraction of the interval
@@ -330,6 +333,9 @@ class ControllerRunner:
             silent = _is_expected_error(error) or not self._record_error(key, error.message)
             log.log(logging.DEBUG if silent else logging.WARNING, "%s: %s: %s", self._name, key, error.message)
             self._requeue_with_backoff(key, now, result.requeue_at)
+            is_waiting_only = result.requeue_at is None and result.requeue_on is None
+            if is_waiting_only and self._failures[key] >= LONG_FAILURE_COUNT and "exceeded quota: " in error.message:
+                self._wait_for_quota_change(key, now)
         except Exception as error:
             level = logging.ERROR if self._record_error(key, repr(error)) else logging.DEBUG
             log.log(level, "%s: failed to reconcile %s", self._name, key, exc_info=True)
@@ -391,6 +397,17 @@ class ControllerRunner:
         self._metrics.retries += 1
         when = now + min(INITIAL_BACKOFF * 2.0 ** min(failures - 1, 20), MAX_BACKOFF)
         self._queue.set(key, when if due is None else min(when, max(due, now + INITIAL_BACKOFF)))
+
+    def _wait_for_quota_change(self, key: str, failed_at: float) -> None:
+        """Omit most retries of a key until a quota or its usage changes, so that the clock can skip idle time."""
+
+        def resume_retries(_: Event) -> None:
+            omitted = (self._clock.now() - failed_at) // MAX_BACKOFF
+            self._queue.set(key, failed_at + (omitted + 1) * MAX_BACKOFF)
+            self._signal.set()
+
+        self._queue.set(key, failed_at + QUOTA_RETRY_PERIOD)
+        self._cancel_triggers[key] = self._informer.subscribe([QUOTAS], resume_retries)
 
 
 def _is_expected_error(error: ApiError) -> bool:

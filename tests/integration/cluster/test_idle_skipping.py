@@ -28,6 +28,7 @@ MONTH = 30 * 86400
 STEPS = 16
 LEASE_NAMESPACE = "kube-node-lease"
 CONFIG_MAPS = Resource("", "v1", "configmaps")
+QUOTAS = Resource("", "v1", "resourcequotas")
 CRON_JOBS = Resource("batch", "v1", "cronjobs")
 POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
 BINDINGS = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
@@ -284,6 +285,22 @@ async def test_unschedulable_pod_keeps_its_event_but_leaves_time_idle(profile: s
         await cluster.client.patch(NODES, "", name, {"metadata": {"labels": {"disk": "ssd"}}})
         await cluster.advance("1s")
         assert (await cluster.client.get(PODS, "default", "p"))["spec"]["nodeName"] == name
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_workload_over_its_quota_keeps_its_event_but_leaves_time_idle(profile: str) -> None:
+    async with Cluster(profile=profile, clock="virtual") as cluster:
+        await cluster.client.create(QUOTAS, "default", {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "0"}}})
+        await cluster.client.create(DEPLOYMENTS, "default", build_web(1))
+        await cluster.advance("2h")
+        before = cluster.store.revision
+        await cluster.advance("5h5m")
+        assert cluster.store.revision - before < 300
+        assert {event["reason"] for event in (await cluster.client.list(EVENTS, "default")).items} == {"FailedCreate"}
+
+        await cluster.client.patch(QUOTAS, "default", "q", {"spec": {"hard": {"pods": "1"}}})
+        await cluster.advance("61s")
+        assert len((await cluster.client.list(PODS, "default")).items) == 1
 
 
 async def start_pod_after_config_map(profile: str, spec: JsonObject) -> tuple[JsonObject, int]:
