@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import partial
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.default_classes import DEFAULT_STORAGE_CLASS_KEYS, LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
@@ -70,7 +70,7 @@ def build_api_services() -> Iterator[JsonObject]:
             "versionPriority": version_priority,
         }
         if group:
-            spec["group"] = group
+            spec = {"group": group, **spec}  # in the order of the Go type's fields
         labels = {"kube-aggregator.kubernetes.io/automanaged": "onstart"}
         yield {"metadata": {"name": f"{version}.{group}", "labels": labels}, "spec": spec}
 
@@ -166,8 +166,8 @@ SYSTEM_CONFIG_MAPS = ("extension-apiserver-authentication", "kube-apiserver-lega
 KUBE32_NAMESPACE = "kube32-cluster"
 SERVICE_CIDRS = Resource("networking.k8s.io", "v1", "servicecidrs")
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
-API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 FLOW_SCHEMAS = Resource("flowcontrol.apiserver.k8s.io", "v1", "flowschemas")
+API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 PRIORITY_LEVELS = Resource("flowcontrol.apiserver.k8s.io", "v1", "prioritylevelconfigurations")
 
 
@@ -182,6 +182,10 @@ def build_kubernetes_service(network: ipaddress.IPv4Network, port: int) -> JsonO
             "type": "ClusterIP",
         },
     }
+
+
+_managed_fields: dict[tuple[GroupResource, str], JsonObject] = {}
+"""The managedFields entry of each directly stored object. Only its time differs between the clusters of a process."""
 
 
 class Bootstrapper:
@@ -280,7 +284,7 @@ def build_priority_class(name: str, value: int, description: str) -> JsonObject:
 
 async def bootstrap(
     client: LocalClient,
-    store: Store,
+    registry: Registry,
     network: ipaddress.IPv4Network,
     port: int,
     extra_namespaces: Sequence[str] = (),
@@ -292,7 +296,7 @@ async def bootstrap(
 
     `protect_service_cidr` adds the finalizer of the service-cidr controller, so that the controller need not start.
     """
-    bootstrapper = Bootstrapper(client, store)
+    bootstrapper = Bootstrapper(client, registry.store)
     await _ensure_service_cidr(bootstrapper, network, protected=protect_service_cidr)
     for name in (*SYSTEM_NAMESPACES, *extra_namespaces):
         await bootstrapper.ensure(NAMESPACES, "", {"metadata": {"name": name}})
@@ -308,9 +312,10 @@ async def bootstrap(
     ):
         description = f"Used for system critical pods that must {requirement}"
         await bootstrapper.ensure(PRIORITY_CLASSES, "", build_priority_class(name, value, description))
+    now = registry.clock.now_rfc3339()
     for obj in build_api_services():
-        await bootstrapper.ensure(API_SERVICES, "", obj)
-    await _ensure_flow_control(client, store)
+        await _store_if_missing(registry, (API_SERVICES.group, API_SERVICES.plural), "", obj, now)
+    await _ensure_flow_control(client, registry.store)
 
 
 async def ensure_config_maps(client: LocalClient, store: Store, ca: str, now: str) -> None:
@@ -347,50 +352,36 @@ async def update_server_address(client: LocalClient, store: Store, network: ipad
 
 
 async def ensure_default_roles(registry: Registry) -> None:
-    """Create any missing default RBAC roles and bindings.
-
-    There are over a hundred, so they are written directly to the store for speed. A test verifies that creating them
-    through the API gives the same result.
-    """
-    store = registry.store
+    """Create any missing default RBAC roles and bindings."""
     now = registry.clock.now_rfc3339()
-    use_cache = _MANAGED_FIELDS_CACHE.mark_started()
     for item in load_bootstrap_objects():
-        resource_type = registry.table.get_by_group_resource((RBAC_GROUP, item.plural))
-        request = WriteRequest(resource_type, item.namespace, item.obj["metadata"]["name"], manager=API_SERVER_MANAGER)
-        if store.get(resource_type.group_resource, request.key) is not None:
-            continue
-        metadata = {**item.obj["metadata"], "uid": registry.ids.generate_uid(), "creationTimestamp": now}
-        obj = {**item.obj, "metadata": metadata}
-        cached = _MANAGED_FIELDS_CACHE.entries.get((item.plural, request.key))
-        if cached is None:
-            registry.fields.create(registry.build_manager_info(request), obj)
-        else:
-            metadata["managedFields"] = [{**cached, "time": now}]
-        if use_cache and cached is None:
-            (_MANAGED_FIELDS_CACHE.entries[item.plural, request.key],) = metadata["managedFields"]
-        with suppress(KeyExistsError):
-            await store.create(resource_type.group_resource, request.key, obj)
+        await _store_if_missing(registry, (RBAC_GROUP, item.plural), item.namespace, item.obj, now)
 
 
-class _ManagedFieldsCache:
-    """Cache of the default roles' managedFields, which differ between startups only in their timestamp.
+async def _store_if_missing(
+    registry: Registry, group_resource: GroupResource, namespace: str, template: JsonObject, now: str
+) -> None:
+    """Write a built-in object directly to the store, unless it exists. `template` is not modified.
 
-    It is filled from the second startup on, so it uses memory only in processes that start many clusters, such as
-    tests.
+    The default roles and APIServices are over 150 objects, and the write path would take most of a cluster's startup
+    time for them. Tests verify that creating them through the API gives the same result.
     """
-
-    def __init__(self) -> None:
-        self.entries: dict[tuple[str, str], JsonObject] = {}
-        self._started = False
-
-    def mark_started(self) -> bool:
-        """Record a startup and return whether there was an earlier one."""
-        before, self._started = self._started, True
-        return before
-
-
-_MANAGED_FIELDS_CACHE = _ManagedFieldsCache()
+    resource_type = registry.table.get_by_group_resource(group_resource)
+    request = WriteRequest(resource_type, namespace, template["metadata"]["name"], manager=API_SERVER_MANAGER)
+    key = request.key
+    if registry.store.get(group_resource, key) is not None:
+        return
+    metadata = {**template["metadata"], "uid": registry.ids.generate_uid(), "creationTimestamp": now}
+    obj = {**template, "metadata": metadata}
+    if entry := _managed_fields.get((group_resource, key)):
+        metadata["managedFields"] = [{**entry, "time": now}]
+    else:
+        registry.fields.create(registry.build_manager_info(request), obj)
+        _managed_fields[group_resource, key] = metadata["managedFields"][0]
+    if resource_type.get_subresource("status") is not None:
+        resource_type.strategy.prepare_create(obj, registry.build_write_context(request))
+    with suppress(KeyExistsError):  # Another server created it first.
+        await registry.store.create(group_resource, key, obj)
 
 
 def create_rules_writer(client: LocalClient) -> RulesWriter:

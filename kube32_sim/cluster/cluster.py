@@ -267,7 +267,7 @@ class Cluster:
         api = self.profile.api
         await bootstrap(
             client,
-            self.store,
+            self.registry,
             network=self.options.service_network,
             port=self.port,
             extra_namespaces=api.extra_namespaces,

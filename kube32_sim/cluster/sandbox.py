@@ -124,7 +124,7 @@ class PreviewSandbox:
                 await store.create(blob.group_resource, blob.key, blob.copy())
         await bootstrap(
             self.client,
-            self.registry.store,
+            self.registry,
             network=self._options.service_network,
             port=0,
             extra_namespaces=self._profile.api.extra_namespaces,

@@ -77,6 +77,19 @@ async def test_bootstrap_roles_are_byte_identical_to_client_creates(bare: Cluste
             assert json.dumps(bootstrapped) == json.dumps(created)
 
 
+async def test_bootstrap_apiservices_equal_client_creates() -> None:
+    async with Cluster(nodes=0, controllers="none", profile="kubernetes", clock="virtual") as cluster:
+        client = cluster.client.with_identity(API_SERVER_MANAGER)
+        for template in bootstrapping.build_api_services():
+            name = template["metadata"]["name"]
+            bootstrapped = await client.get(API_SERVICES, "", name)
+            await client.delete(API_SERVICES, "", name)
+            created = await client.create(API_SERVICES, "", template)
+            for obj in (bootstrapped, created):
+                obj["metadata"] |= {"uid": "", "resourceVersion": ""}
+            assert json.dumps(bootstrapped) == json.dumps(created)
+
+
 async def test_bootstrap_creates_apiservices_for_builtin_groups(bare: Cluster) -> None:
     served = {(resource_type.group, resource_type.version) for resource_type in bare.registry.table}
     api_services = {
@@ -151,18 +164,17 @@ async def test_events_are_managed_by_their_component(virtual_cluster: Cluster) -
 
 
 async def test_managed_fields_cache_produces_identical_roles(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The first start bypasses the cache, the second fills it, and the third uses it."""
-    monkeypatch.setattr(bootstrapping, "_MANAGED_FIELDS_CACHE", bootstrapping._ManagedFieldsCache())
-    cache_sizes, stored = [], []
-    for _ in range(3):
+    """The first start fills the cache, and the second uses it."""
+    monkeypatch.setattr(bootstrapping, "_managed_fields", {})
+    stored = []
+    for _ in range(2):
         async with Cluster(nodes=0, controllers="none", profile="kubernetes", clock="virtual") as cluster:
             roles = [
                 cluster.store.list(("rbac.authorization.k8s.io", kind)) for kind in ("clusterroles", "rolebindings")
             ]
             stored.append([item.raw for group in roles for item in group])
-        cache_sizes.append(len(bootstrapping._MANAGED_FIELDS_CACHE.entries))
-    assert stored[0] == stored[1] == stored[2]
-    assert cache_sizes[0] == 0 < cache_sizes[1] == cache_sizes[2]
+        assert bootstrapping._managed_fields
+    assert stored[0] == stored[1]
     async with Cluster(nodes=0, controllers="none", profile="kubernetes") as cluster:
         (role, *_) = cluster.store.list(("rbac.authorization.k8s.io", "clusterroles"))
         metadata = role.get_object()["metadata"]
