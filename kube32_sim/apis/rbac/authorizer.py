@@ -166,11 +166,10 @@ _PLURALS = {"Role": "role", "ClusterRole": "clusterrole"}
 
 
 class _Binding(NamedTuple):
-    """A parsed binding. `role` is (kind, name), and `subjects` holds (lookup key, description) pairs."""
+    """A parsed binding. `role` is (kind, name), and `subjects` holds the subjects that can match, by lookup key."""
 
-    title: str
     role: tuple[str, str]
-    subjects: Sequence[tuple[str, str]]
+    subjects: dict[str, JsonObject]
 
 
 class RbacAuthorizer:
@@ -198,15 +197,13 @@ class RbacAuthorizer:
         """Add or replace a RoleBinding, or a ClusterRoleBinding if `namespace` is empty."""
         self.drop_binding(namespace, name)
         reference = obj["roleRef"]
-        kind, role = reference.get("kind", ""), reference.get("name", "")
-        qualified_name = f"{name}/{namespace}" if namespace else name
-        binding_kind = "RoleBinding" if namespace else "ClusterRoleBinding"
-        title = f"{binding_kind} {format_go_value(qualified_name)} of {kind} {format_go_value(role)} to "
-        subjects = [_parse_subject(subject, namespace) for subject in obj.get("subjects") or ()]
-        binding = _Binding(title, (kind, role), [parsed for parsed in subjects if parsed[0]])
+        binding = _Binding(role=(reference.get("kind", ""), reference.get("name", "")), subjects={})
+        for subject in obj.get("subjects") or ():
+            if key := _get_subject_key(subject, namespace):
+                binding.subjects.setdefault(key, subject)
         self._bindings.setdefault(namespace, {})[name] = binding
         keys = self._by_subject.setdefault(namespace, {})
-        for key, _ in binding.subjects:
+        for key in binding.subjects:
             keys.setdefault(key, set()).add(name)
         self._grants.clear()
 
@@ -215,7 +212,7 @@ class RbacAuthorizer:
         binding = bindings.pop(name, None)
         if binding is not None:
             keys = self._by_subject[namespace]
-            for key in {key for key, _ in binding.subjects}:
+            for key in binding.subjects:
                 keys[key].discard(name)
                 if not keys[key]:
                     del keys[key]
@@ -265,11 +262,12 @@ class RbacAuthorizer:
             names = set().union(*(by_subject.get(key, ()) for key in keys))
             for name in sorted(names):
                 binding = self._bindings[scope][name]
-                subject = next(described for key, described in binding.subjects if key in keys)
+                subject = next(subject for key, subject in binding.subjects.items() if key in keys)
+                source = _describe_grant(scope, name, binding.role, subject)
                 kind, role = binding.role
                 rules, error = self.get_role_rules(kind, scope, role)
                 role_namespace = scope if kind == "Role" else ""
-                resolved.append(ResolvedRules(binding.title + subject, (kind, role_namespace, role), rules, error))
+                resolved.append(ResolvedRules(source, (kind, role_namespace, role), rules, error))
         return resolved
 
     def get_role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
@@ -301,11 +299,24 @@ def _pick_fields(rule: JsonObject, *names: str) -> JsonObject:
     return {name: list(rule[name]) for name in names if rule.get(name)}
 
 
-def _parse_subject(subject: JsonObject, namespace: str) -> tuple[str, str]:
-    """Return a subject's lookup key and description. The key is empty if no user can match the subject."""
-    kind, name = subject.get("kind", ""), subject.get("name", "")
+def _get_subject_key(subject: JsonObject, namespace: str) -> str:
+    """Return the lookup key of a binding's subject, or "" if no user can match it."""
+    kind = subject.get("kind", "")
+    name = subject.get("name", "")
     if kind == "ServiceAccount":
         scope = subject.get("namespace") or namespace
-        key = f"User {SERVICE_ACCOUNT_PREFIX}{scope}:{name}" if scope else ""
-        return key, f"{kind} {format_go_value(f'{name}/{scope}')}"
-    return (f"{kind} {name}" if kind in ("User", "Group") else ""), f"{kind} {format_go_value(name)}"
+        return f"User {SERVICE_ACCOUNT_PREFIX}{scope}:{name}" if scope else ""
+    return f"{kind} {name}" if kind in ("User", "Group") else ""
+
+
+def _describe_grant(namespace: str, binding_name: str, role: tuple[str, str], subject: JsonObject) -> str:
+    """Describe how a binding grants a role to a subject, in the words of upstream's authorization reasons."""
+    if namespace:
+        binding = f"RoleBinding {format_go_value(f'{binding_name}/{namespace}')}"
+    else:
+        binding = f"ClusterRoleBinding {format_go_value(binding_name)}"
+    subject_name = subject.get("name", "")
+    if subject["kind"] == "ServiceAccount":
+        subject_name += f"/{subject.get('namespace') or namespace}"
+    role_kind, role_name = role
+    return f"{binding} of {role_kind} {format_go_value(role_name)} to {subject['kind']} {format_go_value(subject_name)}"
