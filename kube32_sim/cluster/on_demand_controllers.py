@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextvars import Context, copy_context
+from functools import partial
 
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.cluster.controller_descriptor import Triggers
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.storage.objects import Event, StoredObject
 
 
 class OnDemandController:
@@ -23,36 +25,46 @@ class OnDemandController:
         self._store = store
         self._clock = clock
         self._create_runner = create_runner
-        self._needed = clock.new_signal()
+        self._unsubscribe: Callable[[], None] | None = None
         self._task: asyncio.Task[None] | None = None
         self._runner: ControllerRunner | None = None
 
     def start(self) -> None:
-        self._task = self._clock.spawn(self._start_when_needed(), f"start of controller {self._name}")
+        context = copy_context()
+        self._unsubscribe = self._store.subscribe(partial(self._on_event, context), self._triggers)
+        objects = (stored for resource in self._triggers for stored in self._store.list_unordered(resource))
+        if any(map(self._is_triggered_by, objects)):
+            self._schedule_start()
 
     async def stop(self) -> None:
+        self._stop_watching()
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
         if self._runner is not None:
             await self._runner.stop()
 
-    def _signal_if_triggered(self, stored: StoredObject) -> None:
+    def _on_event(self, context: Context, event: Event) -> None:
+        if self._is_triggered_by(event.stored):
+            # The controller must inherit the leadership term from `start`, and nothing from the writer's request.
+            context.run(self._schedule_start)
+
+    def _is_triggered_by(self, stored: StoredObject) -> bool:
         trigger = self._triggers[stored.group_resource]
         if callable(trigger):
-            if trigger(stored.raw, self._store):
-                self._needed.set()
-        elif not trigger or any(marker in stored.raw for marker in trigger):
-            self._needed.set()
+            return trigger(stored.raw, self._store)
+        return not trigger or any(marker in stored.raw for marker in trigger)
 
-    async def _start_when_needed(self) -> None:
-        for group_resource in self._triggers:
-            for stored in self._store.list_unordered(group_resource):
-                self._signal_if_triggered(stored)
-        unsubscribe = self._store.subscribe(lambda event: self._signal_if_triggered(event.stored), self._triggers)
-        try:
-            await self._needed.wait()
-        finally:
-            unsubscribe()
+    def _stop_watching(self) -> None:
+        if self._unsubscribe is not None:
+            self._unsubscribe()
+            self._unsubscribe = None
+
+    def _schedule_start(self) -> None:
+        """Start the controller in a task, because a store listener runs in the middle of a write."""
+        self._stop_watching()
+        self._task = self._clock.spawn(self._start_runner(), f"start of controller {self._name}")
+
+    async def _start_runner(self) -> None:
         self._runner = self._create_runner()
         self._runner.start()
